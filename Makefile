@@ -29,7 +29,7 @@ help:
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
 	@echo "make test-postgres  Compare random SQL and locks with PostgreSQL (2 minutes). Options: SEED=, COUNT=, DURATION=."
-	@echo "make test-apps      Install Django, Optuna, dbt and others, and check them on three nodes. ONLY=dbt runs one."
+	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
 
 $(READY): pyproject.toml
@@ -62,6 +62,7 @@ test-postgres: $(READY)
 # This needs them too. ONLY= names the start of the cases to run, and ROWS= replaces the million.
 stress: $(READY)
 	$(BIN)/python -m tests.stress $(if $(ROWS),--rows $(ROWS)) $(if $(ONLY),--only '$(ONLY)')
+	$(if $(ONLY),,$(BIN)/python -m tests.stress.large $(if $(ROWS),--rows $(ROWS)))
 
 # The first run downloads the applications into APPS. That is not under build/, which `make compiled` removes.
 APPS ?= $(VENV)/apps

@@ -220,8 +220,8 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
     def get(self, key: BytesOrStr, default: Any = None) -> Any:
         """Return the value of `key`, or `default` if the key does not exist."""
         key, core = as_bytes(key), self._core
-        # An embedded node usually answers at once, and then needs no coroutine. A short key is always valid.
-        instruction = core.point_read(key) if core.router.local_node and 2 * len(key) <= KEY_BYTES_MAX else None
+        # An embedded node usually answers at once, and then needs no coroutine.
+        instruction = core.point_read(key) if core.router.local_node and len(key) <= KEY_BYTES_MAX else None
         reply = None if instruction is None else self._runner.try_read(instruction)
         value = reply.values[0] if type(reply) is ReadResponse else self._runner.run(core.get(key))
         return default if value is None else value

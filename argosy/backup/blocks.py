@@ -9,6 +9,7 @@ from typing import IO, Final
 from argosy.backup.manifest import DataFile, damaged
 from argosy.node.base.codec import encode, typed_decoder
 from argosy.node.base.errors import Malformed
+from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.txn.evaluation.export import Version
 
 if sys.version_info >= (3, 14):
@@ -17,7 +18,7 @@ else:
     from backports import zstd
 
 # The limit of a block, before and after compression. A page has at most 1 MiB and one more value.
-BLOCK_BYTES_MAX: Final = 4 << 20
+BLOCK_BYTES_MAX: Final = VALUE_BYTES_MAX + (4 << 20)
 _HEADER: Final = Struct(">I")
 _OPTIONS: Final[dict[int, int]] = {
     zstd.CompressionParameter.compression_level: 1,

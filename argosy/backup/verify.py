@@ -7,7 +7,7 @@ from argosy.backup.manifest import BackupInfo, Manifest, damaged
 from argosy.backup.repository import Repository, StrPath
 from argosy.backup.scope import LEASE_RECORDS
 from argosy.ranges.base.config import VALUE_BYTES_MAX
-from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SHORT_KEY_BYTES_MAX, is_valid_key
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, is_valid_key
 from argosy.txn.evaluation.export import Version
 from argosy.txn.protocol.errors import BadType
 
@@ -66,7 +66,7 @@ def _checked_row_blocks(repository: Repository, manifest: Manifest) -> Iterator[
                 not (previous_key < key < MAX_KEY or (key == previous_key and commit_ts < previous_ts))
                 or not after < commit_ts <= newest
                 or (is_full if value is None else len(value) > VALUE_BYTES_MAX)
-                or (len(key) > SHORT_KEY_BYTES_MAX and not is_valid_key(key))
+                or not is_valid_key(key)
             ):
                 raise damaged(repository.directory(manifest.number), f"the row {key[:60]!r} is invalid or misplaced")
             previous_key, previous_ts = key, commit_ts

@@ -24,7 +24,7 @@ from argosy.cli.support.options import (
 from argosy.cli.support.target import Target
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import VALUE_BYTES_MAX
-from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.base.keys import USER_SPACE, key_weight
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MAX, TTL_SECONDS_MIN, WRITE_SET_KEY_BYTES_MAX
@@ -34,7 +34,7 @@ from argosy.txn.protocol.ticket import unpack_ticket
 if TYPE_CHECKING:
     from argosy.txn.watch.buffer import Change
 
-DELETE_BATCH_KEYS = 5_000  # Keys per transaction of a delete that is not atomic. The longest keys fit.
+DELETE_BATCH_KEYS = 5_000  # Keys per transaction of a delete that is not atomic. Long keys count as several.
 QUOTED_CHARS_MAX = 40  # The part of an invalid argument that its error message repeats.
 PREFIX_IS_START = "\0"  # The value of a bare `scan --prefix`. No real argument can contain this character.
 TTL_TYPE = StrictFloatRange(TTL_SECONDS_MIN, TTL_SECONDS_MAX)
@@ -399,7 +399,7 @@ def _delete_prefix(db: Database, prefix: bytes, allow_batches: bool) -> int:
     with suppress(_TooManyKeys):
         return len(db.run(_delete_span, prefix, prefix, None))
     problem = (
-        f"the prefix matches more than one transaction can delete ({TRANSACTION_KEYS_MAX:,} keys, or "
+        f"the prefix matches more than this command deletes in one transaction ({TRANSACTION_KEYS_MAX:,} keys, or "
         f"{output.format_size(WRITE_SET_KEY_BYTES_MAX)} of keys)"
     )
     if not allow_batches:
@@ -419,9 +419,12 @@ def _delete_prefix(db: Database, prefix: bytes, allow_batches: bool) -> int:
 def _delete_span(transaction: Transaction, prefix: bytes, start: bytes, limit: int | None) -> list[bytes]:
     """Delete up to `limit` keys with the prefix, from `start` on, and return them. Raises `_TooManyKeys`."""
     keys: list[bytes] = []
-    size = 0
+    size = weight = 0
     for key, _ in transaction.scan(start, prefix=prefix, limit=limit):
         keys.append(key)
+        weight += key_weight(key)
+        if limit is not None and weight >= limit:
+            break
         size += len(USER_SPACE) + len(key)
         if len(keys) > TRANSACTION_KEYS_MAX or size > WRITE_SET_KEY_BYTES_MAX:
             raise _TooManyKeys

@@ -22,7 +22,9 @@ from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import initial_replica_state
+from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
+from argosy.ranges.base.sizes import oversized_in_request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog, RunController
 from argosy.ranges.placement.controller.controller import OperatorController
 from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas
@@ -125,7 +127,7 @@ def build_store(
             catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
             _learn_member_addresses(router.range_cache, catalog)
             return catalog
-        return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, locks)
+        return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, locks, resolver.large)
 
     services = {**TxnCoordinator(router, resolver).services(), **controller.services, **locks.services()}
     metrics = MonitoringEndpoint(lambda: store, MetricSources(log_store, router, gc_worker, lease_keeper, busy_seconds))
@@ -150,6 +152,7 @@ def _store_hooks(
     )
     hooks.create_authority = lambda: _start_authority(store(), router)
     hooks.versions = versions
+    versions.sizes_version, versions.oversized_part = SIZES_VERSION, oversized_in_request
     return hooks
 
 

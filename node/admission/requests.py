@@ -9,7 +9,7 @@ requests that some node has admitted.
 from collections.abc import Sequence
 from typing import Final
 
-from argosy.node.base.config import ADMITTED_BYTES_MAX, PD_GROUP_ID, REQUEST_COST_BYTES
+from argosy.node.base.config import ADMITTED_BYTES_MAX, PD_GROUP_ID, REQUEST_BYTES_COUNTED_MAX, REQUEST_COST_BYTES
 from argosy.node.protocol.state_machine import Request
 
 EncodedRequest = tuple[int, int, int, bytes]  # The request id, group id, range version and body, as in a frame.
@@ -20,6 +20,11 @@ SERVICE_COST_BYTES: Final = 4 * REQUEST_COST_BYTES
 # periods of this length.
 PERIOD_SECONDS: Final = 1.5
 LIGHT_STEP_EVENTS: Final = 128
+
+
+def _cost(group_id: int, size: int) -> int:
+    counted = size if size < REQUEST_BYTES_COUNTED_MAX else REQUEST_BYTES_COUNTED_MAX
+    return counted + (SERVICE_COST_BYTES if group_id == PD_GROUP_ID else REQUEST_COST_BYTES)
 
 
 class RequestAdmission:
@@ -47,7 +52,7 @@ class RequestAdmission:
             self._begin_period(now)
         count = cost = 0
         for _, group_id, _, body in rows:
-            request_cost = len(body) + (SERVICE_COST_BYTES if group_id == PD_GROUP_ID else REQUEST_COST_BYTES)
+            request_cost = _cost(group_id, len(body))
             if self.total + cost >= ADMITTED_BYTES_MAX and not self._is_within_share(conn_id, cost, request_cost):
                 break
             cost += request_cost
@@ -85,9 +90,7 @@ class RequestAdmission:
                     continue
                 costs = self._previous
             if conn_id in costs:
-                cost = len(request.body) + (
-                    SERVICE_COST_BYTES if request.group_id == PD_GROUP_ID else REQUEST_COST_BYTES
-                )
+                cost = _cost(request.group_id, len(request.body))
                 outstanding = costs[conn_id]
                 if cost > outstanding:  # The request was not counted.
                     cost = outstanding

@@ -9,9 +9,14 @@ from typing import Final
 from argosy.node.raft.config import RaftSettings
 
 PD_GROUP_ID: Final = 0  # The placement driver's group. All other groups depend on it, so it never waits behind them.
-FRAME_BYTES_MAX: Final = 8 << 20  # The payload of one frame. The largest entry fits with room to spare.
-# The limit of one command. An entry too large for a frame would block its group permanently.
-ENTRY_BYTES_MAX: Final = 7 << 20
+FRAME_BYTES_MAX: Final = 8 << 20  # The payload of one frame, and so the largest message of wire version 1.
+# From this size on, a message is sent in fragments (node/transport/large_messages.py).
+LARGE_MESSAGE_BYTES: Final = 3 << 19
+MESSAGE_BYTES_MAX: Final = 40 << 20  # The reply to a watch may have the largest value twice.
+LARGE_QUEUE_BYTES_MAX: Final = 64 << 20
+# The limit of one command. An entry too large for a message would block its group permanently.
+ENTRY_BYTES_MAX: Final = 24 << 20
+LEGACY_ENTRY_BYTES_MAX: Final = 7 << 20  # The limit while a follower may lack fragments.
 INBOX_REQUESTS_MAX: Final = 20_000  # Per node. Further requests get `Busy`.
 PARKED_REQUESTS_MAX: Final = 10_000  # Per group. Further requests get `Busy`.
 # The keys that long queries may scan in one step. The remaining queries wait for the next step. Answering a hundred
@@ -20,8 +25,10 @@ KEYS_SCANNED_PER_STEP: Final = 4_096
 DEFERRED_QUERIES_MAX: Final = 32  # The queries per node that may wait for that. Further ones get `Busy`.
 OUTBOX_BYTES_MAX: Final = 32 << 20  # A connection with more unsent bytes is full (node/transport/transport.py).
 # Admission control for clients (node/admission/requests.py). A request counts for its bytes plus a fixed cost, so a
-# node works on at most 2,048 small requests or 8 of the largest values at one time.
+# node works on at most 2,048 small requests at one time. Its bytes count only up to a limit, so that one or two of the
+# largest values leave room for other requests.
 ADMITTED_BYTES_MAX: Final = 8 << 20
+REQUEST_BYTES_COUNTED_MAX: Final = 3 << 20
 REQUEST_COST_BYTES: Final = 4 << 10
 # The budget for unsent replies (node/replica/reply_budget.py): per connection, and the two limits for the whole node.
 REPLY_BYTES_PER_CONNECTION_MAX: Final = 8 << 20
@@ -101,6 +108,6 @@ class NodeSettings(RaftSettings):
     scrub_seconds: float = 3600.0  # The interval between passes of the background scrub (node/raftstore/scrub.py).
 
 
-assert ENTRY_BYTES_MAX < FRAME_BYTES_MAX
-assert RaftSettings().append_bytes_max < FRAME_BYTES_MAX
+assert ENTRY_BYTES_MAX < MESSAGE_BYTES_MAX
+assert RaftSettings().append_bytes_max < LARGE_MESSAGE_BYTES < FRAME_BYTES_MAX
 assert 8 * SNAPSHOT_CHUNKS_IN_FLIGHT * SNAPSHOT_CHUNK_BYTES < OUTBOX_BYTES_MAX, "outbox must fit eight snapshots"

@@ -5,6 +5,13 @@ from bisect import bisect_left, bisect_right
 Span = tuple[bytes, bytes]  # The keys from the first up to, but not including, the second.
 
 
+def shortest_separator(low: bytes, high: bytes) -> bytes:
+    """Return the shortest prefix of `high` that is above `low`, which must be below `high`."""
+    size = min(len(low), len(high))
+    difference = int.from_bytes(low[:size], "big") ^ int.from_bytes(high[:size], "big")
+    return high[: size + 1 - (difference.bit_length() + 7) // 8]
+
+
 class SpanSet:
     """A set of keys, stored as sorted and disjoint spans."""
 

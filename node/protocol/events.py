@@ -10,7 +10,7 @@ from enum import IntEnum
 from typing import Any, NamedTuple
 
 from argosy.node.base.codec import FastStruct
-from argosy.node.protocol.versions import FIRST_VERSION, WIRE_VERSIONS, VersionRange
+from argosy.node.protocol.versions import WIRE_VERSIONS, VersionRange
 from argosy.node.raft.messages import Entry
 
 
@@ -28,6 +28,8 @@ class FrameKind(IntEnum):
     # The number of missed beats in a probe, or a sign of life that needs no answer (node/transport/heartbeat.py).
     HEARTBEAT = 9
     RETURNED = 10  # The undecoded payload of a REQUESTS frame that an overloaded node rejects as a whole.
+    # A part of a large payload, after one byte that is 0 unless this is the last part, and then the payload's kind.
+    FRAGMENT = 11
 
 
 # Plain ints for per-frame code, because enum member lookup is slow.
@@ -75,7 +77,7 @@ class Connected:
     conn_id: int
     hello: Hello
     user: str = ""
-    wire_version: int = FIRST_VERSION
+    wire_version: int = WIRE_VERSIONS.highest
 
 
 @dataclass(frozen=True, slots=True)

@@ -297,6 +297,22 @@ class Tag:
     EXACT_COMMIT_REQUEST: Final = 543
     PAUSE_WRITES: Final = 544
 
+    # txn/requests/versioned.py
+    SCAN_HEADS: Final = 600
+
+    # txn/requests/large.py
+    BEGIN_LARGE_TXN: Final = 640
+    LARGE_PREWRITE: Final = 641
+    HEARTBEAT_TXN: Final = 642
+    LARGE_REFRESH: Final = 643
+    COMMIT_LARGE_TXN: Final = 644
+    LARGE_TXN_STATUS: Final = 645
+    PUSH_TXN: Final = 646
+    AWAIT_LARGE_TXN: Final = 647
+    INTENT_KEYS: Final = 648
+    FIND_INTENTS: Final = 649
+    END_LARGE_TXN: Final = 650
+
     # txn/requests/check.py, and its reply
     CHECK_KEYS: Final = 570
     KEYS_CHECKED: Final = 571

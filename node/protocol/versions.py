@@ -15,6 +15,8 @@ from argosy.node.protocol.tags import Tag
 
 FIRST_VERSION: Final = 1
 VERSION_MAX: Final = 65_535
+FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
+FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments
 
 
 class VersionRange(NamedTuple):
@@ -32,8 +34,8 @@ class VersionRange(NamedTuple):
 
 
 # Each range must include the highest version of the previous release.
-WIRE_VERSIONS: Final = VersionRange(1, 1)
-CLUSTER_VERSIONS: Final = VersionRange(1, 5)
+WIRE_VERSIONS: Final = VersionRange(1, 2)
+CLUSTER_VERSIONS: Final = VersionRange(1, 6)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:
@@ -84,7 +86,7 @@ def decode_request(body: bytes) -> Any:
     except UnknownMessage as error:
         reason = (
             "a node runs an older release of Argosy than this client, and does not know its request "
-            f"({error.problem}); upgrade all nodes, and run `argosy upgrade finalize`"
+            f"({error.problem}); {FINALIZE_ADVICE}"
         )
         return UnservableRequest(Unsupported(reason))
 
@@ -95,6 +97,8 @@ class VersionGate:
     1. `version` is a version that the cluster has reached. `promised` is at least as high, and the node never again
        runs a release that lacks it. Neither decreases.
     2. `save(version, promised)` returns whether it has made them durable. They change only after that.
+    3. Below `sizes_version`, a request is also refused if `oversized_part` names a part of it that is too large. The
+       layer that knows the limits sets both.
     """
 
     def __init__(
@@ -108,6 +112,8 @@ class VersionGate:
         self.version = version
         self.promised = promised
         self._save = save
+        self.sizes_version = FIRST_VERSION
+        self.oversized_part: Callable[[Dispatchable], str] = lambda message: ""
         self._is_informed = False  # The placement driver has answered since the node started.
 
     def learn(self, version: int, target: int) -> bool:
@@ -121,19 +127,26 @@ class VersionGate:
         self.version, self.promised = version, promised
         return True
 
+    def refusal_to_send(self, message: Dispatchable) -> Unsupported | None:
+        """Return the reply to an oversized request if its target may run an earlier release, and otherwise None."""
+        if self.promised >= self.sizes_version or not (part := self.oversized_part(message)):
+            return None
+        return Unsupported(f"{part} needs cluster version {self.sizes_version}; {FINALIZE_ADVICE}")
+
     def refusal(self, message: Dispatchable) -> Unsupported | Refused | Busy | None:
         """Return the reply to a request that the cluster version does not allow, or None.
 
         The sender is told to retry if the cluster may have reached the version without this node knowing it yet.
         """
-        needed = message.since
+        needed, subject = message.since, ""
+        is_stored = message.kind not in ("query", "nearby")  # A query reaches no log, and just finds nothing.
+        if needed <= self.version < self.sizes_version and is_stored and (subject := self.oversized_part(message)):
+            needed = self.sizes_version
         if needed <= self.version:
             return None
         if isinstance(message, UnservableRequest):
             return message.refusal
-        needs = f"{type(message).__name__} needs cluster version {needed}"
+        needs = f"{subject or type(message).__name__} needs cluster version {needed}"
         if needed <= self.promised or not self._is_informed:
             return Busy(f"{needs}, which the cluster has not confirmed yet; see `argosy upgrade status`")
-        return Unsupported(
-            f"{needs}, but the cluster version is {self.version}; upgrade all nodes, and run `argosy upgrade finalize`"
-        )
+        return Unsupported(f"{needs}, but the cluster version is {self.version}; {FINALIZE_ADVICE}")

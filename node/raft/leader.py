@@ -358,7 +358,10 @@ def send_append(raft: "Raft", leader: LeaderState, progress: Progress) -> None:
         ready = raft.uncommon_ready()
         ready.snapshot_targets = [*ready.snapshot_targets, progress.member.replica_id]
     else:
-        send_entries(raft, leader, progress)
+        # Each heartbeat reply repeats a probe, so an entry that takes long to send waits until the logs match.
+        bytes_max = raft.settings.append_bytes_max
+        is_large = progress.next <= last and len(raft.log.entries[progress.next - offset - 1][2]) > bytes_max
+        send_entries(raft, leader, progress, empty=is_large)
         progress.paused = True
 
 
@@ -376,7 +379,9 @@ def send_entries(raft: "Raft", leader: LeaderState, progress: Progress, empty: b
     Its commit index is the leader's applied index (rule M2). Followers at the same index share one message object.
     """
     message = leader.cached_append
-    if message is None or empty or message.prev.index != progress.next - 1:
+    if empty:
+        message = _build_append(raft, progress.next, empty)
+    elif message is None or message.prev.index != progress.next - 1:
         message = leader.cached_append = _build_append(raft, progress.next, empty)
     raft.send(progress.member.replica_id, message)
     if message.commit > progress.sent_commit:

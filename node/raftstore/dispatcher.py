@@ -10,6 +10,7 @@ from argosy.node.base.config import (
     DEFERRED_QUERIES_MAX,
     FLUSH_RETRY_SECONDS,
     INBOX_REQUESTS_MAX,
+    LEGACY_ENTRY_BYTES_MAX,
     REQUEST_TIMEOUT_SECONDS,
 )
 from argosy.node.base.coroutine import Coro
@@ -159,9 +160,12 @@ class Dispatcher(DispatchQueues):
         Every request passes here before it is proposed, so this is where one that is too new is refused (rule UP1).
         """
         message = request.message
-        kind = message.kind
-        if message.since != FIRST_VERSION and (refusal := self._store.hooks.versions.refusal(message)) is not None:
+        kind, versions = message.kind, self._store.hooks.versions
+        is_gated = message.since != FIRST_VERSION or versions.version < versions.sizes_version
+        if is_gated and (refusal := versions.refusal(message)) is not None:
             self._store.reply(request, refusal)
+        elif is_gated and versions.version < versions.sizes_version and len(request.body) > LEGACY_ENTRY_BYTES_MAX:
+            self._store.reply(request, Busy())
         elif kind == "service":
             self._run_service(request)
         elif self.disk.active and kind == "command" and self.disk.intercept(request):

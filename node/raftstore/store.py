@@ -35,6 +35,7 @@ from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePor
 from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.protocol.requests import QueryRequest
 from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION
 from argosy.node.raft.messages import RaftMessage, Tick
 from argosy.node.raftstore.access import AccessControl
 from argosy.node.raftstore.dispatcher import Dispatcher
@@ -339,6 +340,8 @@ class Store(StoreContext):
                 self.dispatcher.dispatch(request)
 
     def _on_connected(self, event: Connected) -> None:
+        if event.wire_version < FRAGMENTS_WIRE_VERSION:
+            self.outbox.unfragmented.add(event.conn_id)
         if event.hello.role == PeerRole.NODE:
             self.outbox.on_connected(event.hello.node, event.conn_id)
             self.hooks.routes.update_pd_nodes(event.hello.routes)
@@ -452,6 +455,8 @@ class Store(StoreContext):
                     self.now,
                 )
             )
+        elif (refusal := self.hooks.versions.refusal_to_send(instruction.message)) is not None:
+            self._resumptions.append((self.coroutines.on_reply, request_id, refusal))
         else:
             body = encode(instruction.message)
             self.coroutines.record_transfer(node, len(body))

@@ -101,7 +101,7 @@ def _compact_state(path: Path, rows: int, progress: Progress) -> None:
             for name in TREES:
                 for copied in _copy_tree(source, target, name):
                     if name == ROWS_TREE:
-                        progress("copying", copied, rows)
+                        progress("copying", min(copied, rows), rows)  # A long key has several entries.
         _install(work / DATA_FILE, path)
 
 

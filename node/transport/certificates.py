@@ -13,7 +13,7 @@ from pathlib import Path
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
@@ -22,6 +22,7 @@ from argosy.node.base.errors import NodeError
 from argosy.node.base.files import write_atomic
 from argosy.node.transport.address import is_ip_literal
 
+_Key = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey  # Other tools, such as kubeadm, create RSA keys.
 _HOST_NAME = re.compile(r"(?=.{1,253}$)(\*\.)?([\w-]{1,63}\.)*[\w-]{1,63}", re.ASCII)
 
 
@@ -186,7 +187,7 @@ def _replace_certificate(path: Path, certificate: x509.Certificate) -> None:
         raise NodeError(f"cannot write {path}: {error.strerror}") from error
 
 
-def _load_authority(directory: Path) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:
+def _load_authority(directory: Path) -> tuple[x509.Certificate, _Key]:
     try:
         return x509.load_pem_x509_certificate((directory / "ca.crt").read_bytes()), _load_key(directory / "ca.key")
     except (OSError, ValueError, NodeError) as error:
@@ -208,7 +209,7 @@ def _key_usage(is_ca: bool) -> x509.KeyUsage:
     )
 
 
-def _authority_key_identifier(issuer: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> x509.AuthorityKeyIdentifier:
+def _authority_key_identifier(issuer: x509.Certificate, key: _Key) -> x509.AuthorityKeyIdentifier:
     """Return the issuer's own key identifier, which verifiers compare, or derive one if the issuer has none."""
     try:
         identifier = issuer.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
@@ -217,19 +218,17 @@ def _authority_key_identifier(issuer: x509.Certificate, key: ec.EllipticCurvePri
     return x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier)
 
 
-def _load_key(file: Path) -> ec.EllipticCurvePrivateKey:
+def _load_key(file: Path) -> _Key:
     try:
         key = serialization.load_pem_private_key(file.read_bytes(), None)
     except (OSError, TypeError, ValueError) as error:
         raise NodeError(f"cannot load the private key {file}: {error}") from error
-    if not isinstance(key, ec.EllipticCurvePrivateKey):
-        raise NodeError(f"{file} is not an elliptic curve key; choose another directory")
+    if not isinstance(key, _Key):
+        raise NodeError(f"{file} is not an elliptic curve or RSA key; choose another directory")
     return key
 
 
-def _certificate_builder(
-    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey, days: int
-) -> x509.CertificateBuilder:
+def _certificate_builder(subject: x509.Name, issuer: x509.Name, key: _Key, days: int) -> x509.CertificateBuilder:
     return (
         x509.CertificateBuilder()
         .subject_name(subject)
@@ -242,7 +241,7 @@ def _certificate_builder(
     )
 
 
-def _encode_key(key: ec.EllipticCurvePrivateKey) -> bytes:
+def _encode_key(key: _Key) -> bytes:
     return key.private_bytes(Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
 
 

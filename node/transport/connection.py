@@ -6,8 +6,9 @@ from argosy.node.base.config import OUTBOX_BYTES_MAX
 from argosy.node.base.errors import Malformed, VersionMismatch
 from argosy.node.base.permissions import DIRECTORY_OWNER, NODE_CERTIFICATE
 from argosy.node.protocol.events import FrameKind, Hello
-from argosy.node.transport.frame import FrameDecoder, encode_frame
+from argosy.node.transport.frame import FRAGMENT_BYTES, FrameDecoder, encode_fragment, encode_frame, encode_payload
 from argosy.node.transport.handshake import HELLO_BYTES_MAX
+from argosy.node.transport.large_messages import LargeMessageQueue
 
 if TYPE_CHECKING:
     from argosy.node.transport.tls import TlsPipe
@@ -22,9 +23,11 @@ class Connection:
     1. `established` means that the handshake is complete. `hello` is then the peer's Hello.
     2. `socket` is None before a dial has created it and after the connection is closed. No I/O happens then.
     3. Unencrypted frames wait in `outbox`. The unsent rest of an earlier write is in `backlog`, and is sent first.
+    4. `large` is None below wire version 2. Each write takes the whole outbox, and then one fragment from `large`.
     """
 
     __slots__ = (
+        "_large_rest",
         "address",
         "backlog",
         "conn_id",
@@ -36,6 +39,7 @@ class Connection:
         "established_at",
         "hello",
         "is_local_client",
+        "large",
         "last_sent_at",
         "node",
         "outbound",
@@ -65,6 +69,8 @@ class Connection:
         self.decoder = FrameDecoder(kinds, HELLO_BYTES_MAX, single_frame=True)
         self.outbox: list[bytes] = []
         self.outbox_bytes = 0
+        self.large: LargeMessageQueue | None = None
+        self._large_rest: memoryview | None = None  # The unsent part of the first large message, once it is encoded.
         self.backlog: bytes | memoryview = b""
         self.write_events = 0  # The selector events to wait for while there are unsent bytes, or 0.
         self.last_sent_at = 0.0  # The time at which the kernel last accepted bytes.
@@ -76,13 +82,15 @@ class Connection:
         self.outbox_bytes += len(frame)
 
     def is_full(self) -> bool:
-        """Return whether the unsent bytes exceed OUTBOX_BYTES_MAX."""
-        return self.outbox_bytes + len(self.backlog) > OUTBOX_BYTES_MAX
+        """Return whether the unsent bytes exceed OUTBOX_BYTES_MAX. Large messages to a node have their own limit."""
+        large = 0 if self.large is None or self.node else self.large.size
+        return self.outbox_bytes + len(self.backlog) + large > OUTBOX_BYTES_MAX
 
     def unsent_bytes(self) -> int:
         """Return the memory that unsent bytes occupy. A partly sent buffer counts in full, because it is kept whole."""
         backlog = self.backlog
-        return self.outbox_bytes + len(cast(bytes, backlog.obj) if isinstance(backlog, memoryview) else backlog)
+        queued = self.outbox_bytes + (0 if self.large is None else self.large.size)
+        return queued + len(cast(bytes, backlog.obj) if isinstance(backlog, memoryview) else backlog)
 
     def peer_may_be_node(self) -> bool:
         """Return whether the peer may act as a node, which requires TCP, and with TLS a node certificate."""
@@ -126,7 +134,7 @@ class Connection:
             self.last_sent_at = now
         if sent == len(backlog):
             self.backlog = b""
-            return bool(self.outbox)
+            return bool(self.outbox) or (self.large is not None and len(self.large) > 0)
         self.backlog = memoryview(backlog)[sent:]
         return True
 
@@ -135,6 +143,8 @@ class Connection:
         outbox, tls = self.outbox, self.tls
         if tls is not None and not tls.established:
             return tls.outgoing()
+        if self.large is not None and len(self.large):
+            self._enqueue_fragments(self.large)
         plain = outbox[0] if len(outbox) == 1 else b"".join(outbox)
         outbox.clear()
         self.outbox_bytes = 0
@@ -145,6 +155,17 @@ class Connection:
             tls.send(plain[start : start + ENCRYPT_CHUNK_BYTES])
             parts.append(tls.outgoing())
         return b"".join(parts)
+
+    def _enqueue_fragments(self, large: LargeMessageQueue) -> None:
+        """Move about one fragment's bytes of the large messages into the outbox."""
+        limit = self.outbox_bytes + FRAGMENT_BYTES
+        while len(large) and self.outbox_bytes < limit:
+            kind, payload = large.first()
+            frame, rest = encode_fragment(kind, self._large_rest or memoryview(encode_payload(kind, payload)))
+            self.enqueue(frame)
+            self._large_rest = rest or None
+            if not rest:
+                large.remove_first()
 
     def try_flush(self) -> None:
         """Try once to send the pending bytes, and ignore errors."""

@@ -15,7 +15,7 @@ from typing import Any, Final
 from zlib import crc32
 
 from argosy.node.base.codec import UInt, decode_plain, encode, encode_plain, typed_decoder
-from argosy.node.base.config import FRAME_BYTES_MAX, OUTBOX_BYTES_MAX
+from argosy.node.base.config import FRAME_BYTES_MAX, MESSAGE_BYTES_MAX, OUTBOX_BYTES_MAX
 from argosy.node.base.errors import Malformed, VersionMismatch
 from argosy.node.protocol.events import RAFT, REQUESTS, FrameKind
 from argosy.node.protocol.raft_codec import RaftRow
@@ -24,6 +24,8 @@ from argosy.node.protocol.raft_codec import RaftRow
 # Releases that could not negotiate have lower numbers with the same upper four bits.
 VERSION: Final = 0xAA
 HEADER: Final = Struct(">BBII")
+FRAGMENT: Final = int(FrameKind.FRAGMENT)
+FRAGMENT_BYTES: Final = 256 << 10
 RAFT_ROWS_PER_FRAME: Final = 32  # Longer lists of rows are encoded in parts of this size.
 # A client's REQUESTS frame of this size stays undecoded until it is admitted. It may hold hundreds of small requests,
 # and under heavy overload, decoding them only to reject them would take a third of the node's time.
@@ -85,6 +87,12 @@ def _encode_raft_rows(rows: Any) -> list[bytes]:
     return frames
 
 
+def encode_fragment(kind: int, body: memoryview) -> tuple[bytes, memoryview]:
+    """Return the next FRAGMENT frame of an encoded payload, and the rest of that payload."""
+    rest = body[FRAGMENT_BYTES:]
+    return _add_header(FRAGMENT, bytes((0 if rest else kind,)) + body[:FRAGMENT_BYTES]), rest
+
+
 def encode_payload(kind: int, payload: Any) -> bytes:
     """Encode a payload without a header."""
     return encode(payload) if kind in _DECODERS else encode_plain(payload)
@@ -108,7 +116,7 @@ class FrameDecoder:
     2. After `Malformed` the stream cannot be decoded further, and its connection must be closed.
     """
 
-    __slots__ = ("_buffer", "_needed_bytes", "defer_batches", "kinds", "limit", "single_frame")
+    __slots__ = ("_buffer", "_needed_bytes", "defer_batches", "fragments", "kinds", "limit", "single_frame")
 
     def __init__(
         self, kinds: Iterable[int] = tuple(FrameKind), limit: int = FRAME_BYTES_MAX, single_frame: bool = False
@@ -118,6 +126,7 @@ class FrameDecoder:
         self.limit = limit
         self.single_frame = single_frame
         self.defer_batches = False  # Whether a batch of requests is returned as undecoded bytes.
+        self.fragments = bytearray()  # The part of a large payload that has arrived.
         self._buffer = bytearray()
         self._needed_bytes = HEADER.size
 
@@ -149,13 +158,29 @@ class FrameDecoder:
             if crc32(body, kind) != checksum:
                 raise Malformed(f"checksum mismatch in a frame of kind {kind} with {length} bytes")
             deferred = self.defer_batches and kind == REQUESTS and BATCH_BYTES_MIN <= length <= BATCH_BYTES_MAX
-            frames.append((kind, bytes(body) if deferred else decode_payload(kind, body)))
+            if kind == FRAGMENT:
+                frames += self._reassemble(body)
+            else:
+                frames.append((kind, bytes(body) if deferred else decode_payload(kind, body)))
             start = end
             if self.single_frame:
                 break
         if start < size:
             self._buffer = bytearray(view[start:])
         return frames
+
+    def _reassemble(self, fragment: memoryview) -> list[tuple[int, Any]]:
+        """Add a fragment, and return the frame that it completes, if any."""
+        if len(fragment) < 2 or len(self.fragments) + len(fragment) > MESSAGE_BYTES_MAX:
+            raise Malformed(f"a fragment is empty, or its message exceeds the limit of {MESSAGE_BYTES_MAX} bytes")
+        kind = fragment[0]
+        self.fragments += fragment[1:]
+        if not kind:
+            return []
+        if kind not in self.kinds or kind not in _DECODERS:
+            raise Malformed(f"unexpected fragments of kind {kind}")
+        body, self.fragments = self.fragments, bytearray()
+        return [(kind, decode_payload(kind, memoryview(body)))]
 
     def _header_error(self, version: int, kind: int, length: int) -> Malformed:
         if version >> 4 != VERSION >> 4:

@@ -5,7 +5,7 @@ wire versions, and both use the highest that they share. Fields that a later rel
 """
 
 from argosy.node.protocol.events import FrameKind, Hello, PeerRole
-from argosy.node.protocol.versions import VersionRange
+from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION, VersionRange
 
 HELLO_BYTES_MAX = 64 << 10  # The limit of a frame during the handshake.
 SIMULTANEOUS_DIAL_SECONDS = 2.0  # Two connections established within this time count as simultaneous dials.
@@ -95,8 +95,10 @@ def is_misdirected(local: Hello, remote: Hello) -> bool:
 def allowed_kinds(local: Hello, remote: Hello) -> frozenset[int]:
     """Return the frame kinds that the peer may send on an established connection."""
     if remote.role == PeerRole.CLIENT:
-        return FROM_CLIENT_KINDS
-    return TO_CLIENT_KINDS if local.role == PeerRole.CLIENT else NODE_KINDS
+        kinds = FROM_CLIENT_KINDS
+    else:
+        kinds = TO_CLIENT_KINDS if local.role == PeerRole.CLIENT else NODE_KINDS
+    return kinds | {FrameKind.FRAGMENT} if negotiate(local, remote) >= FRAGMENTS_WIRE_VERSION else kinds
 
 
 def _check_inbound(local: Hello, remote: Hello) -> str | None:

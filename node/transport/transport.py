@@ -47,6 +47,7 @@ from argosy.node.transport.handshake import (
     prefer_new_connection,
 )
 from argosy.node.transport.heartbeat import reason_to_close
+from argosy.node.transport.large_messages import LargeMessageQueue
 from argosy.node.transport.local_socket import LocalListener, connect_local
 from argosy.node.transport.sockets import (
     READ,
@@ -402,6 +403,8 @@ class Transport:
             self._clients.add(conn.conn_id)
             conn.decoder.defer_batches = True
         conn.decoder.finish_handshake(allowed_kinds(local, remote))
+        if FrameKind.FRAGMENT in conn.decoder.kinds:
+            conn.large = LargeMessageQueue()
         user = conn.client_user() if remote.role == PeerRole.CLIENT else ""
         self._events.append(Connected(conn.conn_id, remote, user, negotiate(local, remote)))
 
@@ -427,7 +430,7 @@ class Transport:
                 frames = conn.decoder.feed(received) if conn.tls is None else conn.decode_frames(received)
                 for kind, payload in frames:
                     self._events.append(Frame(conn.conn_id, kind, payload))
-                if not frames:
+                if not frames or conn.decoder.fragments:
                     self.large_frame_at = self._now
                     self._events.append(PartialFrame(conn.conn_id))
             else:
@@ -466,7 +469,8 @@ class Transport:
             self._drop(conn, reason)
             return False
         try:
-            for frame in encode_frames(kind, payload):
+            rest = payload if conn.large is None else conn.large.divert(kind, payload)
+            for frame in () if rest is None else encode_frames(kind, rest):
                 conn.enqueue(frame)
         except ValueError as error:
             self._drop(conn, str(error))
@@ -506,7 +510,7 @@ class Transport:
 
     def _write(self, conn: Connection) -> None:
         """Write once, and wait for the socket to become writable if bytes remain."""
-        if conn.outbox_bytes > RECEIVED_BYTES_MAX:
+        if conn.outbox_bytes > RECEIVED_BYTES_MAX or (conn.large is not None and conn.large.size):
             self.large_frame_at = self._now
         try:
             has_more = conn.write(self._now)

@@ -4,5 +4,6 @@
 - `descriptor`: range and replica descriptors.
 - `keys`: key spaces, the order-preserving key encoding, and row suffixes.
 - `messages`: the routing errors of a range, and the wire form of an intent.
+- `sizes`: the lower size limits that hold until cluster version 6.
 - `timestamp`: the layout of a timestamp.
 """

@@ -4,17 +4,18 @@ from typing import Final
 
 from argosy.node.base.config import ENTRY_BYTES_MAX
 
-KEY_BYTES_MAX: Final = 400  # an escaped user key, without its key space byte and terminator
-KEY_BYTES_LMDB_MAX: Final = 511
-ROW_OVERHEAD_BYTES: Final = 1 + 2 + 18  # key space byte, terminator and the longest suffix
+SIZES_VERSION: Final = 6  # the cluster version that has long keys, large values and large transactions
+KEY_BYTES_MAX: Final = 4_096  # a user key, without its key space byte
+LEGACY_KEY_BYTES_MAX: Final = 400  # the limit below SIZES_VERSION, in which a zero byte counts twice
 TXN_ID_BYTES: Final = 16
-VALUE_BYTES_MAX: Final = 1 << 20
+VALUE_BYTES_MAX: Final = 16 << 20
+LEGACY_VALUE_BYTES_MAX: Final = 1 << 20  # the limit below SIZES_VERSION
 
 SCAN_ROWS_MAX: Final = 4_096  # rows in one reply
 SCAN_BYTES_MAX: Final = 1 << 20  # keys and values in one reply; a larger row is returned alone
 SCAN_KEYS_VISITED_MAX: Final = 8_192  # keys visited for one reply, including deleted ones
 READ_KEYS_MAX: Final = 4_096  # keys in one request
-# A reply may exceed this many bytes of values by one value. Two values are always returned together.
+# A reply may exceed this many bytes of values by one value.
 READ_BYTES_MAX: Final = 4 << 20
 
 # A pin lasts for this many timestamps (rule R5). A later release may raise the number only under a new request.
@@ -44,5 +45,4 @@ COMMAND_WORK: Final = 8  # for each replica to log a command
 ROW_WORK: Final = 4  # for each replica to write a row
 COMMAND_BYTES_PER_WORK: Final = 256
 
-assert KEY_BYTES_MAX + ROW_OVERHEAD_BYTES <= KEY_BYTES_LMDB_MAX, "the longest row key must fit in an LMDB key"
-assert VALUE_BYTES_MAX * 2 < ENTRY_BYTES_MAX, "a log entry must fit the largest value with its key and header"
+assert VALUE_BYTES_MAX + (6 << 20) < ENTRY_BYTES_MAX, "a log entry must fit the largest value and a primary's key list"

@@ -39,6 +39,11 @@ class RangeDescriptor(Message, frozen=True, tag=Tag.RANGE_DESCRIPTOR):
         """The pair that orders all descriptors of one group. Requests carry only the range version (rule M1)."""
         return self.range_version, self.configuration_version
 
+    @property
+    def longest_bound(self) -> bytes:
+        """The longer of the two bounds, whose `key_weight` stands for that of the descriptor."""
+        return max(self.start, self.end, key=len)
+
     def __str__(self) -> str:
         nodes = " ".join(f"n{each.node}" + ("" if each.is_voter else "?") for each in self.replicas)
         epoch = f"v{self.range_version}.{self.configuration_version}"

@@ -10,7 +10,7 @@ from struct import Struct
 from typing import Final
 
 from argosy.node.base.terminal import escape_control_chars
-from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.ranges.base.config import KEY_BYTES_MAX, LEGACY_KEY_BYTES_MAX
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 
 SYSTEM_SPACE: Final = b"\x01"
@@ -47,9 +47,10 @@ VERSION_KIND: Final = 3
 INTENT_SUFFIX: Final = b"\x01"
 TXN_RECORD_SUFFIX: Final = b"\x02\x01"  # followed by the transaction id
 ROLLBACK_SUFFIX: Final = b"\x02\x02"  # followed by the transaction id
+SPAN_RECORD_SUFFIX: Final = b"\x02\x03"  # followed by the transaction id
 VERSION_SUFFIX: Final = b"\x03"  # followed by the inverted commit timestamp
 
-SHORT_KEY_BYTES_MAX: Final = KEY_BYTES_MAX // 2  # a key this short is valid even if every byte is escaped
+HEAVY_KEY_BYTES: Final = 512  # A shorter key has a `key_weight` of 1.
 
 _VERSION_SUFFIX_FORMAT: Final = Struct(">BQ")
 
@@ -81,8 +82,32 @@ def is_pinnable(key: bytes) -> bool:
 
 
 def is_valid_key(key: bytes) -> bool:
-    """Return whether a range key is non-empty and, escaped and without its key space byte, within `KEY_BYTES_MAX`."""
-    return 0 < len(key) <= KEY_BYTES_MAX + 1 and len(key) + key.count(0) <= KEY_BYTES_MAX + 1
+    """Return whether a range key is non-empty and, without its key space byte, within `KEY_BYTES_MAX`."""
+    return 0 < len(key) <= KEY_BYTES_MAX + 1
+
+
+def is_legacy_key(key: bytes) -> bool:
+    """Return whether a range key is within the limit that holds below cluster version 6."""
+    return len(key) + key.count(0) <= LEGACY_KEY_BYTES_MAX + 1
+
+
+def key_weight(key: bytes) -> int:
+    """Return for how many keys a key or a prefix counts in a limit on their number, which then bounds bytes and work.
+
+    Every legacy key has the weight 1, so replicas of earlier releases divide a command's work at the same keys.
+    """
+    return 1 + 4 * (len(key) // HEAVY_KEY_BYTES)
+
+
+def count_fitting(keys: Iterable[bytes], weight_max: int) -> int:
+    """Return how many of the first keys fit into a total `key_weight`. That is at least one, if there is one."""
+    count = 0
+    for key in keys:
+        weight_max -= key_weight(key)
+        if weight_max < 0 and count:
+            break
+        count += 1
+    return count
 
 
 def is_valid_bound(bound: bytes) -> bool:

@@ -44,6 +44,9 @@ class Intent(Message, frozen=True, tag=Tag.INTENT):
     `priority` is the `start_ts` of the transaction's first attempt. `commit_ts` is the provisional commit timestamp of
     this key. On the primary key, `write_keys` is the whole write set, and `reads_in_write_set` is True if the
     transaction read nothing outside it. On other keys they are empty and False.
+
+    The intents of a transaction that `is_large` list no write set (rule B2). A request that waits for one may put the
+    keys that it needs resolved into `write_keys`.
     """
 
     key: bytes
@@ -54,3 +57,4 @@ class Intent(Message, frozen=True, tag=Tag.INTENT):
     primary: bytes
     write_keys: tuple[bytes, ...]
     reads_in_write_set: bool
+    is_large: bool = False

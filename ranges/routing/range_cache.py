@@ -17,7 +17,7 @@ def key_before(end: bytes) -> bytes:
     """Return a key in the range that holds the keys just below `end`. No range can start between the two."""
     if end[-1:] == b"\x00":
         return end[:-1]
-    return end[:-1] + bytes((end[-1] - 1,)) + b"\xff" * (KEY_BYTES_MAX + 2)
+    return end[:-1] + bytes((end[-1] - 1,)) + b"\xff" * (KEY_BYTES_MAX + 2 - len(end))
 
 
 class RangeCache:

@@ -1,8 +1,8 @@
 """MVCC storage of a range: versions, intents, transaction records and rollback records in the node's state store.
 
-The rows of a key sort in this order: the intent, transaction records, rollback records, and then the versions, newest
-first. A key can have thousands of records, because they are retained as long as old versions are. Lookups for anything
-else therefore seek past them.
+The rows of a key sort in this order: the intent, transaction records, rollback records, span records, and then the
+versions, newest first. A key can have thousands of records, because they are retained as long as old versions are.
+Lookups for anything else therefore seek past them.
 
 In this module, `prefix`, `first` and `last` are encoded keys (see `ranges/base/keys.py`).
 """
@@ -12,12 +12,15 @@ from itertools import chain, islice
 from struct import Struct
 from typing import Final, NamedTuple
 
+from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.protocol.state_machine import StateView
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import (
+    HEAVY_KEY_BYTES,
     INTENT_KIND,
     INTENT_SUFFIX,
     ROLLBACK_SUFFIX,
+    SPAN_RECORD_SUFFIX,
     TXN_RECORD_SUFFIX,
     VERSION_KIND,
     VERSION_SUFFIX,
@@ -25,11 +28,13 @@ from argosy.ranges.base.keys import (
     encode_key,
     encode_keys,
     encoded_key_end,
+    key_weight,
     version_commit_ts,
     version_suffix,
 )
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.ranges.state.large_txns import REMEMBERED_TXNS_MAX, CommitBound
 from argosy.ranges.state.observer import WriteObserver
 from argosy.ranges.state.span_cache import CachedSpan, SpanCache
 
@@ -41,13 +46,18 @@ _TXN_RECORD: Final = Struct(">QQ")  # start_ts, commit_ts (0 if aborted)
 _ROLLBACK_RECORD: Final = Struct(">Q")  # start_ts
 _INTENT_COMMIT_TS: Final = slice(32, 40)
 _INTENT_START_TS: Final = slice(16, 24)
+_INTENT_FLAGS: Final = 40
 _FLAG_DELETED: Final = 1
 _FLAG_READS_IN_WRITE_SET: Final = 2
+_FLAG_LARGE: Final = 4
 _LIVE: Final = b"\x00"  # a version is _LIVE or _TOMBSTONE, then the transaction id and the value
 _TOMBSTONE: Final = b"\x01"
 VERSION_TXN_ID: Final = slice(1, 1 + TXN_ID_BYTES)
 VERSION_VALUE: Final = slice(1 + TXN_ID_BYTES, None)
 ROWS_BEFORE_SEEK: Final = 8  # rows of one key to step over before a new seek is cheaper
+BLOCKED: Final = -1  # a result of `MvccStorage.visible_ts`
+REFRESHING_TXNS_MAX: Final = 4  # large transactions whose refreshes a replica remembers
+REFRESHED_SPANS_FEW: Final = 64  # Beyond this number, only spans with at least as many keys are remembered.
 
 
 def intent_commit_ts(row: bytes) -> int:
@@ -70,9 +80,8 @@ def decode_intent(key: bytes, row: bytes) -> Intent:
         length = _KEY_LENGTH.unpack_from(row, offset)[0]
         keys.append(row[offset + 2 : offset + 2 + length])
         offset += 2 + length
-    return Intent(
-        key, txn_id, start_ts, priority, commit_ts, primary, tuple(keys), bool(flags & _FLAG_READS_IN_WRITE_SET)
-    )
+    reads_in_write_set, is_large = bool(flags & _FLAG_READS_IN_WRITE_SET), bool(flags & _FLAG_LARGE)
+    return Intent(key, txn_id, start_ts, priority, commit_ts, primary, tuple(keys), reads_in_write_set, is_large)
 
 
 def _encode_intent(intent: Intent, value: bytes | None) -> bytes:
@@ -83,7 +92,7 @@ def _encode_intent(intent: Intent, value: bytes | None) -> bytes:
             intent.start_ts,
             intent.priority,
             intent.commit_ts,
-            flags,
+            flags | (_FLAG_LARGE if intent.is_large else 0),
             len(intent.primary),
             len(intent.write_keys),
         ),
@@ -103,6 +112,13 @@ def _intent_value(row: bytes) -> bytes | None:
     for _ in range(count):
         offset += 2 + _KEY_LENGTH.unpack_from(row, offset)[0]
     return row[offset:]
+
+
+def _report_intent(observer: WriteObserver, key: bytes, sample: Intent) -> None:
+    if sample.is_large:
+        observer.on_large_intent(key, sample)
+    else:
+        observer.on_intent(key, sample.commit_ts, sample.txn_id)
 
 
 class RefreshResult(NamedTuple):
@@ -131,9 +147,22 @@ class MvccStorage:
     - `_unchanged` holds spans that long scans have read, and `_deleted` those in which no key has a value. `_counted`
       holds unchanged spans with the number of their values. Each is None until it is needed, and `_caches` lists the
       others. Whoever changes the range's span, or replaces its rows, calls `forget_spans`.
+    - `_refreshed` holds, for a few large transactions, the spans in which no other transaction has written (rule B5).
+    - `commit_bounds` holds what pushes have shown of large transactions, by id. It differs between replicas, so only
+      queries may depend on it (rule B4).
     """
 
-    __slots__ = ("_caches", "_counted", "_deleted", "_unchanged", "observer", "size", "view")
+    __slots__ = (
+        "_caches",
+        "_counted",
+        "_deleted",
+        "_refreshed",
+        "_unchanged",
+        "commit_bounds",
+        "observer",
+        "size",
+        "view",
+    )
 
     def __init__(self, view: StateView) -> None:
         self.view = view
@@ -142,7 +171,9 @@ class MvccStorage:
         self._deleted: SpanCache | None = None
         self._unchanged: SpanCache | None = None
         self._counted: SpanCache | None = None
+        self._refreshed: dict[bytes, SpanCache] | None = None
         self._caches: tuple[SpanCache, ...] = ()
+        self.commit_bounds: dict[bytes, CommitBound] | None = None
 
     # -- point lookups -----------------------------------------------------------------------------------------------
 
@@ -250,11 +281,48 @@ class MvccStorage:
         suffix, row = first
         if suffix[0] == VERSION_KIND and suffix >= seek:  # the common case needs no second lookup
             return None, (None if row[0] else row[VERSION_VALUE])
-        if suffix[0] == INTENT_KIND and intent_commit_ts(row) <= read_ts:
-            return row, None
+        if suffix[0] == INTENT_KIND and (visible_ts := self.visible_ts(row, read_ts)):
+            return (row, None) if visible_ts == BLOCKED else (None, _intent_value(row))
         for _, row in self.view.rows(prefix, seek):
             return None, (None if row[0] else row[VERSION_VALUE])
         return None, None
+
+    def visible_ts(self, row: bytes, read_ts: int) -> int:
+        """Return the timestamp at which a query at `read_ts` sees an intent row, 0 if it does not, or BLOCKED."""
+        if intent_commit_ts(row) > read_ts:
+            return 0
+        bound = None if self.commit_bounds is None else self.commit_bounds.get(row[:TXN_ID_BYTES])
+        if bound is None:
+            return BLOCKED
+        lowest_ts, is_committed = bound
+        return 0 if lowest_ts > read_ts else lowest_ts if is_committed else BLOCKED
+
+    def refreshed_ts(self, row: bytes, read_ts: int, txn_id: bytes, is_query: bool) -> int:
+        """Return `visible_ts` for a refresh by `txn_id`. A command must not use the commit bounds."""
+        if row[:TXN_ID_BYTES] == txn_id or intent_commit_ts(row) > read_ts:
+            return 0
+        return self.visible_ts(row, read_ts) if is_query else BLOCKED
+
+    def committed_intent(self, prefix: bytes, read_ts: int) -> tuple[bytes | None, int]:
+        """Return the value and the timestamp of an intent that a query at `read_ts` sees (rule B4), or (None, 0)."""
+        row = None if self.commit_bounds is None else self.view.get(prefix, INTENT_SUFFIX)
+        if row is None or (commit_ts := self.visible_ts(row, read_ts)) <= 0:
+            return None, 0
+        return _intent_value(row), commit_ts
+
+    def visible_version(self, prefix: bytes, read_ts: int) -> int:
+        """Return the version of the value that a query at `read_ts` sees, which may be that of an intent, or 0."""
+        value, intent_ts = self.committed_intent(prefix, read_ts)
+        if intent_ts:
+            return 0 if value is None else intent_ts
+        return self.get_versioned(prefix, read_ts)[1]
+
+    def note_commit_bound(self, txn_id: bytes, bound: CommitBound) -> None:
+        """Let queries pass or read the intents of a large transaction."""
+        bounds = self.commit_bounds = self.commit_bounds or {}
+        bounds[txn_id] = max(bound, bounds.pop(txn_id, bound))
+        if len(bounds) > REMEMBERED_TXNS_MAX:
+            del bounds[next(iter(bounds))]
 
     def get_versioned(self, prefix: bytes, read_ts: int) -> tuple[bytes | None, int]:
         """Return the committed value at `read_ts` and its timestamp, or (None, 0) if the key is absent (rule K1)."""
@@ -335,6 +403,7 @@ class MvccStorage:
     def forget_spans(self) -> None:
         """Drop what scans have noted."""
         self._deleted = self._unchanged = self._counted = None
+        self._refreshed = None
         self._caches = ()
 
     def _exclude(self, prefix: bytes) -> None:
@@ -343,23 +412,56 @@ class MvccStorage:
             cache.exclude(prefix, encoded_key_end(prefix))
 
     def refresh_span(
-        self, start: bytes, end: bytes, start_ts: int, read_ts: int, txn_id: bytes, limit: int
+        self, start: bytes, end: bytes, start_ts: int, read_ts: int, txn_id: bytes, limit: int, is_query: bool = False
     ) -> RefreshResult:
         """Check up to `limit` keys of [start, end) for other transactions' writes in (start_ts, read_ts]."""
         changed_key, keys_scanned = None, 0
         start_suffix = version_suffix(start_ts)
         for prefix, suffix, row in self._scan_changed(encode_key(start), encode_key(end), start_ts):
-            if keys_scanned == limit:
+            if keys_scanned >= limit:
                 return RefreshResult(None, changed_key, decode_key(prefix), keys_scanned)
-            keys_scanned += 1
+            keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
             if suffix[0] == VERSION_KIND and suffix >= start_suffix:
                 continue  # the newest version is at or below start_ts
+            if suffix[0] == INTENT_KIND and row[_INTENT_FLAGS] & _FLAG_LARGE and row.startswith(txn_id):
+                continue  # the prewrite has checked this key
             key = decode_key(prefix)
-            if suffix[0] == INTENT_KIND and row[:TXN_ID_BYTES] != txn_id and intent_commit_ts(row) <= read_ts:
+            intent_ts = self.refreshed_ts(row, read_ts, txn_id, is_query) if suffix[0] == INTENT_KIND else 0
+            if intent_ts == BLOCKED:
                 return RefreshResult(decode_intent(key, row), changed_key, None, keys_scanned)
-            if changed_key is None and self.has_changed(key, start_ts, read_ts, txn_id):
+            if changed_key is None and (intent_ts > start_ts or self.has_changed(key, start_ts, read_ts, txn_id)):
                 changed_key = key
         return RefreshResult(None, changed_key, None, keys_scanned)
+
+    def refresh_span_again(
+        self, start: bytes, end: bytes, start_ts: int, read_ts: int, txn_id: bytes, limit: int
+    ) -> RefreshResult:
+        """Answer like `refresh_span`, but skip what an earlier call for `txn_id` has found free of others' writes."""
+        cache = self._refreshes_of(txn_id)
+        gap = next(cache.gaps(encode_key(start), encode_key(end), start_ts, False), None)
+        if gap is None:
+            return RefreshResult()
+        first, last = decode_key(gap[0]), decode_key(gap[1])
+        result = self.refresh_span(first, last, start_ts, TIMESTAMP_MAX, txn_id, limit)
+        if result.intent is not None or result.changed_key is not None:
+            result = self.refresh_span(first, last, start_ts, read_ts, txn_id, limit, True)
+        elif result.keys_scanned >= REFRESHED_SPANS_FEW or cache.span_count < REFRESHED_SPANS_FEW:
+            cache.add(CachedSpan(gap[0], encode_key(result.resume_key or last), start_ts, 0))
+        resume_key = result.resume_key or (last if last < end else None)
+        return RefreshResult(result.intent, result.changed_key, resume_key, result.keys_scanned)
+
+    def _refreshes_of(self, txn_id: bytes) -> SpanCache:
+        refreshed = self._refreshed = self._refreshed or {}
+        if txn_id not in refreshed:
+            refreshed[txn_id] = self._new_cache()
+            if len(refreshed) > REFRESHING_TXNS_MAX:
+                self.forget_refreshes(next(iter(refreshed)))
+        return refreshed[txn_id]
+
+    def forget_refreshes(self, txn_id: bytes) -> None:
+        """Drop what `refresh_span_again` has noted for a transaction."""
+        if self._refreshed is not None and (cache := self._refreshed.pop(txn_id, None)) is not None:
+            self._caches = tuple([each for each in self._caches if each is not cache])
 
     def gc_candidates(self, first: bytes, last: bytes, limit: int) -> tuple[list[bytes], bytes | None]:
         """Scan up to `limit` keys, and return the prefixes that may have garbage and the prefix to resume at, if any.
@@ -367,13 +469,20 @@ class MvccStorage:
         Most keys have a single live version, and are ruled out without a lookup of their own.
         """
         multi_row: set[bytes] = set()
-        first_rows = list(islice(self.scan_keys(first, last, multi_row=multi_row), limit + 1))
+        first_rows: list[tuple[bytes, bytes, bytes]] = []
+        resume_prefix = None
+        for first_row in self.scan_keys(first, last, multi_row=multi_row):
+            if limit <= 0:
+                resume_prefix = first_row[0]
+                break
+            first_rows.append(first_row)
+            limit -= key_weight(first_row[0])
         candidates = [
             prefix
-            for prefix, suffix, row in first_rows[:limit]
+            for prefix, suffix, row in first_rows
             if prefix in multi_row or suffix[0] != VERSION_KIND or row[:1] == _TOMBSTONE
         ]
-        return candidates, first_rows[limit][0] if len(first_rows) > limit else None
+        return candidates, resume_prefix
 
     def max_timestamp(self, first: bytes, last: bytes) -> int:
         """Return the largest timestamp in any row of [first, last). This reads all of the rows."""
@@ -384,6 +493,8 @@ class MvccStorage:
                 max_ts = max(max_ts, version_commit_ts(suffix))
             elif kind == INTENT_KIND:
                 max_ts = max(max_ts, intent_start_ts(row), intent_commit_ts(row))
+            elif suffix.startswith(SPAN_RECORD_SUFFIX):
+                max_ts = max(max_ts, int.from_bytes(row[:8], "big"))
             else:  # a transaction record or rollback record, which holds only timestamps
                 max_ts = max(
                     max_ts, *(int.from_bytes(row[offset : offset + 8], "big") for offset in range(0, len(row), 8))
@@ -420,7 +531,7 @@ class MvccStorage:
         if self._caches:
             self._exclude(prefix)
         if self.observer is not None:
-            self.observer.on_intent(intent.key, intent.commit_ts, intent.txn_id)
+            _report_intent(self.observer, intent.key, intent)
 
     def put_intents(self, first: Intent, keys: list[bytes], values: list[bytes | None]) -> None:
         """Write an intent like `first` on each of the ascending keys, none of which is the primary."""
@@ -428,7 +539,7 @@ class MvccStorage:
         self._put_many(encode_keys(keys), INTENT_SUFFIX, [deletion if each is None else live + each for each in values])
         if self.observer is not None:
             for key in keys:
-                self.observer.on_intent(key, first.commit_ts, first.txn_id)
+                _report_intent(self.observer, key, first)
 
     def resolve_intent(self, key: bytes, txn_id: bytes, commit_ts: int) -> bool:
         """Commit the transaction's intent at `commit_ts`, or remove it if that is 0. Returns whether it existed."""
@@ -484,6 +595,27 @@ class MvccStorage:
         if self.view.get(encode_key(key), ROLLBACK_SUFFIX + txn_id) is None:
             self._put(encode_key(key), ROLLBACK_SUFFIX + txn_id, _ROLLBACK_RECORD.pack(start_ts))
 
+    def put_span_record(
+        self, primary: bytes, txn_id: bytes, start_ts: int, spans: tuple[tuple[bytes, bytes], ...]
+    ) -> None:
+        """Write the record of the spans in which a large transaction may have intents (rule B1)."""
+        self._put(encode_key(primary), SPAN_RECORD_SUFFIX + txn_id, start_ts.to_bytes(8, "big") + encode_plain(spans))
+
+    def has_span_record(self, primary: bytes, txn_id: bytes) -> bool:
+        """Return whether a large transaction has begun, and its intents are not known to be resolved."""
+        return self.view.get(encode_key(primary), SPAN_RECORD_SUFFIX + txn_id) is not None
+
+    def get_span_record(self, primary: bytes, txn_id: bytes) -> tuple[tuple[bytes, bytes], ...]:
+        """Return the spans of a large transaction, or none if it has no span record."""
+        row = self.view.get(encode_key(primary), SPAN_RECORD_SUFFIX + txn_id)
+        return () if row is None else tuple([(start, end) for start, end in decode_plain(row[8:])])
+
+    def delete_span_record(self, primary: bytes, txn_id: bytes) -> None:
+        """Remove the span record of a large transaction, if it has one."""
+        prefix, suffix = encode_key(primary), SPAN_RECORD_SUFFIX + txn_id
+        if (row := self.view.get(prefix, suffix)) is not None:
+            self._delete(prefix, suffix, row)
+
     def collect_garbage(self, prefix: bytes, safe_point: int, limit: int) -> tuple[int, bool]:
         """Delete about `limit` of a key's expired rows at most (rule F5). Returns (rows deleted, whether it is done).
 
@@ -508,7 +640,7 @@ class MvccStorage:
         return len(garbage), not more
 
     def _expired_records(self, prefix: bytes, safe_point: int) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the key's transaction records and rollback records whose `start_ts` is at or below `safe_point`."""
+        """Yield the key's records of all three kinds whose `start_ts` is at or below `safe_point`."""
         for suffix, row in self.view.rows(prefix, TXN_RECORD_SUFFIX):
             if suffix[0] == VERSION_KIND:
                 return

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from argosy.node.protocol.state_machine import Answer, Wait
+from argosy.ranges.base.messages import Intent
 
 KeyWrite = tuple[bytes, bytes | None] | tuple[bytes, bytes | None, bool]  # a key, and its value or None for a delete
 
@@ -30,6 +31,10 @@ class WriteObserver:
 
     def on_intent(self, key: bytes, commit_ts: int, txn_id: bytes) -> None:
         """Note a new intent with its provisional timestamp."""
+        raise NotImplementedError
+
+    def on_large_intent(self, key: bytes, sample: Intent) -> None:
+        """Note a new intent of a large transaction. `sample` is that intent, or another one of the same prewrite."""
         raise NotImplementedError
 
     def on_intent_removed(self, key: bytes, txn_id: bytes) -> None:

@@ -44,6 +44,11 @@ class SpanCache:
         self._spans: list[CachedSpan] = []
         self._firsts: list[bytes] = []
 
+    @property
+    def span_count(self) -> int:
+        """The number of spans."""
+        return len(self._spans)
+
     def gaps(self, first: bytes, last: bytes, ts: int, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
         """Yield the parts of [first, last) outside the spans that hold at `ts`, descending if `reverse`."""
         while first < last:

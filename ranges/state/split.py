@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StartGroup, Wait
 from argosy.node.protocol.tags import Tag
@@ -31,6 +32,10 @@ class Split(RangeCommand, Message, frozen=True, tag=Tag.SPLIT):
 
     split_key: bytes
     new_group_id: int
+
+    def key_access(self) -> KeyAccess:
+        """Return the key, whose size the cluster version limits."""
+        return KeyAccess((self.split_key,))
 
     def check(self) -> None:
         """Raise ValueError if the key or the group id is invalid."""

@@ -15,7 +15,7 @@ from argosy.ranges.base.config import (
     SPLIT_CANDIDATES,
     SPLIT_SCAN_ROWS_MAX,
 )
-from argosy.ranges.base.keys import decode_key, encode_key, encoded_key_end, is_valid_key
+from argosy.ranges.base.keys import decode_key, encode_key, encoded_key_end, is_valid_key, key_weight
 from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
 
 LCG_MULTIPLIER, LCG_INCREMENT = 1_664_525, 1_013_904_223  # a linear congruential generator modulo 2**32
@@ -51,14 +51,15 @@ class SplitKeyFinder:
         stride, candidates = size // SPLIT_CANDIDATES, self._candidates
         if self._step_in_bulk(stride):
             return False, None
-        last_prefix, _ = self._cursor
-        for visits, (prefix, suffix, row) in enumerate(self._remaining_rows()):
+        last_prefix, visits = self._cursor[0], 0
+        for prefix, suffix, row in self._remaining_rows():
             if prefix != last_prefix and self._bytes >= (candidates[-1][0] if candidates else 0) + stride:
                 candidates.append((self._bytes, prefix))
             last_prefix = prefix
             if visits >= SPLIT_SCAN_ROWS_MAX:
                 self._cursor = prefix, suffix
                 return False, None
+            visits += key_weight(prefix)
             self._bytes += len(prefix) + len(suffix) + len(row)
         return True, self._finish()
 

@@ -41,6 +41,7 @@ from argosy.ranges.base.descriptor import RangeDescriptor, replica_descriptors
 from argosy.ranges.base.keys import PINNABLE_END, PINNABLE_START, encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.ranges.state.large_txns import NO_AGENT, LargeTxnAgent
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest, LoadDivision, LoadSplitKeyFinder, SplitKeyFinder
@@ -139,6 +140,7 @@ class RangeStateMachine:
         "frozen_merge_id",
         "group_id",
         "keys_read",
+        "large_txn_agent",
         "leader_observer",
         "leader_state",
         "merge_target",
@@ -159,11 +161,13 @@ class RangeStateMachine:
         resolve_intent: Callable[[Intent], Coro[None]],
         get_timestamps: Callable[[int], Coro[int | None]],
         leader_observer: LeaderObserver = NO_OBSERVER,
+        large_txn_agent: LargeTxnAgent = NO_AGENT,
     ) -> None:
         self.group_id = group_id
         self.mvcc = MvccStorage(view)
         self.leader_state: RangeLeaderState | None = None
         self.leader_observer = leader_observer
+        self.large_txn_agent = large_txn_agent
         self.configuration = EMPTY_CONFIGURATION
         self._resolve_intent = resolve_intent
         self._get_timestamps = get_timestamps
@@ -201,6 +205,7 @@ class RangeStateMachine:
         self.detach_observer()
         if self.leader_state is not None:
             self.leader_state.may_have_pins = True
+            self.leader_state.live_txns.clear()
             self.leader_observer.on_lead(self)
 
     def detach_observer(self) -> None:
@@ -371,6 +376,18 @@ class RangeStateMachine:
     def wait_for_intent(self, intent: Intent, timeout: float = INTENT_WAIT_SECONDS) -> Wait:
         """Park the request until the intent is resolved, and resolve it in the background."""
         return self._wait(("intent", intent.key, intent.txn_id), self._resolve_intent(intent), timeout)
+
+    def wait_to_read(self, intent: Intent, read_ts: int) -> Wait:
+        """Park a read until it can pass the intent. A large transaction is pushed, and not waited for (rule B3)."""
+        if not intent.is_large:
+            return self.wait_for_intent(intent)
+        return Wait(("push", intent.txn_id), self.push_txn(intent, read_ts), INTENT_WAIT_SECONDS)
+
+    def push_txn(self, intent: Intent, read_ts: int) -> Coro[None]:
+        """Push the large transaction of an intent above `read_ts`, or learn its outcome."""
+        bound = yield from self.large_txn_agent.push(intent, read_ts)
+        if bound is not None:
+            self.mvcc.note_commit_bound(intent.txn_id, bound)
 
     def wait_for_txn(self, txn_id: bytes, timeout: float) -> Wait:
         """Park the request until the transaction's outcome is decided."""

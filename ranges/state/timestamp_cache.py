@@ -9,8 +9,9 @@ from bisect import bisect_left, bisect_right
 from typing import Any
 
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
-from argosy.ranges.base.keys import PINNABLE_END, PINNABLE_START, is_pinnable
+from argosy.ranges.base.keys import HEAVY_KEY_BYTES, PINNABLE_END, PINNABLE_START, is_pinnable, key_weight
 from argosy.ranges.base.timestamp import LOGICAL_MAX
+from argosy.ranges.state.large_txns import Liveness
 from argosy.ranges.state.observer import WriteGate
 
 
@@ -94,6 +95,7 @@ class RangeLeaderState:
     - `in_flight` holds, for each key and in ascending order, the timestamps of proposed writes that are not yet
       applied.
     - No write is admitted until the low-water mark is initialized and `writes_enabled` is set (rule L2).
+    - `live_txns` holds the undecided large transactions whose primary is in the range, by id (rule B6).
     - `merge_entries_in_flight` counts the merge commands that are proposed but not yet applied.
     - `may_have_pins` is false only if the timestamp cache is above every pin on the range's keys, including those of
       earlier leaders. No pin is granted while the count of `unpinning` coroutines is above zero (rule R5).
@@ -104,10 +106,12 @@ class RangeLeaderState:
     """
 
     __slots__ = (
+        "_extra_weight",
         "_older",
         "_recent",
         "_spans",
         "in_flight",
+        "live_txns",
         "low_water_mark",
         "may_have_pins",
         "merge_entries_in_flight",
@@ -133,7 +137,9 @@ class RangeLeaderState:
         self.in_flight: dict[bytes, tuple[int, ...]] = {}
         # Used as a set. An empty set takes four times as much memory, and every range has one.
         self.parked: dict[tuple[Any, ...], None] = {}
+        self.live_txns: dict[bytes, Liveness] = {}
         self._recent: dict[bytes, int] = {}
+        self._extra_weight = 0  # by how much the weight of the recent keys exceeds their number
         self._older = _EMPTY
         self._spans: SpanTimestampCache | None = None  # created by the first scan
 
@@ -148,11 +154,13 @@ class RangeLeaderState:
         """Record a read of a key, whether or not it exists (rule R2)."""
         recent = self._recent
         if read_ts > recent.get(key, 0):
+            if len(key) >= HEAVY_KEY_BYTES and key not in recent:
+                self._extra_weight += key_weight(key) - 1
             recent[key] = read_ts
-            if len(recent) > TS_CACHE_KEYS_MAX:
+            if len(recent) + self._extra_weight > TS_CACHE_KEYS_MAX:
                 # Evicting a whole generation needs no bookkeeping per read. The low-water mark covers the evicted keys.
                 self.raise_low_water_mark(max(self._older.values(), default=0))
-                self._older, self._recent = recent, {}
+                self._older, self._recent, self._extra_weight = recent, {}, 0
 
     def record_span_read(self, start: bytes, end: bytes, read_ts: int) -> None:
         """Record a read of all keys in [start, end), whether or not they exist (rule R2)."""

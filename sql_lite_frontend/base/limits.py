@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from argosy.sql.base.errors import SqlError
 
 STATEMENT_BYTES_MAX = 1 << 20
+RECORD_CHARS_MAX = 40 << 20  # of a row in a file or in COPY, where a byte may take two characters
 TOKENS_MAX = 300_000  # enough for a VALUES list of PARAMETERS_MAX rows
 DEPTH_MAX = 24  # nesting of brackets, CASE and consecutive unary operators
 TYPE_DEPTH_MAX = 3  # nesting of brackets that follow a type name

@@ -6,11 +6,12 @@ from collections.abc import Callable, Sequence
 from argosy.sql.base.datatypes.builtin.arrays import NULL_FIELD, with_length
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import RECORD_CHARS_MAX
 from argosy.sql.base.rows import Row
 from argosy.sql.base.text_formats.encodings import UTF8, Encoding
 from argosy.sql.base.types import TypeInfo
 
-ROW_BYTES_MAX = 16 << 20
+ROW_BYTES_MAX = RECORD_CHARS_MAX
 _SIGNATURE = b"PGCOPY\n\xff\r\n\0"
 _HEADER = struct.Struct(f"!{len(_SIGNATURE)}sII")  # the signature, flags, and the length of an extension
 _CRITICAL_FLAGS = 0xFFFF0000

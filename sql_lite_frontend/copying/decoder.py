@@ -14,6 +14,7 @@ from argosy.sql.base.datatypes.columns import ColumnReader
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import RECORD_CHARS_MAX
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.temporal import read_timestamp
 from argosy.sql.base.types import TEMPORAL_TYPES, Type
@@ -21,7 +22,6 @@ from argosy.sql.base.values import parse_bytea
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, decode_backslashes, selected_columns
 from argosy.sql.storage.catalog import Column
 
-RECORD_CHARS_MAX = 16 << 20
 _EXPORTED_BLOB = re.compile("[xX]'[0-9a-fA-F]*'")  # The spelling of `.export`.
 _STARTS_WITH_YEAR = re.compile(r"\s*[0-9]{4}[-/]")
 
@@ -49,6 +49,7 @@ class RowDecoder:
         self.line = self.chars_read = self._lines_read = self._size = 0
         self._unfinished_line = self._first_line_end = ""
         self._parts: list[str] = []  # the lines so far of a row that has several
+        self._pieces = StringIO(newline="")  # what follows `_unfinished_line` without a line end
         self._expects_header, self._ended = bool(options.header), False
         delimiter, quote, escape = map(re.escape, (options.delimiter, options.quote, options.escape))
         self._escaped = re.compile(f"{escape}([{quote}{escape}])")
@@ -60,7 +61,12 @@ class RowDecoder:
 
     def feed(self, text: str) -> Iterator[Row]:
         """Yield the rows that this piece completes. Raises `SqlError` at the first invalid one."""
-        lines = StringIO(self._unfinished_line + text, newline="").readlines()
+        if not ("\n" in text or "\r" in text or self._unfinished_line.endswith("\r")):
+            self._pieces.write(text)  # A long line is not copied again for each of its pieces.
+            if self._pieces.tell() <= RECORD_CHARS_MAX:
+                return
+            text = ""
+        lines = StringIO(self._unfinished() + text, newline="").readlines()
         # A CR may be the first half of a line end.
         self._unfinished_line = lines.pop() if lines and not lines[-1].endswith("\n") else ""
         for line in lines:
@@ -68,6 +74,13 @@ class RowDecoder:
                 yield row
         if len(self._unfinished_line) > RECORD_CHARS_MAX:
             self._take_line(self._unfinished_line)
+
+    def _unfinished(self) -> str:
+        """Return all of the unfinished line."""
+        if self._pieces.tell():
+            self._unfinished_line += self._pieces.getvalue()
+            self._pieces = StringIO(newline="")
+        return self._unfinished_line
 
     def feed_columns(self, text: str, readers: Sequence[ColumnReader]) -> Rows | None:
         """Return the rows of `feed`, but convert them by columns, which is several times faster.
@@ -77,7 +90,9 @@ class RowDecoder:
         end = self._first_line_end
         if self._parts or self._ended or end not in ("\n", "\r\n") or any(self._force_null + self._force_not_null):
             return None
-        block, _, rest = (self._unfinished_line + text).rpartition(end)
+        if "\n" not in text:
+            return None
+        block, _, rest = (self._unfinished() + text).rpartition(end)
         lines = block.split(end)
         breaks = block.count("\n") + block.count("\r") + rest.count("\n") + rest.count("\r", 0, -1)
         if not block or breaks != len(end) * (len(lines) - 1) or len(block) + len(end) + len(rest) > RECORD_CHARS_MAX:
@@ -125,7 +140,7 @@ class RowDecoder:
 
     def finish(self) -> Iterator[Row]:
         """Yield the last row if it has no line end. Raises `SqlError` if the data ends inside a row."""
-        if self._unfinished_line and (row := self._take_line(self._unfinished_line)) is not None:
+        if self._unfinished() and (row := self._take_line(self._unfinished_line)) is not None:
             yield row
         if self._parts:
             raise _malformed("the file ends inside quotes" if self._options.is_csv else "the file ends in a backslash")

@@ -3,7 +3,7 @@
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import islice
+from itertools import groupby
 from math import inf
 
 from argosy.node.base.coroutine import Coro, Gather
@@ -14,7 +14,6 @@ from argosy.sql.base.limits import (
     KEY_LOOKUP_COST,
     KEYS_MAX,
     LOOKUP_CACHE_SIZE,
-    LOOKUP_KEYS,
     LOOKUP_ROWS,
     LOOKUP_SPANS,
     SPAN_LOOKUP_COST,
@@ -274,11 +273,16 @@ class KeyLookup:
         self._decoder = ScanDecoder(scan)
         self._row_bytes = estimate_row_bytes((None,) * len(scan.table.columns))
         self.is_unique = scan.index.is_unique_prefix(columns)
-        self.batch_size = LOOKUP_KEYS if self.is_unique else LOOKUP_SPANS
         scan_cost = scan.table_rows // (KEY_LOOKUP_COST if self.is_unique else SPAN_LOOKUP_COST)
         self._keys_max = max(FEW_LOOKUPS, scan_cost) if scan.table_rows else inf
         self._cheap_keys = min(scan_cost, KEYS_MAX) if scan.table_rows > KEYS_MAX else 0
         self._table_rows = scan.table_rows
+
+    @property
+    def batch_size(self) -> int:
+        """The most keys for one call of `fetch`."""
+        size = self._decoder.entry_lookup.size if self.is_unique else LOOKUP_SPANS
+        return size if self._decoder.decode_rows is None else min(size, self._decoder.row_lookup.size)
 
     @property
     def rows_max(self) -> int:
@@ -314,7 +318,7 @@ class KeyLookup:
         prefixes, decoder = list(self._encode_keys(keys).values()), self._decoder
         source: Operator = MultiSpanScan(execution, prefixes, decoder.decode_entries)
         if self.is_unique:
-            source = BatchPointGet(execution, prefixes, decoder.decode_entries, reverse=False)
+            source = BatchPointGet(execution, prefixes, decoder, reverse=False)
         return source if decoder.decode_rows is None else IndexLookup(execution, source, decoder, decoder.decode_rows)
 
     def _encode_keys(self, keys: Iterable[Row]) -> dict[Row, bytes]:
@@ -325,7 +329,7 @@ class KeyLookup:
         """Fetch the rows of `keys`, grouped by key. Returns None if there are too many to hold in memory."""
         prefixes = self._encode_keys(keys)
         if self.is_unique:
-            values = yield from execution.transaction.get_many(map(stored_key, prefixes.values()))
+            values = yield from self._decoder.entry_lookup.values(execution, map(stored_key, prefixes.values()))
             parts: Sequence[KeyValues] = [[] if value is None else [(b"", value)] for value in values]
         else:
             yield from execution.transaction.ensure_start_ts()
@@ -346,15 +350,13 @@ class KeyLookup:
 
     def _fetch_rows(self, execution: ExecutionContext, rows_by_key: RowsByKey, decode: RowDecoder) -> Coro[RowsByKey]:
         """Fetch the table rows that index entries point to. Within one snapshot, every entry has its row."""
-        row_keys = [self._decoder.row_key(each) for primary_keys in rows_by_key.values() for each in primary_keys]
-        values: list[bytes | None] = []
-        for start in range(0, len(row_keys), LOOKUP_KEYS):
-            values += yield from execution.transaction.get_many(row_keys[start : start + LOOKUP_KEYS])
-        remaining_values = iter(values)
-        result = RowsByKey()
-        for key, primary_keys in rows_by_key.items():
-            pairs = [(b"", value) for value in islice(remaining_values, len(primary_keys)) if value is not None]
-            result[key] = decode(pairs, execution.params)
+        row_keys = [(key, self._decoder.row_key(each)) for key, rows in rows_by_key.items() for each in rows]
+        result, lookup, start = RowsByKey({key: [] for key in rows_by_key}), self._decoder.row_lookup, 0
+        while batch := row_keys[start : start + lookup.size]:
+            start += len(batch)
+            values = yield from lookup.values(execution, [row_key for _, row_key in batch])
+            for key, group in groupby(zip(batch, values, strict=True), lambda each: each[0][0]):
+                result[key] += decode([(b"", value) for _, value in group if value is not None], execution.params)
         return result
 
 

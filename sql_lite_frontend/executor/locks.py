@@ -1,13 +1,20 @@
 """The locks of rows and tables, and the snapshots on which a statement uses them (docs/internals/locks.md)."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import is_key_too_long
-from argosy.sql.storage.key_encoding import ENUMS_PREFIX, SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, table_lock_key
+from argosy.sql.storage.key_encoding import (
+    ENUMS_PREFIX,
+    SEQUENCES_PREFIX,
+    TABLES_PREFIX,
+    VIEWS_PREFIX,
+    table_lock_key,
+    table_prefix,
+)
 from argosy.sql.storage.unpublished.transaction import as_loading, published
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.locks.held import Acquired, locks_of
@@ -38,8 +45,8 @@ DESCRIPTOR_PREFIXES: Final = (TABLES_PREFIX, VIEWS_PREFIX, SEQUENCES_PREFIX, ENU
 class StaleSnapshot(Exception):
     """The signal that a statement must start again on a newer snapshot, after it has locked `table` if that is set."""
 
-    def __init__(self, table: Table | None = None) -> None:
-        self.table = table
+    def __init__(self, table: Table | None = None, mode: int = modes.PREFIX_EXCLUSIVE) -> None:
+        self.table, self.mode = table, mode
 
 
 def locks_writes(transaction: KvTransaction, table: Table) -> bool:
@@ -53,22 +60,62 @@ def is_lockable(transaction: KvTransaction, table: Table) -> bool:
     return published(transaction).state.locker is not None and not (loading and loading.is_unpublished(table.prefix))
 
 
-def lock_keys(
-    transaction: KvTransaction, table: Table, keys: Iterable[bytes], mode: int, wait: bool = True
-) -> Coro[Acquired]:
-    """Lock rows or index entries of a table. The result has range keys. Raises like `HeldLocks.acquire`."""
+def escalate(transaction: KvTransaction, table: Table, mode: int = modes.PREFIX_EXCLUSIVE) -> None:
+    """Let a lock on the table stand in for those of its keys (rule N10). Raises StaleSnapshot to have it taken.
+
+    A session whose locks are not firm asks only once, because it may not get the lock.
+    """
     inner = published(transaction)
-    return locks_of(inner).acquire(map(inner.range_key, keys), mode, inner.range_key(table.prefix), wait)
+    held, prefix = locks_of(inner), inner.range_key(table.prefix)
+    asks = prefix not in held.escalated or (inner.state.locker is not None and inner.state.locker.is_firm)
+    held.escalated[prefix] = inner.range_key(table_prefix(table.storage_id))
+    if asks and not is_escalated(transaction, table, mode):
+        raise StaleSnapshot(table, mode)
 
 
-def lock_current(
-    transaction: KvTransaction, table: Table, keys: Iterable[bytes], mode: int, wait: bool = True
-) -> Coro[Acquired]:
-    """Lock keys whose values the statement has read. Raises StaleSnapshot if they may have changed since."""
-    acquired = yield from lock_keys(transaction, table, keys, mode, wait)
+def is_escalated(transaction: KvTransaction, table: Table, mode: int = modes.PREFIX_EXCLUSIVE) -> bool:
+    """Return whether a lock on the table, in at least this mode, stands in for those of its keys."""
+    inner = published(transaction)
+    held = inner.state.locks
+    if held is None or not held.escalated or (prefix := inner.range_key(table.prefix)) not in held.escalated:
+        return False
+    return bool(held.wanted.get(prefix, 0) & (mode | modes.PREFIX_EXCLUSIVE))
+
+
+def lock_keys(transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: int) -> Coro[Acquired]:
+    """Lock rows or index entries that a write depends on, or else their table if they are too many.
+
+    The result has range keys. Raises StaleSnapshot, and like `HeldLocks.acquire`.
+    """
+    inner = published(transaction)
+    held, scope, limit = locks_of(inner), inner.range_key(table.prefix), inner.state.keys_max
+    if held.escalated or len(held.wanted) + len(keys) > limit:
+        table_mode = modes.PREFIX_SHARE if mode == modes.KEY_SHARE else modes.PREFIX_EXCLUSIVE
+        total, own = len(held.wanted) + len(keys), held.key_counts.get(scope, 0) + len(keys)
+        # A table with few locks keeps them for as long as the transaction's limit allows.
+        if total > limit and (4 * own > limit or 4 * total > 7 * limit) and not held.is_committing:
+            escalate(transaction, table, table_mode)
+        if is_escalated(transaction, table, table_mode):
+            return Acquired()
+    return (yield from held.acquire(map(inner.range_key, keys), mode, scope))
+
+
+def lock_current(transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: int) -> Coro[Acquired]:
+    """Lock like `lock_keys` what the statement has read. Raises StaleSnapshot if it may have changed since."""
+    acquired = yield from lock_keys(transaction, table, keys, mode)
     if acquired.is_stale:
         raise StaleSnapshot
     return acquired
+
+
+def lock_for_user(
+    transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: int, wait: bool
+) -> Coro[None]:
+    """Lock like `lock_current`, but always the keys themselves, because the commit must mark them (rule N8)."""
+    inner = published(transaction)
+    scope = inner.range_key(table.prefix)
+    if (yield from locks_of(inner).acquire(map(inner.range_key, keys), mode, scope, wait)).is_stale:
+        raise StaleSnapshot
 
 
 def lock_and_read(transaction: KvTransaction, key: bytes, table: Table, mode: int) -> Coro[None]:
@@ -92,7 +139,7 @@ def lock_table(transaction: KvTransaction, table: Table, mode: int, wait: bool, 
     """
     is_new = bool((yield from lock_storage(transaction, table, mode, wait)).keys)
     if may_write and modes.conflicts(mode) & mode:
-        yield from lock_current(transaction, table, (table_lock_key(table.storage_id),), modes.UPDATE, wait)
+        yield from lock_for_user(transaction, table, (table_lock_key(table.storage_id),), modes.UPDATE, wait)
     if is_new:
         raise StaleSnapshot
 

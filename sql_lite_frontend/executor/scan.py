@@ -29,6 +29,28 @@ from argosy.sql.storage.row_encoding import RowLayout
 from argosy.txn.client.reads.read_ahead import PAGES_AHEAD_MAX
 
 PAGE_BYTES = 2 << 20  # the memory of a full page of stored rows
+FIRST_LOOKUP_KEYS = 32
+LOOKUP_BYTES = 16 << 20
+
+
+class BatchLookup:
+    """The reader of a plan's batches of keys. `size` is the number of keys whose values are likely to fit in memory."""
+
+    def __init__(self) -> None:
+        self.size = FIRST_LOOKUP_KEYS
+        self._largest = 1
+
+    def values(self, execution: ExecutionContext, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
+        """Return the values of `keys`, and fit `size` to the largest value so far."""
+        values = yield from execution.transaction.get_many(keys)
+        self._largest = max(self._largest, max(map(len, filter(None, values)), default=0))
+        self.size = max(1, min(LOOKUP_KEYS, LOOKUP_BYTES // self._largest))
+        return values
+
+    def pairs(self, execution: ExecutionContext, keys: Sequence[bytes]) -> Coro[list[tuple[bytes, bytes]]]:
+        """Return the key-value pairs that exist."""
+        values = yield from self.values(execution, keys)
+        return [(key, value) for key, value in zip(keys, values, strict=True) if value is not None]
 
 
 class ScanDecoder:
@@ -40,6 +62,7 @@ class ScanDecoder:
 
     def __init__(self, scan: plan.Scan) -> None:
         self.prefix = scan.prefix
+        self.entry_lookup, self.row_lookup = BatchLookup(), BatchLookup()
         self._row_prefix = scan.table.prefix
         self._encoder = None if scan.index.is_primary else IndexEncoder(scan.table, scan.index)
         self.decode_rows: RowDecoder | None = None
@@ -271,9 +294,9 @@ class PointGet:
 class BatchPointGet:
     """An operator that reads rows or unique index entries by key, in batches."""
 
-    def __init__(self, execution: ExecutionContext, keys: Sequence[bytes], decode: RowDecoder, reverse: bool) -> None:
+    def __init__(self, execution: ExecutionContext, keys: Sequence[bytes], decoder: ScanDecoder, reverse: bool) -> None:
         self._execution = execution
-        self._decode = decode
+        self._decode, self._lookup = decoder.decode_entries, decoder.entry_lookup
         self._keys = list(map(stored_key, keys))
         if not reverse:
             self._keys.reverse()
@@ -283,10 +306,10 @@ class BatchPointGet:
         """Return the next batch of rows that exist and satisfy the condition."""
         if self.exhausted:
             return None
-        keys = self._keys[-LOOKUP_KEYS:][::-1]
-        del self._keys[-LOOKUP_KEYS:]
+        keys = self._keys[-self._lookup.size :][::-1]
+        del self._keys[-len(keys) :]
         self.exhausted = not self._keys
-        return (yield from self._execution.decode(self._decode, (yield from fetch_pairs(self._execution, keys))))
+        return (yield from self._execution.decode(self._decode, (yield from self._lookup.pairs(self._execution, keys))))
 
 
 class MultiSpanScan:
@@ -336,15 +359,10 @@ class IndexLookup:
                 self.exhausted = True
                 return None
             self._keys = [self._decoder.row_key(each) for each in primary_keys]
-        keys, self._keys = self._keys[:LOOKUP_KEYS], self._keys[LOOKUP_KEYS:]
+        lookup = self._decoder.row_lookup
+        keys, self._keys = self._keys[: lookup.size], self._keys[lookup.size :]
         self.exhausted = self._entries.exhausted and not self._keys
-        return (yield from self._execution.decode(self._decode, (yield from fetch_pairs(self._execution, keys))))
-
-
-def fetch_pairs(execution: ExecutionContext, keys: Sequence[bytes]) -> Coro[list[tuple[bytes, bytes]]]:
-    """Read `keys` and return the key-value pairs that exist."""
-    values = yield from execution.transaction.get_many(keys)
-    return [(key, value) for key, value in zip(keys, values, strict=True) if value is not None]
+        return (yield from self._execution.decode(self._decode, (yield from lookup.pairs(self._execution, keys))))
 
 
 class InMemoryScan:
@@ -363,15 +381,16 @@ class InMemoryScan:
 def build_scan(node: plan.Scan) -> OperatorFactory:
     """Return the operator factory for a Scan node, adding an index lookup if the index is not covering."""
     span, decoder = SpanEvaluator(node), ScanDecoder(node)
-    span_reader = _build_span_reader(node, span, decoder.decode_entries)
+    span_reader = _build_span_reader(node, span, decoder)
     decode_rows = decoder.decode_rows
     if decode_rows is None:
         return span_reader
     return lambda execution: IndexLookup(execution, span_reader(execution), decoder, decode_rows)
 
 
-def _build_span_reader(node: plan.Scan, span: SpanEvaluator, decode: RowDecoder) -> OperatorFactory:
+def _build_span_reader(node: plan.Scan, span: SpanEvaluator, decoder: ScanDecoder) -> OperatorFactory:
     """Return the factory of the operator that reads the scan's spans or keys."""
+    decode = decoder.decode_entries
     if node.is_point and node.span.is_single:
         return PointPlan(span, decode)
     limit_hint = compile_row_count(node.limit_hint, "LIMIT")
@@ -379,7 +398,7 @@ def _build_span_reader(node: plan.Scan, span: SpanEvaluator, decode: RowDecoder)
     def make(execution: ExecutionContext) -> Operator:
         keys = span.prefixes(execution.params) if node.is_point else ()
         if node.is_point and len(keys) <= KEYS_MAX:
-            return BatchPointGet(execution, keys, decode, node.reverse)
+            return BatchPointGet(execution, keys, decoder, node.reverse)
         return SpanScan(execution, span, decode, node.reverse, limit_hint(execution.params))
 
     return make

@@ -11,8 +11,10 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.settings import TRANSACTION_SETTINGS, default_value, seconds_of
 from argosy.sql.executor.locks import StaleSnapshot
+from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.storage.catalog import Schema
@@ -22,6 +24,7 @@ from argosy.sql.storage.table_sizes import TableSizes
 from argosy.sql.storage.unpublished.transaction import as_loading, published
 from argosy.txn.client.locks.locker import PATIENCE_SECONDS, Locker
 from argosy.txn.client.savepoint import Savepoint
+from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
@@ -156,6 +159,7 @@ class TransactionState:
        but never changed otherwise, so a savepoint needs only its identity and length.
     4. Under READ COMMITTED, `rechecks` holds the checks that have passed and that the commit repeats, and `kept_reads`
        the prefixes under which the reads of the present statement are dependencies (docs/internals/locks.md).
+    5. While it `postpones_checks`, the immediate checks of foreign keys join `deferred_checks` too.
     """
 
     def __init__(
@@ -169,7 +173,7 @@ class TransactionState:
         catalog: CatalogDependency,
     ) -> None:
         self.catalog = transaction.state.revalidation = catalog
-        self.is_read_committed = self.has_begun = False
+        self.is_read_committed = self.has_begun = self.postpones_checks = False
         self.rechecks: list[object] = []
         self.kept_reads: tuple[bytes, ...] = ()
         self.workspace, self.table_sizes = workspace, table_sizes
@@ -186,6 +190,8 @@ class TransactionState:
         self.savepoints: list[SqlSavepoint] = []
         self._undo_actions: list[Callable[[], None]] = []
         self._write_memory: HeldMemory | None = None
+        self._kept_count = 0
+        self._kept_file: RunFile | None = None
 
     def current_schema(self) -> Coro[Schema]:
         """Return the schema that the statement sees."""
@@ -226,11 +232,20 @@ class TransactionState:
         if loading := as_loading(transaction):
             transaction, size = loading.inner, size + loading.buffered_bytes
         buffered = transaction.state
-        size += buffered.write_bytes + (count + len(buffered.writes)) * WRITE_OVERHEAD_BYTES
+        size += buffered.write_bytes + (count + len(buffered.recent_writes)) * WRITE_OVERHEAD_BYTES
         if size > RESERVATION_BYTES_MIN:
             memory = self._write_memory = self._write_memory or self.workspace.hold("writes", transaction, maxsize)
             memory.add_bytes(size - memory.size)
             yield from memory.settle()
+
+    def keep(self, values: Rows) -> Rows | StoredRows:
+        """Return the values of a check in the form in which they wait. All but the first go to a temporary file."""
+        limits = self.transaction.database.limits
+        self._kept_count += len(values)
+        if self._kept_count <= limits.keys:
+            return values
+        self._kept_file = self._kept_file or RunFile(limits.open_file)
+        return StoredRows(self._kept_file, values)
 
     def take_values(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
         """Draw values for this transaction, like `Counters.take`."""

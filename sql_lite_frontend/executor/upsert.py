@@ -116,7 +116,7 @@ class ConflictHandler:
 
 
 def _is_taken(key: bytes, buffer: WriteBuffer, existing: StoredValues) -> bool:
-    return key in buffer.puts or (key not in buffer.deletes and existing[key] is not None)
+    return key in buffer or (existing[key] is not None and not buffer.is_deleted(key))
 
 
 def _read_keys(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[StoredValues]:
@@ -188,7 +188,7 @@ class _ConflictUpdater:
 
         Raises 21000 if this statement has already written the row.
         """
-        if conflicting is None or key in buffer.puts or conflicting.key in buffer.puts:
+        if conflicting is None or key in buffer or conflicting.key in buffer:
             hint = "remove rows with duplicate conflict keys from the statement"
             raise SqlError(
                 "21000",

@@ -19,7 +19,7 @@ from argosy.sql.executor.references.links import table_links
 from argosy.sql.executor.references.uniqueness import check_written
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.upsert import ConflictHandler
-from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer
+from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer, require_large_statements
 from argosy.sql.expression.compiler import BatchFunction, compile_projection
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Schema, Table
@@ -100,45 +100,44 @@ class WriteExecutor:
         state: TransactionState,
     ) -> Coro[WriteResult]:
         buffer, memory = WriteBuffer(self._table, enforcer is not None), None
-        count, returning_rows, seen_keys = 0, Rows(), set[tuple[Any, ...]]()
+        count, returning_rows = 0, Rows()
         while (rows := (yield from source.next())) is not None:
+            if count:
+                buffer.spill_if_full(execution.transaction)
+            if buffer.has_spilled:
+                yield from require_large_statements(execution.transaction, self._table)
             if self._is_insert:
                 rows = yield from self._complete(rows, generators, buffer)
             if self._conflicts is not None:
                 rows = yield from self._conflicts.insert(buffer, rows, execution)
             else:
-                rows = self._write_joined(buffer, rows, seen_keys) if self._joined else self._write_rows(buffer, rows)
+                rows = self._write_joined(buffer, rows) if self._joined else self._write_rows(buffer, rows)
             count += len(rows)
             if execution.workspace.clock is not None:
-                buffer.limit_memory(execution.workspace.memory_limit)
-                yield from state.reserve_writes(len(buffer.puts) + len(buffer.deletes), buffer.put_bytes)
+                yield from state.reserve_writes(len(buffer.puts) + len(buffer.deletes), buffer.measure())
                 yield from execution.workspace.pace(len(rows))
             if self._returning is not None:
                 output: Rows = self._returning(rows, execution.params)
                 memory = memory or execution.workspace.hold("RETURNING", execution.transaction)
                 yield from memory.hold(output)
                 returning_rows += output
-        yield from buffer.flush(execution.transaction)
-        if buffer.unchecked:
+        yield from buffer.flush(execution.transaction, state)
+        if self._checks_later:
             yield from check_written(self._table, buffer, state)
         if enforcer is not None:
-            yield from enforcer.follow(self._table, buffer.changes or [])
+            yield from enforcer.follow(self._table, buffer)
             yield from enforcer.finish()
         return WriteResult(count, returning_rows, self._last_row_id(buffer.last_inserted))
 
     def _complete(self, rows: Rows, generators: list[KeyGenerator], buffer: WriteBuffer) -> Coro[Rows]:
         """Fill in the generated values and columns of new rows."""
         for each in generators:
-            rows = yield from each.fill(rows, buffer.puts)
+            rows = yield from each.fill(rows, buffer)
         return rows if self._writer.compute_generated is None else self._writer.compute_generated(rows)
 
-    def _write_joined(self, buffer: WriteBuffer, rows: Rows, seen_keys: set[tuple[Any, ...]]) -> Rows:
+    def _write_joined(self, buffer: WriteBuffer, rows: Rows) -> Rows:
         """Write the first match of each row of the table. The result keeps the columns of the other tables."""
-        key_width, first_matches = len(self._table.primary_key), Rows()
-        for row in rows:
-            if row[:key_width] not in seen_keys:
-                seen_keys.add(row[:key_width])
-                first_matches.append(row)
+        first_matches = buffer.first_matches(rows)
         if not (width := self._other_columns):
             return self._write_rows(buffer, first_matches)
         written = self._write_rows(buffer, [row[:-width] for row in first_matches])
@@ -165,11 +164,11 @@ class WriteExecutor:
             self._insert(added, part)
             yield from self._conflicts.delete_conflicting(removed, part, transaction)
             for buffer in (removed, added):
-                yield from buffer.flush(transaction)
+                yield from buffer.flush(transaction, state)
                 yield from check_written(table, buffer, state)
                 if enforcer is not None:
                     enforcer.forget_rows(table)
-                    yield from enforcer.follow(table, buffer.changes or [])
+                    yield from enforcer.follow(table, buffer)
         if enforcer is not None:
             yield from enforcer.finish()
         output = [] if self._returning is None else self._returning(rows, execution.params)

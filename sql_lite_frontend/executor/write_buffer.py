@@ -3,17 +3,19 @@
 Uniqueness is checked against the state after the whole statement, so an UPDATE can swap the keys of two rows.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
-from typing import Any, NamedTuple
+from typing import Any
 
+from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
-from argosy.ranges.base.keys import SHORT_KEY_BYTES_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMN_ROWS_MIN
-from argosy.sql.base.rows import Rows
-from argosy.sql.executor.locks import lock_current, locks_writes
+from argosy.sql.base.rows import Row, Rows
+from argosy.sql.executor.locks import escalate, is_lockable, lock_current, locks_writes
+from argosy.sql.executor.spill.changes import RowChanges, SpilledChanges
+from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.planner import plan
 from argosy.sql.planner.check_constraints import compile_checks
 from argosy.sql.planner.stored.defaults import compile_generated_columns
@@ -21,10 +23,11 @@ from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, columns_of, format_stored_key, is_key_too_long, tuple_getter
 from argosy.sql.storage.key_encoding import encode_keys, encode_tuple
-from argosy.sql.storage.unpublished.transaction import published
+from argosy.sql.storage.unpublished.transaction import as_loading, published
+from argosy.txn.client.commit.large import require_large_transactions
+from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
-from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX
 
 
 def get_values(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[list[bytes | None]]:
@@ -34,63 +37,62 @@ def get_values(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[list[b
     return (yield from transaction.get_many(keys))
 
 
-class RowChanges(NamedTuple):
-    """A batch of written rows. `old_rows` is empty for an insert, and `new_rows` for a delete.
-
-    An old row starts with the columns at `old_positions`. A new row is complete.
-    """
-
-    old_positions: tuple[int, ...]
-    old_rows: Rows
-    new_rows: Rows
+def require_large_statements(transaction: KvTransaction, table: Table) -> Coro[None]:
+    """Raise BadInput if the cluster's version cannot commit many writes of the table, long before the commit would."""
+    if is_lockable(transaction, table):
+        yield from require_large_transactions(transaction.database)
 
 
 class WriteBuffer:
     """The changes that one statement makes to one table.
 
     1. If a key is in both `puts` and `deletes`, the put wins. Rows can therefore be added in any order.
-    2. `must_be_absent` maps each key that must not exist yet to the index that requires this. The check is skipped for
-       keys that the statement also deletes, and for those in `known_absent`.
+    2. `must_be_absent` holds the keys that must not exist yet. The check is skipped for keys that the statement also
+       deletes, and for those in `known_absent`.
     3. `conditional_deletes` holds keys of a unique index that is still being built. The table may contain duplicates,
        so the entry at such a key may belong to another row. It is deleted only if it has one of the listed values (see
        sql_lite_frontend/statements/index.py).
     4. With `log_changes`, `changes` lists the rows themselves, for the foreign keys.
     5. `unchecked` holds the encoded values that were written to the index of each deferrable UNIQUE constraint.
+    6. After a spill, all of these hold only the later changes. The table is locked then, in place of its keys.
     """
 
     def __init__(self, table: Table, log_changes: bool = False) -> None:
-        self.changes: list[RowChanges] | None = [] if log_changes else None
         self.last_inserted: tuple[Any, ...] | None = None
+        self._table = table
+        self._spilled: SpilledChanges | None = None
+        self._clear(log_changes)
+
+    def _clear(self, log_changes: bool) -> None:
+        self.changes: list[RowChanges] | None = [] if log_changes else None
         self.puts: dict[bytes, bytes] = {}
         self.deletes: dict[bytes, bytes | None] = {}
-        self.must_be_absent: dict[bytes, Index] = {}
+        self.must_be_absent: dict[bytes, None] = {}
         self.known_absent: set[bytes] = set()
         self.conditional_deletes: dict[bytes, set[bytes]] = {}
         self.unchecked: dict[Index, list[bytes]] = {}
-        self._table = table
-        self._measured_puts = self.put_bytes = 0
+        self._visited: set[Row] = set()
+        self._measured_puts = self._put_bytes = 0
 
     def put(self, key: bytes, value: bytes, index: Index, must_be_absent: bool) -> None:
         """Buffer a write. Raises 23505 if the statement already wrote `key`, or 54000 if a limit is exceeded."""
         if key in self.puts:
             raise unique_violation(self._table, index, value)
         if must_be_absent:
-            self.must_be_absent[key] = index
+            self.must_be_absent[key] = None
         if len(value) > VALUE_BYTES_MAX:
             raise SqlError("54000", f"row size of {len(value)} bytes exceeds the limit of {VALUE_BYTES_MAX} bytes")
         self.puts[key] = value
-        if len(self.puts) > TRANSACTION_KEYS_MAX:
-            raise _too_many_writes_error()
 
     def put_many(self, keys: list[bytes], values: list[bytes], index: Index, must_be_absent: bool) -> None:
         """Buffer writes like as many calls of `put`."""
-        if len(keys) >= COLUMN_ROWS_MIN and len(self.puts) + len(keys) <= TRANSACTION_KEYS_MAX:
+        if len(keys) >= COLUMN_ROWS_MIN:
             puts = dict(zip(keys, values, strict=True))
             is_new = len(puts) == len(keys) and self.puts.keys().isdisjoint(keys)
             if is_new and max(map(len, values)) <= VALUE_BYTES_MAX:
                 self.puts.update(puts)
                 if must_be_absent:
-                    self.must_be_absent.update(dict.fromkeys(puts, index))
+                    self.must_be_absent.update(dict.fromkeys(puts))
                 return
         for key, value in zip(keys, values, strict=True):
             self.put(key, value, index, must_be_absent)
@@ -98,31 +100,131 @@ class WriteBuffer:
     def delete(self, keys: list[bytes]) -> None:
         """Buffer deletes, each of which a put of the same key overrides."""
         self.deletes.update(dict.fromkeys(keys))
-        if len(self.deletes) > TRANSACTION_KEYS_MAX:
-            raise _too_many_writes_error()
 
-    def limit_memory(self, limit: int) -> None:
-        """Raise 54000 if the values exceed both `limit` and a transaction's, which `flush` would notice only later."""
-        self.put_bytes += sum(map(len, islice(reversed(self.puts.values()), len(self.puts) - self._measured_puts)))
+    def __contains__(self, key: object) -> bool:
+        """Return whether the statement has a put of `key`."""
+        if key in self.puts or self._spilled is None or not isinstance(key, bytes):
+            return key in self.puts
+        return bool(self._spilled.puts.find([key]) or self._spilled.new_keys.find([key]))
+
+    def is_deleted(self, key: bytes) -> bool:
+        """Return whether the statement deletes `key`, for which it has no put."""
+        if key in self.deletes or self._spilled is None:
+            return key in self.deletes
+        return bool(self._spilled.deletes.find([key]) or self._spilled.conditional_deletes.find([key]))
+
+    def first_matches(self, rows: Rows) -> Rows:
+        """Return those rows whose primary key, with which they start, no earlier row of any call had."""
+        width, visited, first = len(self._table.primary_key), self._visited, Rows()
+        for row in rows:
+            if row[:width] not in visited:
+                visited.add(row[:width])
+                first.append(row)
+        if self._spilled is None:
+            return first
+        keys = [self._table.prefix + encode_tuple(row[:width]) for row in first]
+        earlier = self._spilled.visited.find(keys)
+        return [row for row, key in zip(first, keys, strict=True) if key not in earlier]
+
+    def change_parts(self) -> Iterable[list[RowChanges]]:
+        """Return the logged rows of a flushed buffer, in parts of bounded size."""
+        return (self.changes or [],) if self._spilled is None else self._spilled.changes()
+
+    def unchecked_parts(self) -> Iterable[tuple[Index, list[bytes]]]:
+        """Return the values that a flushed buffer has written to deferrable indexes, in parts of bounded size."""
+        return self.unchecked.items() if self._spilled is None else self._spilled.unchecked()
+
+    # -- Spilling ----------------------------------------------------------------------------------------------------
+
+    @property
+    def has_spilled(self) -> bool:
+        """Whether earlier changes are in a temporary file."""
+        return self._spilled is not None
+
+    def measure(self) -> int:
+        """Return the bytes of the values in `puts`."""
+        self._put_bytes += sum(map(len, islice(reversed(self.puts.values()), len(self.puts) - self._measured_puts)))
         self._measured_puts = len(self.puts)
-        if self.put_bytes > (limit := max(limit, TRANSACTION_BYTES_MAX)):
-            message = f"the statement writes more than {limit >> 20} MiB"
-            raise SqlError("54000", message, hint="split the work into smaller transactions")
+        return self._put_bytes
 
-    def flush(self, transaction: KvTransaction) -> Coro[None]:
-        """Check uniqueness and pass all changes to the transaction. Raises 23505 or StaleSnapshot."""
+    def spill_if_full(self, transaction: KvTransaction) -> None:
+        """Move the changes to a temporary file if they are too many. Raises StaleSnapshot, BadInput or Unavailable."""
+        limits = transaction.database.limits
+        if len(self.puts) > limits.keys or len(self.deletes) > limits.keys or self.measure() > limits.size:
+            if is_lockable(transaction, self._table):
+                escalate(transaction, self._table)
+            self._spilled = self._spilled or SpilledChanges(RunFile(limits.open_file))
+            self._spill(self._spilled)
+
+    def _spill(self, spilled: SpilledChanges) -> None:
+        puts, conditional = self.puts, self.conditional_deletes
+        # A key that is deleted and put again exists all along, so any other put of it will find it.
+        deletes = {key: None for key in self.deletes if key not in puts and key not in conditional}
+        new_keys = [key for key in self.must_be_absent if key not in self.deletes or key in conditional]
+        spilled.new_keys.add({key: puts.pop(key) for key in new_keys})
+        spilled.puts.add(puts)
+        spilled.deletes.add(deletes)
+        spilled.conditional_deletes.add({key: encode_plain(sorted(values)) for key, values in conditional.items()})
+        spilled.visited.add({self._table.prefix + encode_tuple(each): None for each in self._visited})
+        for index, values in self.unchecked.items():
+            spilled.add_unchecked(index, values)
+        if self.changes:
+            spilled.add_changes(self.changes)
+        self._clear(self.changes is not None)
+
+    # -- Flushing ----------------------------------------------------------------------------------------------------
+
+    def flush(self, transaction: KvTransaction, state: TransactionState) -> Coro[None]:
+        """Check uniqueness and pass all changes to the transaction, or none. Raises 23505 or StaleSnapshot."""
+        if self._spilled is not None:
+            yield from state.atomically(self._flush_spilled(self._spilled, transaction, state))
+            return
+        attempt = published(transaction).state
+        if attempt.is_large:
+            yield from require_large_statements(transaction, self._table)
         if locks_writes(transaction, self._table):
             yield from self._lock(transaction)
         if self.conditional_deletes:
             yield from self._resolve_conditional_deletes(transaction)
         keys_to_check = [key for key in self.must_be_absent if key not in self.deletes and key not in self.known_absent]
-        values = yield from get_values(transaction, keys_to_check)
-        for key, value in zip(keys_to_check, values, strict=True):
-            if value is not None:
-                raise unique_violation(self._table, self.must_be_absent[key], self.puts[key])
+        if keys_to_check:
+            # The read set is about to be widened, and any concurrent insert could then abort the transaction.
+            if len(attempt.reads) + len(keys_to_check) > attempt.keys_max and is_lockable(transaction, self._table):
+                escalate(transaction, self._table)
+            yield from self._require_absent(transaction, keys_to_check, self.puts)
         if not transaction.start_ts:  # The snapshot must confirm the statement's schema before anything is written.
             yield from transaction.ensure_start_ts()
         transaction.write_many(self.deletes | self.puts)
+
+    def _flush_spilled(
+        self, spilled: SpilledChanges, transaction: KvTransaction, state: TransactionState
+    ) -> Coro[None]:
+        """Pass on all deletes and then all puts, so that a new key meets exactly the keys that remain."""
+        yield from require_large_statements(transaction, self._table)
+        yield from transaction.ensure_start_ts()
+        self._spill(spilled)
+        for writes in (spilled.conditional_deletes, spilled.deletes, spilled.puts, spilled.new_keys):
+            for page in writes.pages():
+                if writes is spilled.conditional_deletes:
+                    stored = zip(page.items(), (yield from get_values(transaction, list(page))), strict=True)
+                    page = {key: None for (key, values), value in stored if value in decode_plain(values or b"")}
+                elif writes is spilled.new_keys:
+                    yield from self._require_absent(transaction, list(page), page)
+                transaction.write_many(page)
+                if loading := as_loading(transaction):
+                    yield from loading.checkpoint()
+                yield from state.workspace.pace(len(page))
+
+    def _require_absent(
+        self, transaction: KvTransaction, keys: list[bytes], puts: Mapping[bytes, bytes | None]
+    ) -> Coro[None]:
+        """Raise 23505 if one of `keys` exists."""
+        table = self._table
+        for key, value in zip(keys, (yield from get_values(transaction, keys)), strict=True):
+            if value is not None:
+                indexes = (table.primary_index, *table.indexes)
+                index = next(each for each in indexes if key.startswith(table.index_prefix(each)))
+                raise unique_violation(table, index, puts[key] or b"")
 
     def _lock(self, transaction: KvTransaction) -> Coro[None]:
         """Lock the rows that change, and the unique keys that appear or go. A row's lock covers its other entries."""
@@ -136,8 +238,9 @@ class WriteBuffer:
         keys = [*stored_rows, *sorted({*removed, *added, *self.conditional_deletes}.difference(stored_rows))]
         if keys:
             exists = (yield from lock_current(transaction, table, keys, UPDATE if removed else NO_KEY_UPDATE)).exists
-            unwritten = (key for key in added if inner.range_key(key) not in inner.state.writes)
-            self.known_absent.update(key for key in unwritten if exists.get(inner.range_key(key)) is False)
+            absent = {each: key for key in added if exists.get(each := inner.range_key(key)) is False}
+            written = inner.state.find_writes(absent)
+            self.known_absent.update(key for each, key in absent.items() if each not in written)
 
     def _resolve_conditional_deletes(self, transaction: KvTransaction) -> Coro[None]:
         """Cancel the conditional deletes whose stored entry belongs to another row."""
@@ -158,15 +261,6 @@ def unique_violation(table: Table, index: Index, value: bytes) -> SqlError:
         table=table.name,
         constraint=name,
     )
-
-
-def _too_many_writes_error() -> SqlError:
-    message = f"transaction exceeds the limit of {TRANSACTION_KEYS_MAX} written rows and index entries"
-    hint = (
-        "split the work into smaller transactions, each with a condition such as WHERE id IN (SELECT id FROM t WHERE … "
-        "LIMIT 10000); TRUNCATE, and INSERT into a table that the transaction created or truncated, have no limit"
-    )
-    return SqlError("54000", message, hint=hint)
 
 
 class RowWriter:
@@ -247,7 +341,7 @@ class RowWriter:
         if len(rows) >= COLUMN_ROWS_MIN:
             columns = columns_of(rows)
             keys = encode_keys(self._prefix, self._key_values(tuple(columns)))
-            if max(map(len, keys)) <= SHORT_KEY_BYTES_MAX:
+            if max(map(len, keys)) <= KEY_BYTES_MAX:
                 buffer.put_many(keys, self._layout.encode_columns(columns), self._primary, must_be_absent)
                 return
         for row in rows:
@@ -279,7 +373,7 @@ class RowWriter:
         if is_key_too_long(key):
             raise SqlError(
                 "54000",
-                f"primary key exceeds the limit of {KEY_BYTES_MAX} bytes",
-                hint="each zero byte counts as two bytes",
+                f"primary key of {len(key)} bytes exceeds the limit of {KEY_BYTES_MAX} bytes",
+                hint="use a shorter primary key, and a unique index for the long values",
             )
         return key

@@ -2,7 +2,7 @@
 
 from argosy.sql.base.errors import SqlError
 
-TEXT_CHARS_MAX = 1 << 20  # longest text that a function may build, counted in characters
+TEXT_CHARS_MAX = 16 << 20  # longest text that a function may build, counted in characters
 
 
 def check_length(count: int) -> None:

@@ -10,12 +10,14 @@ from argosy.sql.base.datatypes.columns import column_reader
 from argosy.sql.base.datatypes.pg_types import data_type, text_decoder
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import RECORD_CHARS_MAX
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.text_formats.encodings import UTF8, find_encoding, invalid_bytes
 from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyDecoder, binary_row_encoder
-from argosy.sql.copying.decoder import RECORD_CHARS_MAX, RowDecoder
+from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options
+from argosy.sql.executor.references.enforcement import run_deferred_checks
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
@@ -31,7 +33,6 @@ from argosy.sql.session.planned import execute_batches
 from argosy.sql.session.result import Result
 from argosy.sql.storage.catalog import Column, Table
 from argosy.sql.storage.unpublished.transaction import as_loading
-from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX
 
 SLICE_BYTES = 16 << 10  # data that is decoded without a pause
 INSERT_ROWS, INSERT_BYTES = 1_000, 4 << 20  # Decoded rows are inserted once they reach either size.
@@ -177,7 +178,7 @@ class CopyIn:
 
     1. Decoded rows wait in `_rows` until it is clear whether the COPY is large. A large one gives an empty table
        unpublished storage, which has no size limit, but aborts concurrent writers as any schema change does.
-    2. The rows of a table that references itself wait until the end, because one may reference a later one.
+    2. In a table that references itself, the foreign keys are checked last, because a parent may follow its child.
     3. A COPY that is its whole transaction keeps the data in `_received`, commits itself, and retries after a conflict.
     """
 
@@ -216,7 +217,7 @@ class CopyIn:
         else:
             self._decoder = _TextDecoder(columns, self._options, self._style)
         self._rows, self._bytes = Rows(), 0
-        self._waits_for_end = state.enforces_foreign_keys and any(
+        self._checks_at_end = state.enforces_foreign_keys and any(
             each.parent == name.name for each in table.foreign_keys
         )
         self._rows_max = self._engine.load_limits.delete_keys // (1 + len(table.indexes))
@@ -256,16 +257,12 @@ class CopyIn:
             piece = data[start : start + SLICE_BYTES]
             self._decode(piece, final=False)
             yield from self._engine.workspace.pace(len(piece) // 4)
-            if not self._waits_for_end:
-                if len(self._rows) >= self._rows_max or self._bytes >= INSERT_BYTES:
-                    yield from self._insert_rows(is_large=True)
-            elif len(self._rows) > TRANSACTION_KEYS_MAX or self._bytes > TRANSACTION_BYTES_MAX:
-                message = f'too much data for one COPY into "{self._table.name}", which references itself'
-                raise SqlError("54000", message, hint="add the foreign key after loading the table")
+            if len(self._rows) >= self._rows_max or self._bytes >= INSERT_BYTES:
+                yield from self._insert_rows(is_large=True)
 
     def _finish(self) -> Coro[None]:
         self._decode(b"", final=True)
-        yield from self._insert_rows(is_large=len(self._rows) >= self._rows_max)
+        yield from self._insert_rows(is_large=len(self._rows) >= self._rows_max, is_last=True)
         if self._commits:
             yield from self._transactions.commit()
 
@@ -281,24 +278,32 @@ class CopyIn:
             error.fields["context"] = f"COPY {self._table.name}, line {decoder.line}{getattr(decoder, 'field', '')}"
             raise
 
-    def _insert_rows(self, is_large: bool) -> Coro[None]:
+    def _insert_rows(self, is_large: bool, is_last: bool = False) -> Coro[None]:
         rows, self._rows, self._bytes = self._rows, [], 0
-        within, size = self._transactions.within, max(len(rows), 1) if self._waits_for_end else INSERT_ROWS
+        within = self._transactions.within
         if is_large and not self.count:
             yield from within(partial(prepare_load, self._table.name, self._engine), writes=True)
         self._rows_max = INSERT_ROWS if rows else self._rows_max
         try:
-            for start in range(0, len(rows), size):
-                yield from within(partial(self._insert_batch, rows[start : start + size]), writes=True)
+            for start in range(0, len(rows), INSERT_ROWS):
+                yield from within(partial(self._insert_batch, rows[start : start + INSERT_ROWS]), writes=True)
+            if is_last and self._checks_at_end:
+                yield from within(_run_postponed_checks, writes=True)
         except SqlError as error:
             error.offset, error.fields["context"] = None, f"COPY {self._table.name}"
             name_table(error, self._table.name)
-            if error.state == "54000":
-                error.hint = "split the data; COPY into an empty table has no limit"
             raise
 
     def _insert_batch(self, rows: Rows, state: TransactionState) -> Coro[None]:
         if loading := as_loading(state.transaction):
             yield from loading.checkpoint()
-        self.count += yield from execute_batches(self._insert, [ParameterBatch(self._types, rows)], self._engine, state)
+        batches, state.postpones_checks = [ParameterBatch(self._types, rows)], self._checks_at_end
+        try:
+            self.count += yield from execute_batches(self._insert, batches, self._engine, state)
+        finally:
+            state.postpones_checks = False
         yield from state.workspace.pace(4 * len(rows))
+
+
+def _run_postponed_checks(state: TransactionState) -> Coro[None]:
+    yield from run_deferred_checks((yield from state.current_schema()), state, at_commit=False)

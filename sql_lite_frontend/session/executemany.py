@@ -35,7 +35,7 @@ def batch_parameters(param_spec: ParameterSpec, rows: Iterable[Parameters]) -> l
         raise SqlError(
             "54000",
             f"executemany accepts at most {TRANSACTION_KEYS_MAX} parameter rows",
-            hint="split the rows across several transactions",
+            hint="split the rows across several calls",
         )
     columns = list(zip(*param_rows, strict=True))
     python_types = [set(map(type, column)) for column in columns]

@@ -8,7 +8,6 @@ from argosy.sql.executor.locks import StaleSnapshot, lock_storage
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.revalidation import next_snapshot
-from argosy.txn.contention.modes import PREFIX_EXCLUSIVE
 
 T = TypeVar("T")
 
@@ -28,10 +27,11 @@ def run_statement(body: Callable[[TransactionState], Coro[T]], state: Transactio
         if attempt.is_read_committed:
             next_snapshot(transaction)
         key_count, spans, span_count = len(attempt.reads), attempt.spans, len(attempt.spans)
+        key_spans = attempt.key_spans
         try:
             result = yield from body(state)
         except StaleSnapshot as stale:
-            table = stale.table
+            table, mode = stale.table, stale.mode
         except BaseException:
             if attempt.locks is not None:
                 attempt.locks.restore(first_position)
@@ -45,9 +45,11 @@ def run_statement(body: Callable[[TransactionState], Coro[T]], state: Transactio
         while len(attempt.reads) > key_count:  # No one has seen what this run has read.
             attempt.reads.popitem()
         attempt.spans = spans[:span_count]
+        if not key_count:  # Otherwise the new spans may stand for keys that were read before this run.
+            attempt.key_spans = key_spans
         del state.catalog.searches[search_count:]
         if table is not None:
-            yield from lock_storage(transaction, table, PREFIX_EXCLUSIVE)
+            yield from lock_storage(transaction, table, mode)
             assert attempt.locks is not None, "the transaction has just asked for a lock"
             attempt.locks.is_firm, position = True, attempt.locks.position
         if not attempt.is_read_committed:

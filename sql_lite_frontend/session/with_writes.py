@@ -43,7 +43,7 @@ class WithWritesRun:
                     "reading a table that a WITH query changes is not supported in a transaction that creates tables"
                 )
                 raise SqlError("0A000", message, hint="commit the schema change first")
-            self._earlier_writes = dict(state.transaction.state.writes)
+            self._earlier_writes = state.transaction.state.writes.copy()
         start = replace(compiled, init_plans=()).start
         execution = yield from start(state.transaction, params, state.environment, state.workspace)
         values = list(execution.params)

@@ -115,14 +115,18 @@ class CatalogDependency(Revalidation):
     def _add_queries(self, transaction: KvTransaction, earlier: Sequence[ReadSet]) -> None:
         """Add the queries for the tables whose keys the attempt has read, locked or written, and for their views."""
         state = transaction.state
-        used = _storage_of(key for keys in (state.writes, *(each.keys for each in earlier)) for key in keys)
+        writes = state.recent_writes
+        used = _storage_of(key for keys in (writes, *(each.keys for each in earlier)) for key in keys)
         used |= _storage_of(() if state.locks is None else state.locks.wanted)
-        shrunk = _storage_of(key for key, value in state.writes.items() if value is None)
+        shrunk = _storage_of(key for key, value in writes.items() if value is None)
         spans = [span for each in earlier for span in each.spans]
         for schema in self._used:
             names = set(schema.views)
             for table in filter(None, schema.tables.values()):
                 prefix = SQL_SPACE + table_prefix(table.storage_id)
+                if state.is_large and transaction.first_write(prefix, prefix_end(prefix)) is not None:
+                    used.add(prefix)
+                    shrunk.add(prefix)  # Only reading the whole temporary file could rule that out.
                 if prefix in used or any(start < prefix_end(prefix) and prefix < end for start, end in spans):
                     self.queries[table_key(table.name)] = partial(_stored, table_key(table.name))
                     names.add(table.name)

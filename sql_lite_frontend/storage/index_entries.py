@@ -12,13 +12,12 @@ from collections.abc import Callable, Sequence
 from operator import itemgetter
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
-from argosy.ranges.base.keys import SHORT_KEY_BYTES_MAX
 from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.key_encoding import encode_keys, encode_tuple
-from argosy.sql.storage.long_keys import stored_key
+from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
 
@@ -26,8 +25,8 @@ SHOWN_CHARS_MAX = 40  # characters of a value that an error message shows
 
 
 def is_key_too_long(key: bytes) -> bool:
-    """Return whether `key` exceeds the maximum key size, in which zero bytes count twice."""
-    return len(key) + key.count(0) > KEY_BYTES_MAX
+    """Return whether `key` exceeds the maximum key size."""
+    return len(key) > KEY_BYTES_MAX
 
 
 def tuple_getter(positions: Sequence[int]) -> Callable[[Row], Row]:
@@ -104,7 +103,7 @@ class IndexEncoder:
         if self.index.unique and not self.index.nulls_not_distinct and any(None in each for each in indexed):
             return list(map(self.key, entries))
         keys = encode_keys(self.prefix, indexed if self.index.unique else columns)
-        return keys if max(map(len, keys)) <= SHORT_KEY_BYTES_MAX else list(map(stored_key, keys))
+        return keys if max(map(len, keys)) < BUCKET_KEY_LENGTH_MIN else list(map(stored_key, keys))
 
     def values(self, entries: Rows) -> list[bytes]:
         """Return the result of `value` for each entry."""

@@ -5,21 +5,25 @@ all indexed values, so the full key can be computed again. An entry whose full k
 
 The entries whose full keys have the same head form a *bucket*. Buckets are in the right order, but the entries within
 one are not. A scan therefore reads whole buckets, and sorts each of them by full key.
+
+An entry fits if it is within the key limit of cluster versions below 6, because stored entries keep their form. Rows
+are never shortened: a primary key may have the full size of a key.
 """
 
 from hashlib import blake2b
 
-from argosy.ranges.base.config import KEY_BYTES_MAX
-from argosy.sql.storage.key_encoding import prefix_end
+from argosy.ranges.base.config import KEY_BYTES_MAX, LEGACY_KEY_BYTES_MAX
+from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_value, prefix_end, storage_prefix_of
 
 DIGEST_BYTES = 16  # It is stored in hexadecimal, so that it has no zero bytes.
-HEAD_SIZE = KEY_BYTES_MAX - 2 * DIGEST_BYTES - 4
+HEAD_SIZE = LEGACY_KEY_BYTES_MAX - 2 * DIGEST_BYTES - 4
 # A key that is shorter than this is in no bucket, even if it consists of zero bytes.
 BUCKET_KEY_LENGTH_MIN = HEAD_SIZE // 2
+_PRIMARY_INDEX = encode_value(PRIMARY_INDEX_ID)
 
 
 def key_size(key: bytes) -> int:
-    """Return the size of a key as its limit measures it: zero bytes count twice."""
+    """Return the size of a key as the limit of an entry measures it: zero bytes count twice."""
     return len(key) + key.count(0)
 
 
@@ -33,10 +37,19 @@ def head_of(key: bytes) -> bytes | None:
     return key[:length]
 
 
+def _is_row_key(key: bytes) -> bool:
+    return key.startswith(_PRIMARY_INDEX, len(storage_prefix_of(key)))
+
+
 def stored_key(key: bytes) -> bytes:
-    """Return the key under which the entry with this full key is stored."""
-    if len(key) + key.count(0) <= KEY_BYTES_MAX:
+    """Return the key under which the entry or row with this full key is stored.
+
+    A row key that is too long gives a key that no row has, because no row key is a prefix of another.
+    """
+    if len(key) + key.count(0) <= LEGACY_KEY_BYTES_MAX:
         return key
+    if _is_row_key(key):
+        return key[:KEY_BYTES_MAX]
     return (head_of(key) or b"") + blake2b(key, digest_size=DIGEST_BYTES).hexdigest().encode()
 
 
@@ -47,12 +60,16 @@ def successor(prefix: bytes) -> bytes:
 
 
 def widen_to_buckets(start: bytes, end: bytes) -> tuple[bytes, bytes]:
-    """Return the smallest span of whole buckets that holds the entries whose full keys are in [start, end)."""
+    """Return the smallest valid span of whole buckets that holds the entries or rows with full keys in [start, end)."""
+    if _is_row_key(start):
+        return start[:KEY_BYTES_MAX], end if len(end) <= KEY_BYTES_MAX else end[:KEY_BYTES_MAX] + b"\x00"
     end_head = head_of(end)
     return head_of(start) or start, end if end_head is None else successor(end_head)
 
 
 def prefix_span(prefix: bytes) -> tuple[bytes, bytes]:
-    """Return the span of the entries whose full keys start with `prefix`. For a long prefix, that is its bucket."""
+    """Return the span of the entries or rows whose full keys start with `prefix`, widened to a bucket if it is long."""
     head = head_of(prefix)
-    return (prefix, prefix_end(prefix)) if head is None else (head, successor(head))
+    if head is None:
+        return prefix, prefix_end(prefix)
+    return widen_to_buckets(prefix, prefix_end(prefix)) if _is_row_key(prefix) else (head, successor(head))

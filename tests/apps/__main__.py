@@ -13,10 +13,12 @@ from pathlib import Path
 import click
 
 from tests.apps.applications import APPLICATIONS, INSTALL_HINTS, Application
+from tests.conftest import ROOT
 from tests.live.postgres.cluster import DefaultsCluster
 
 NODES = 3
 CHECK_SECONDS_MAX = 600.0
+ISOLATED = ("unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
 OUTPUT_LINES = 60  # of a check that has failed
 
 
@@ -31,12 +33,17 @@ def choose(only: str | None) -> list[Application]:
 
 def prepare(application: Application, root: Path) -> bool:
     """Install an application if necessary. Returns False if it must be skipped."""
-    for program in application.programs:
+    environment = application.environment
+    is_ready = environment.is_installed(root) or (application.provided and all(map(shutil.which, application.provided)))
+    installers = () if is_ready or environment.installer == "pip" else (environment.installer,)
+    for program in (*application.programs, *installers):
         if shutil.which(program) is None:
             click.echo(f"SKIPPED {application.name}: {program} is not on the PATH; {INSTALL_HINTS[program]}")
             return False
-    environment = application.environment
-    if not environment.is_installed(root):
+    if not application.file and (refusal := subprocess.run([*ISOLATED, "true"], capture_output=True)).returncode:
+        click.echo(f"SKIPPED {application.name}: cannot create a network namespace: {refusal.stderr.decode().strip()}")
+        return False
+    if not is_ready:
         click.echo(f"Installing {' '.join(environment.packages)} into {root / environment.name}")
         try:
             environment.install(root)
@@ -45,28 +52,39 @@ def prepare(application: Application, root: Path) -> bool:
     return True
 
 
-def run_check(application: Application, root: Path, cluster: DefaultsCluster) -> bool:
-    """Run one check in a temporary folder, print its result, and return whether it has passed."""
+def run_with_database(application: Application, root: Path, cluster: DefaultsCluster) -> bool:
+    """Run the check of a PostgreSQL application on a new database."""
     with cluster.connect() as connection:
         connection.execute(f"CREATE DATABASE {application.name}")
-    environment, started_at = application.environment, time.monotonic()
-    urls = [cluster.url(slot, application.name) for slot in cluster.ports]
+    environment, urls = application.environment, [cluster.url(slot, application.name) for slot in cluster.ports]
+    command = [environment.interpreter(root), str(application.path), *urls]
+    return run_check(application.name, command, environment.variables(root))
+
+
+def run_isolated(application: Application, root: Path) -> bool:
+    """Run a check that starts its own cluster."""
+    command = [*ISOLATED, sys.executable, "-m", f"tests.apps.{application.name}"]
+    return run_check(application.name, command, application.environment.variables(root) | {"PYTHONPATH": str(ROOT)})
+
+
+def run_check(name: str, command: list[str], variables: dict[str, str]) -> bool:
+    """Run one check in a temporary folder, print its result, and return whether it has passed."""
+    started_at = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="argosy-app-") as folder, tempfile.TemporaryFile("w+") as output:
         process = subprocess.Popen(
-            [environment.interpreter(root), application.path, *urls], cwd=folder, env=environment.variables(root),
-            stdin=subprocess.DEVNULL, stdout=output, stderr=output, process_group=0,
-        )  # fmt: skip
+            command, cwd=folder, env=variables, stdin=subprocess.DEVNULL, stdout=output, stderr=output, process_group=0
+        )
         try:
             process.wait(CHECK_SECONDS_MAX)
         except subprocess.TimeoutExpired:
-            click.echo(f"{application.name} did not end within {CHECK_SECONDS_MAX:.0f} s")
+            click.echo(f"{name} did not end within {CHECK_SECONDS_MAX:.0f} s")
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)  # This also ends the check's workers.
         passed = process.wait() == 0
         output.seek(0)
         lines = output.read().splitlines()
-    heading = f"{'passed' if passed else 'FAILED'} {application.name} in {time.monotonic() - started_at:.0f} s:"
+    heading = f"{'passed' if passed else 'FAILED'} {name} in {time.monotonic() - started_at:.0f} s:"
     click.echo(" ".join([heading, *lines[-1:]]) if passed else "\n".join([heading, *lines[-OUTPUT_LINES:]]))
     return passed
 
@@ -76,14 +94,15 @@ def run_check(application: Application, root: Path, cluster: DefaultsCluster) ->
               help="Install the applications in this directory, and reuse them from there.")  # fmt: skip
 @click.option("--only", help="Run only these checks, separated by commas.")
 def main(directory: Path, only: str | None) -> None:
-    """Check unmodified applications on three nodes with --postgres-defaults."""
+    """Check unmodified applications on three nodes."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The nodes are then stopped too.
     chosen = choose(only)
-    ready, failed = [each for each in chosen if prepare(each, directory)], 0
-    if ready:
+    ready = [each for each in chosen if prepare(each, directory)]
+    failed = sum(not run_isolated(each, directory) for each in ready if not each.file)
+    if with_database := [each for each in ready if each.file]:
         with DefaultsCluster() as cluster:
             cluster.start(NODES)
-            failed = sum(not run_check(each, directory, cluster) for each in ready)
+            failed += sum(not run_with_database(each, directory, cluster) for each in with_database)
             for log in sorted(cluster.directory.glob("*.log")):
                 if "internal error" in (text := log.read_text()):
                     raise click.ClickException(f"a node has logged an internal error:\n{text}")

@@ -13,17 +13,23 @@ DBT = Environment("dbt", (*PSYCOPG, "dbt-core==1.10.23", "dbt-postgres==1.11.0")
 AIRFLOW = Environment(
     "airflow", (*PSYCOPG, "asyncpg==0.32.0", "apache-airflow-core==3.3.2", "apache-airflow-providers-postgres==7.1.1")
 )
-NODE = Environment("node", ("pg@8.23.1", "knex@3.3.0", "sequelize@6.37.8"), is_node=True)
+NODE = Environment("node", ("pg@8.23.1", "knex@3.3.0", "sequelize@6.37.8"), installer="npm")
+KUBERNETES = Environment("kubernetes", ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3"), installer="micromamba")
 
 
 @dataclass(frozen=True)
 class Application:
-    """One check. `programs` are those that the user must install; each is also the key of `INSTALL_HINTS`."""
+    """One check. `programs` are those that the user must install; each is also the key of `INSTALL_HINTS`.
+
+    A check without a `file` is a package in this folder. It starts its own cluster, in a network namespace that has
+    only loopback. The environment is not needed if all programs of `provided` are on the PATH.
+    """
 
     name: str
     file: str
     environment: Environment
     programs: tuple[str, ...] = ()
+    provided: tuple[str, ...] = ()
 
     @property
     def path(self) -> Path:
@@ -33,6 +39,9 @@ class Application:
 INSTALL_HINTS = {
     "node": "install Node.js 20 or later, for example with `apt-get install nodejs npm` or `brew install node`",
     "npm": "install it with `apt-get install npm` or `brew install node`",
+    "unshare": "it is in util-linux, and this check needs Linux",
+    "ip": "install it with `apt-get install iproute2`",
+    "micromamba": "install it, or put the programs of Kubernetes 1.34 on the PATH",
     "sysbench": "install it with `apt-get install sysbench` or `brew install sysbench`",
 }
 APPLICATIONS = (
@@ -45,4 +54,7 @@ APPLICATIONS = (
     Application("sysbench", "sysbench_load.py", LIBRARIES, ("sysbench",)),
     Application("dbt", "dbt_build.py", DBT),
     Application("airflow", "airflow_setup.py", AIRFLOW),
+    Application(
+        "kubernetes", "", KUBERNETES, ("unshare", "ip"), ("kube-apiserver", "kube-controller-manager", "kubeadm")
+    ),
 )

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Literal
 
 INSTALL_SECONDS_MAX = 1800.0
 NO_TELEMETRY = {"DO_NOT_TRACK": "1", "DBT_SEND_ANONYMOUS_USAGE_STATS": "false", "SCARF_ANALYTICS": "false"}
@@ -13,11 +14,11 @@ NO_TELEMETRY = {"DO_NOT_TRACK": "1", "DBT_SEND_ANONYMOUS_USAGE_STATS": "false", 
 
 @dataclass(frozen=True)
 class Environment:
-    """A virtual environment with packages from PyPI, or with `is_node` a folder with packages from npm."""
+    """A folder with packages from PyPI, npm or conda-forge, according to its `installer`."""
 
     name: str
     packages: tuple[str, ...]
-    is_node: bool = False
+    installer: Literal["pip", "npm", "micromamba"] = "pip"
 
     def is_installed(self, root: Path) -> bool:
         record = self._record(root)
@@ -27,8 +28,11 @@ class Environment:
         """Install the packages anew. Raises CalledProcessError or TimeoutExpired."""
         folder = root / self.name
         shutil.rmtree(folder, ignore_errors=True)
-        folder.mkdir(parents=True)
-        if self.is_node:
+        root.mkdir(parents=True, exist_ok=True)
+        if self.installer == "micromamba":
+            command = ["micromamba", "create", "--yes", "--quiet", "--prefix", folder, "--channel=conda-forge"]
+        elif self.installer == "npm":
+            folder.mkdir()
             command = ["npm", "install", "--prefix", folder, "--loglevel=error", "--no-audit", "--no-fund"]
         else:
             subprocess.run([sys.executable, "-m", "venv", folder], check=True)
@@ -38,7 +42,7 @@ class Environment:
         self._record(root).write_text("\n".join(self.packages))
 
     def interpreter(self, root: Path) -> str:
-        return "node" if self.is_node else str(root / self.name / "bin" / "python")
+        return "node" if self.installer == "npm" else str(root / self.name / "bin" / "python")
 
     def variables(self, root: Path) -> dict[str, str]:
         """Return the environment variables under which a check finds the packages and their programs."""

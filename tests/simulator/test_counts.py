@@ -10,6 +10,7 @@ from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.client.reads import count as count_module
 from argosy.txn.evaluation import read as read_evaluation
+from argosy.txn.evaluation import values
 
 SEEDS = range(6)
 KEYS_MAX = 12
@@ -67,6 +68,7 @@ def test_counts_agree_with_scans_under_faults(monkeypatch):
     monkeypatch.setattr(count_module, "COUNT_EXCLUDED_KEYS_MAX", 3)
     for name in ("RUN_KEYS_MIN", "UNCHANGED_KEYS_MIN"):  # Scans and refreshes then skip even the shortest spans.
         monkeypatch.setattr(read_evaluation, name, 1)
+    monkeypatch.setattr(values, "UNCHANGED_KEYS_MIN", 1)  # So do counts.
     totals = Counter()
     for seed in SEEDS:
         totals.update(Simulation(seed, CountWorkload, 20.0).run().totals())

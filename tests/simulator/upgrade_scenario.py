@@ -30,7 +30,7 @@ class UpgradeSimulation(Simulation):
     """A simulation in which no catalog may reach the next version while a member has the old release."""
 
     def __init__(self, seed: int) -> None:
-        super().__init__(seed, "bank", SECONDS, clients=2)
+        super().__init__(seed, "bank", SECONDS, clients=2, large=False)
         self.rng = Random(f"upgrade of {seed}")
         self.counts: Counter[str] = Counter()
         self.is_held = self.has_risen = False

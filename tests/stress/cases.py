@@ -11,6 +11,7 @@ from pathlib import Path
 from psycopg import Connection
 
 from argosy import Database
+from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 
 HEADER = re.compile(r"^-- (fixed|stream|holds): (.*)\n", re.MULTILINE)
 LITERALS = ", ".join(f"({number}, 'literal {number}')" for number in range(1, 10_001))
@@ -85,6 +86,11 @@ def key_value_cases(db: Database, rows: int) -> Iterator[Case]:
             tx[name] = value
         return tx.count(key(0), key(30_000))
 
+    def replace_all(tx):
+        for number in range(rows):
+            tx[b"m/%08d" % number] = b"new"
+        return tx.delete_range(prefix="k/")
+
     def watch():
         with db.watch(prefix="k/") as changes:
             db.put(*next(pairs([7])))
@@ -94,6 +100,12 @@ def key_value_cases(db: Database, rows: int) -> Iterator[Case]:
         jobs = db.queue("jobs")
         db.run(lambda tx: [jobs.put(b"%d" % number, tx=tx) for number in range(500)])
         return sorted(int(db.run(jobs.pop).value) for _ in range(500))
+
+    def largest_values():
+        keys = [b"large/%d" % number for number in range(8)]
+        for number, name in enumerate(keys):
+            db.put(name, bytes([number]) * VALUE_BYTES_MAX)
+        return [(name, value.count(value[:1]), value[0]) for name, value in db.scan(prefix="large/")]
 
     everything, few, half = range(rows), range(0, 100_000, 50), rows // 2
     yield Case("db.batch", "stream", lambda: db.batch(pairs(everything)), lambda: rows)
@@ -112,4 +124,33 @@ def key_value_cases(db: Database, rows: int) -> Iterator[Case]:
     yield scan("db.scan of the head", "fixed", [half], prefix="k/", limit=1)
     heads = list(map(key, range(half, half + 200)))
     yield Case("db.run taking the head", "fixed", lambda: [db.run(take_head) for _ in heads], lambda: heads)
+    yield Case("db.run with a large transaction", "stream", lambda: db.run(replace_all), lambda: rows - half - 200)
+    yield Case("db.count after it", "stream", lambda: (db.count(prefix="k/"), db.count(prefix="m/")), lambda: (0, rows))
+    large = [(b"large/%d" % number, VALUE_BYTES_MAX, number) for number in range(8)]
+    yield Case("db.put of the largest values", "fixed", largest_values, lambda: large)
     yield Case("db.queue", "fixed", queue, lambda: list(range(500)))
+    yield from long_key_cases(db, rows // 20)
+
+
+def long_key_cases(db: Database, rows: int) -> Iterator[Case]:
+    """Keys of the largest size, which share their first 3,000 bytes."""
+    prefix = b"long/".ljust(3_000, b"\x00")
+
+    def key(number):
+        return (prefix + b"%08d" % number).ljust(KEY_BYTES_MAX, b"x")
+
+    def pairs(numbers):
+        return ((key(number), b"value %d" % number) for number in numbers)
+
+    def scan(name, growth, numbers, **options):
+        return Case(name, growth, lambda: digest(db.scan(**options)), lambda: digest(pairs(numbers)), True)
+
+    everything, few, half = range(rows), range(0, rows, rows // 2_000 + 1), rows // 2
+    yield Case("db.batch of long keys", "stream", lambda: db.batch(pairs(everything)), lambda: rows)
+    values = [value for _, value in pairs(few)]
+    yield Case("db.get_many of long keys", "fixed", lambda: db.get_many(map(key, few)), lambda: values, True)
+    yield scan("db.scan of long keys", "stream", everything, prefix=prefix)
+    yield scan("db.scan of long keys backward", "stream", everything[::-1], prefix=prefix, reverse=True)
+    yield scan("db.scan of long keys with a limit", "fixed", range(half, half + 100), start=key(half), limit=100)
+    yield Case("db.count of long keys", "stream", lambda: db.count(prefix=prefix), lambda: rows, True)
+    yield Case("db.delete_range of long keys", "stream", lambda: db.delete_range(key(0), key(rows)), lambda: rows)

@@ -51,7 +51,7 @@ class Server:
         return found if self.node.process.poll() is None else [*found, "the node has exited"]
 
     @contextmanager
-    def measure(self):
+    def measure(self, query: str = "SELECT k FROM bystander WHERE k = 1"):
         """Yield the cost of the work within the context, which is filled in at its end."""
         cost, done, errors = Cost(), threading.Event(), []
 
@@ -59,7 +59,7 @@ class Server:
             try:
                 while not done.wait(PROBE_SECONDS):
                     started = time.monotonic()
-                    assert self._bystander.execute("SELECT k FROM bystander WHERE k = 1").fetchone() == (1,)
+                    assert self._bystander.execute(query).fetchone() == (1,)
                     cost.wait = max(cost.wait, time.monotonic() - started)
             except Exception as error:
                 errors.append(error)
@@ -78,11 +78,11 @@ class Server:
 
 
 @contextmanager
-def capped_server(directory: Path):
+def capped_server(directory: Path, *options: str):
     def cap():
         resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_CAP, MEMORY_CAP))
 
-    with running_server(directory, preexec_fn=cap) as node:
+    with running_server(directory, *options, preexec_fn=cap) as node:
         server = Server(node)
         try:
             yield server

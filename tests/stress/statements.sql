@@ -262,7 +262,20 @@ ALTER TABLE orders ADD FOREIGN KEY (user_id) REFERENCES users ON DELETE CASCADE
 DELETE FROM users WHERE id BETWEEN 2000 AND 2020
 -- holds: change a type
 ALTER TABLE users ALTER COLUMN age TYPE numeric
+-- holds: large update
+UPDATE orders SET qty = qty + 1, user_id = user_id + (user_id % 2) WHERE user_id < 1990 OR user_id > 2030
+-- holds: large insert from a query
+INSERT INTO copies SELECT id + 100000000, note FROM orders
+-- holds: large delete
+DELETE FROM copies WHERE id > 100000000 AND id % 3 > 0
 -- stream: totals after the writes
 SELECT count(*), sum(amount), sum(qty), sum(user_id), max(note), (SELECT count(DISTINCT note) FROM copies) FROM orders
+-- holds: json_agg of many rows
+SELECT md5(json_agg(json_build_object('id', id, 'note', note) ORDER BY id)::text) FROM orders WHERE id <= 25000
+-- holds: rows of 15 MB
+CREATE TABLE documents (id int PRIMARY KEY, body text);
+INSERT INTO documents SELECT n, repeat(md5(n::text), 470000) FROM generate_series(1, 3) n;
+SELECT id, md5(body) FROM documents
+ORDER BY id
 -- stream: truncate
 TRUNCATE events

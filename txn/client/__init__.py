@@ -6,6 +6,7 @@
 - `txn_state`: an attempt's timestamps, read set and write buffer, and the queries that read its snapshot.
 - `context`: the hooks through which higher packages extend a connection and its transactions.
 - `savepoint`: the undo log of the write buffer.
+- `spill`: the temporary file and the spans of a large transaction.
 - `keyspace`: key prefixes, and the size limits of keys and values.
 - `commit`: commits, single-key writes and unknown outcomes.
 - `locks`: the locks that a transaction waits for, renews and releases.

@@ -16,10 +16,10 @@ def fetch_cluster_version(database: KvDatabase) -> Coro[int]:
     return reply.version
 
 
-def has_cluster_version(database: KvDatabase, needed: int) -> Coro[bool]:
-    """Return whether the cluster is known to have reached a version. A negative answer may be a few seconds old."""
+def has_cluster_version(database: KvDatabase, needed: int, recheck_seconds: float = RECHECK_SECONDS) -> Coro[bool]:
+    """Return whether the cluster is known to have reached a version. A negative answer may be `recheck_seconds` old."""
     context = database.context
-    if context.cluster_version < needed and context.clock() > context.version_known_at + RECHECK_SECONDS:
+    if context.cluster_version < needed and context.clock() >= context.version_known_at + recheck_seconds:
         context.cluster_version = yield from fetch_cluster_version(database)
         context.version_known_at = context.clock()
     return context.cluster_version >= needed

@@ -17,7 +17,7 @@ from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, RPC_TIMEOUT_SEC
 from argosy.txn.client.commit.autocommit import AutocommitWriter, check_amount, check_version
 from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, read_error
 from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
-from argosy.txn.client.context import ConnectionContext
+from argosy.txn.client.context import DEFAULT_LIMITS, ConnectionContext
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.reads.snapshot_time import SnapshotTimestamps
@@ -57,6 +57,7 @@ class KvDatabase:
         self.keyspace = Keyspace(space)
         self.timeout = timeout
         self.context = ConnectionContext(router.now)
+        self.limits = DEFAULT_LIMITS
         self.contention_hints = ContentionHints()
         self._txn_ids = TxnIdGenerator(router.rng)
         self._committer = TxnCommitter(router, self._txn_ids)
@@ -212,7 +213,8 @@ class KvDatabase:
 
     def begin(self, priority: int = 0) -> KvTransaction:
         """Begin a transaction. A retry passes the `priority` of the previous attempt."""
-        state = TxnState(self.router, self.timeout, priority, 0, self._fresh_selector if self._nearest else None)
+        selector = self._fresh_selector if self._nearest else None
+        state = TxnState(self.router, self.timeout, priority, 0, selector, self.limits.keys)
         return KvTransaction(state, self._committer, self.keyspace, self)
 
     def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> Coro[KvTransaction]:

@@ -3,7 +3,6 @@
 from collections.abc import Collection
 
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
-from argosy.ranges.base.keys import SHORT_KEY_BYTES_MAX
 from argosy.txn.protocol.errors import BadInput, BadType
 
 
@@ -20,15 +19,13 @@ class Keyspace:
         """Validate a key and return its range key. Raises BadInput."""
         if type(key) is not bytes:
             raise BadType(f"a key must be bytes, not {type(key).__name__}")
-        if len(key) + key.count(0) > KEY_BYTES_MAX:
-            raise BadInput(
-                f"key too long: {len(key)} bytes (the limit is {KEY_BYTES_MAX}, and each zero byte counts twice)"
-            )
+        if len(key) > KEY_BYTES_MAX:
+            raise BadInput(f"key too long: {len(key)} bytes (the limit is {KEY_BYTES_MAX})")
         return self.prefix + key
 
     def range_keys(self, keys: Collection[bytes]) -> list[bytes]:
         """Return the result of `range_key` for each key."""
-        if len(keys) > 8 and set(map(type, keys)) == {bytes} and max(map(len, keys)) <= SHORT_KEY_BYTES_MAX:
+        if len(keys) > 8 and set(map(type, keys)) == {bytes} and max(map(len, keys)) <= KEY_BYTES_MAX:
             prefix = self.prefix
             return [prefix + key for key in keys]
         return [self.range_key(key) for key in keys]

@@ -1,30 +1,27 @@
 """Deletion of the keys in a span, by scanning them and deleting each one (rule K5)."""
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import key_weight
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
-from argosy.txn.protocol.errors import BadInput
 
 BATCH_KEYS = 2_000
 BATCH_PAGES = 16  # This ends a batch early if the values are large, or the span is full of tombstones.
 
 
 def delete_span(transaction: KvTransaction, start: bytes, end: bytes | None) -> Coro[int]:
-    """Buffer a delete of every key in [start, end), and return their number. After BadInput, none is buffered."""
-    keys: list[bytes] = []
+    """Buffer a delete of every key in [start, end), and return their number. After an error, none is buffered."""
+    return transaction.with_savepoint(_delete_pages(transaction, start, end))
+
+
+def _delete_pages(transaction: KvTransaction, start: bytes, end: bytes | None) -> Coro[int]:
+    count = 0
     resume_key: bytes | None = start
     while resume_key is not None:
         page = yield from transaction.scan_page(resume_key, end)
-        keys += [key for key, _ in page.rows]
-        if len(keys) > TRANSACTION_KEYS_MAX:
-            raise BadInput(
-                f"transaction too large: it can delete at most {TRANSACTION_KEYS_MAX} keys; call delete_range on the "
-                "database, which has no limit but is not atomic"
-            )
-        resume_key = page.resume_key
-    transaction.write_many(dict.fromkeys(keys))
-    return len(keys)
+        transaction.write_many({key: None for key, _ in page.rows})
+        count, resume_key = count + len(page.rows), page.resume_key
+    return count
 
 
 class BatchedDelete:
@@ -55,6 +52,8 @@ class BatchedDelete:
         resume_key: bytes | None = self._start
         while resume_key is not None and count < limit and pages < BATCH_PAGES:
             page = yield from transaction.scan_page(resume_key, self._end, limit - count)
-            transaction.write_many({key: None for key, _ in page.rows})
-            count, pages, resume_key = count + len(page.rows), pages + 1, page.resume_key
+            keys = [key for key, _ in page.rows]
+            transaction.write_many(dict.fromkeys(keys))
+            count, pages, resume_key = count + len(keys), pages + 1, page.resume_key
+            limit -= sum(map(key_weight, keys)) - len(keys)
         return count, resume_key

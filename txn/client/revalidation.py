@@ -48,11 +48,15 @@ def next_snapshot(transaction: "KvTransaction", kept_prefixes: tuple[bytes, ...]
     What it has read stays a dependency only under `kept_prefixes`, and under those that it has locked against writers.
     """
     state, hook = transaction.state, transaction.state.revalidation
-    reads = state.take_reads().under(kept_prefixes + (() if state.locks is None else state.locks.protected_prefixes()))
+    protected = () if state.locks is None else state.locks.protected_prefixes()
+    reads = state.take_reads().under(kept_prefixes + protected)
     if hook is not None:
         reads.keys.pop(hook.key, None)
     if reads.keys or reads.spans:
-        state.earlier_reads += (reads,)
+        earlier, kept_under = state.earlier_reads, () if kept_prefixes else protected
+        if kept_under and kept_under == state.kept_under:  # The same locks have kept writers out since then.
+            earlier, reads = earlier[:-1], earlier[-1].joined(reads, state.keys_max)
+        state.earlier_reads, state.kept_under = (*earlier, reads), kept_under
     state.move_snapshot(0)
 
 
@@ -83,7 +87,9 @@ def _commit_until_decided(transaction: "KvTransaction", find_conflict: bool) -> 
     if state.is_read_committed:
         next_snapshot(transaction, ALL_KEYS)
     while True:
-        if failures or state.is_read_committed:
+        if state.is_large and state.locker is not None:
+            state.locker.on_commit_wait(True)
+        if failures or state.is_read_committed or state.is_large:  # A large one has much to lose by failing later.
             yield from move_to_present(transaction)
             state.fresh_commit = False  # The new snapshot serves for rule C7.
             if hook is not None and state.is_read_committed:

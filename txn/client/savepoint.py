@@ -1,7 +1,10 @@
 """Savepoints in a transaction's write buffer."""
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from argosy.txn.client.spill.writes import SavedWrites
 
 _ABSENT: Any = object()
 
@@ -10,15 +13,17 @@ class Savepoint:
     """An undo log that restores a transaction's write buffer to an earlier state.
 
     It records only the keys that change, because the cost of a full copy would grow with the buffer. Savepoints
-    form a stack through `parent`, and only the newest one records.
+    form a stack through `parent`, and only the newest one records. Once the buffer has moved to a temporary file,
+    `saved` restores it instead. The parent of such a savepoint has one too.
     """
 
-    __slots__ = ("_size", "_undo_log", "lock_position", "parent")
+    __slots__ = ("_undo_log", "lock_position", "parent", "saved", "size")
 
     def __init__(self, size: int, parent: "Savepoint | None", lock_position: int = 0) -> None:
         self.lock_position = lock_position
         self.parent = parent
-        self._size = size
+        self.size = size  # the bytes that the buffer had in memory
+        self.saved: SavedWrites | None = None
         self._undo_log: dict[bytes, Any] = {}
 
     def record(self, keys: Iterable[bytes], writes: Mapping[bytes, bytes | None]) -> None:
@@ -29,7 +34,7 @@ class Savepoint:
                 undo_log[key] = writes.get(key, _ABSENT)
 
     def changed_keys(self) -> list[bytes]:
-        """Return the keys that were written since the savepoint, except for those of later savepoints."""
+        """Return the keys that were written since the savepoint or the last spill, except under later savepoints."""
         return list(self._undo_log)
 
     def merge_into_parent(self) -> None:
@@ -40,12 +45,15 @@ class Savepoint:
                 if key not in undo_log:
                     undo_log[key] = value
 
-    def restore(self, writes: Any) -> int:
-        """Undo the recorded changes to `writes`, and return its size in bytes at the savepoint."""
+    def undo(self, writes: Any) -> None:
+        """Undo the recorded changes to `writes`."""
         for key, value in self._undo_log.items():
             if value is _ABSENT:
                 writes.pop(key, None)
             else:
                 writes[key] = value
+
+    def forget_changes(self, saved: "SavedWrites | None") -> None:
+        """Empty the undo log, because the changes were undone, or because `saved` takes its place."""
+        self.saved = saved
         self._undo_log.clear()
-        return self._size

@@ -14,18 +14,17 @@ from sortedcontainers import SortedDict
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.routing.range_cache import key_before
-from argosy.txn.client.commit.committer import CommitSet, KeyWrite, TxnCommitter, coalesce_spans
+from argosy.txn.client.commit.committer import CommitSet, KeyWrite, TxnCommitter
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.reads.count import SpanCount
 from argosy.txn.client.revalidation import ALL_KEYS, commit_revalidating, move_to_present, next_snapshot
 from argosy.txn.client.savepoint import Savepoint
+from argosy.txn.client.spill.runs import RunFile, RunSet
+from argosy.txn.client.spill.spans import coalesce_spans
+from argosy.txn.client.spill.writes import SpilledWrites, spill
 from argosy.txn.client.txn_state import NO_WRITES, ReadSet, TxnState
-from argosy.txn.protocol.config import (
-    TRANSACTION_BYTES_MAX,
-    TRANSACTION_KEYS_MAX,
-    WRITE_SET_KEY_BYTES_MAX,
-)
+from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.errors import Aborted, BadInput
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.versioned import VersionedRead
@@ -110,7 +109,7 @@ class KvTransaction:
     # -- Writes ------------------------------------------------------------------------------------------------------
 
     def put(self, key: bytes, value: bytes) -> None:
-        """Buffer a write until the commit. Raises BadInput if a limit is exceeded."""
+        """Buffer a write until the commit. Raises BadInput at a limit, or Unavailable if a spill fails."""
         check_value(value)
         self._write(self._keyspace.range_key(key), value)
 
@@ -119,7 +118,7 @@ class KvTransaction:
         self._write(self._keyspace.range_key(key), None)
 
     def write_many(self, changes: Mapping[bytes, bytes | None]) -> None:
-        """Buffer several writes, where None means delete. If this raises BadInput, none of them is buffered."""
+        """Buffer several writes, where None means delete. If this raises like `put`, none of them is buffered."""
         state = self._state
         writes = self._mutable_writes()
         new_writes = dict(zip(self._keyspace.range_keys(changes), changes.values(), strict=True))
@@ -130,10 +129,10 @@ class KvTransaction:
                 size += len(value)
         overwritten = [key for key in new_writes if key in writes] if writes else []
         size += sum(map(len, new_writes)) - sum(len(key) + len(writes[key] or b"") for key in overwritten)
-        self._reserve(len(new_writes) - len(overwritten), size)
-        if state.savepoint is not None:
-            state.savepoint.record(new_writes, writes)
-        writes.update(new_writes)
+        if self._reserve(len(writes) + len(new_writes) - len(overwritten), size, new_writes):
+            writes.update(new_writes)
+        else:
+            self._spill(new_writes)
         if state.commit_hook is not None:
             for key in new_writes:
                 state.commit_hook.on_write(key)
@@ -145,7 +144,10 @@ class KvTransaction:
 
     def rollback(self) -> None:
         """End the transaction without a request. Any locks stay for another second, or until `release_locks`."""
-        self._state.finished = True
+        state = self._state
+        state.finished = True
+        if type(state.writes) is SpilledWrites:  # The application may keep the transaction, but not its file.
+            state.writes, state.savepoint = NO_WRITES, None
 
     @property
     def has_locks(self) -> bool:
@@ -180,11 +182,16 @@ class KvTransaction:
         state = self._state
         if state.locks is not None:
             state.locks.restore(savepoint.lock_position)
-        while state.savepoint is not None:
-            state.write_bytes = state.savepoint.restore(self._mutable_writes())
-            if state.savepoint is savepoint:
+        while (newest := state.savepoint) is not None:
+            if newest.saved is None:
+                newest.undo(self._mutable_writes())
+            elif newest is savepoint or newest.parent is None:
+                state.writes = newest.saved.load()
+            newest.forget_changes(None)
+            state.write_bytes = newest.size
+            if newest is savepoint:
                 return
-            state.savepoint = state.savepoint.parent
+            state.savepoint = newest.parent
 
     def release_savepoint(self, savepoint: Savepoint) -> None:
         """Remove `savepoint` and all later ones. Their writes stay."""
@@ -197,33 +204,51 @@ class KvTransaction:
         state = self._state
         writes = self._mutable_writes()
         if key in writes:
-            self._reserve(0, len(value or b"") - len(writes[key] or b""))
+            fits = self._reserve(len(writes), len(value or b"") - len(writes[key] or b""), (key,))
         else:
-            self._reserve(1, len(key) + len(value or b""))
-        if state.savepoint is not None:
-            state.savepoint.record((key,), writes)
-        writes[key] = value
+            fits = self._reserve(len(writes) + 1, len(key) + len(value or b""), (key,))
+        if fits:
+            writes[key] = value
+        else:
+            self._spill({key: value})
         if state.commit_hook is not None:
             state.commit_hook.on_write(key)
 
     def _mutable_writes(self) -> Any:
-        """Return the write buffer, allocating it on first use."""
+        """Return the part of the write buffer that is in memory, allocating it on first use."""
         state = self._state
-        if state.writes is NO_WRITES:
-            state.writes = {}  # A dict is enough for point lookups. The first scan converts it to a SortedDict.
-        return state.writes
+        writes = state.writes
+        if writes is NO_WRITES:
+            # A dict is enough for point lookups. The first scan converts it to a SortedDict.
+            writes = state.writes = {}
+        return writes.recent if type(writes) is SpilledWrites else writes
 
-    def _reserve(self, key_count: int, size: int) -> None:
-        """Account for additional keys and bytes in the write buffer. Raises BadInput if they are not allowed."""
+    def _reserve(self, key_count: int, size: int, keys: Iterable[bytes]) -> bool:
+        """Prepare for writes of `keys` that leave `key_count` keys and `size` more bytes in memory, if those fit."""
         state = self._state
-        state.require_open()
-        if state.read_only:
-            raise BadInput("a snapshot is read-only; write through the database or a transaction")
-        if len(state.writes) + key_count > TRANSACTION_KEYS_MAX:
-            raise BadInput(f"transaction too large: it can write at most {TRANSACTION_KEYS_MAX} keys")
-        if state.write_bytes + size > TRANSACTION_BYTES_MAX:
-            raise BadInput(f"transaction too large: it can write at most {TRANSACTION_BYTES_MAX} bytes")
+        if state.finished or state.read_only:
+            self._require_writable()
+        if key_count > state.keys_max or state.write_bytes + size > self.database.limits.size:
+            return False
         state.write_bytes += size
+        writes = state.writes
+        if type(writes) is SpilledWrites:
+            writes.on_change(keys)
+            writes = writes.recent
+        if state.savepoint is not None:
+            state.savepoint.record(keys, writes)
+        return True
+
+    def _require_writable(self) -> None:
+        self._state.require_open()
+        if self._state.read_only:
+            raise BadInput("a snapshot is read-only; write through the database or a transaction")
+
+    def _spill(self, new_writes: Mapping[bytes, bytes | None]) -> None:
+        """Move the writes in memory to the temporary file, together with new ones. Raises BadInput or Unavailable."""
+        state = self._state
+        stored = state.writes.stored if state.is_large else RunSet(RunFile(self.database.limits.open_file))
+        state.writes, state.write_bytes = spill(stored, state.recent_writes, new_writes, state.savepoint), 0
 
     # -- Reads -------------------------------------------------------------------------------------------------------
 
@@ -348,7 +373,7 @@ class KvTransaction:
 
     def _stored_versions(self, rows: Sequence[Row], versions: Sequence[int]) -> dict[bytes, int]:
         """Return the version of each scanned key that is not in the write buffer."""
-        writes = self._state.writes
+        writes = self._state.find_writes([key for key, _ in rows])
         return {key[1:]: version for (key, _), version in zip(rows, versions, strict=True) if key not in writes}
 
     def _visible_rows(
@@ -356,7 +381,15 @@ class KvTransaction:
     ) -> tuple[list[Row], bytes | None]:
         """Apply the buffered writes and the limit to a page of `span`. Returns its rows and its new resume key."""
         first, last = _split_span(span, resume_key, reverse)[0]
-        rows = self._overlay_writes(scanned, first, last, reverse, limit or TRANSACTION_KEYS_MAX)
+        writes = self._state.writes
+        if type(writes) is SpilledWrites:
+            page = writes.page(first, last, reverse)
+            if (page.first, page.last) != (first, last):
+                resume_key = page.first if reverse else page.last
+                scanned = [row for row in scanned if page.first <= row[0] < page.last]
+            rows = _merge_rows(scanned, page.changes, reverse)
+        else:
+            rows = self._overlay_writes(scanned, first, last, reverse, limit or TRANSACTION_KEYS_MAX)
         self._state.masked_rows = len(scanned) if len(rows) < min(limit or 0, len(scanned)) else 0
         if limit is not None and len(rows) > limit:
             del rows[limit:]
@@ -375,13 +408,25 @@ class KvTransaction:
         state = self._state
         state.require_open()
         first, last = self._keyspace.range_bound(start), self._keyspace.range_bound(end)
-        written: list[bytes] = list(self._sorted_writes().irange(first, last, (True, False))) if state.writes else []
-        total = len([key for key in written if state.writes[key] is not None])
-        return total + (yield from SpanCount(state, self.database.router.range_cache, first, last, written).run())
+        total, range_cache = 0, self.database.router.range_cache
+        while first < last:
+            written: dict[bytes, bytes | None] = {}
+            end = last
+            if type(state.writes) is SpilledWrites:
+                written, _, end = state.writes.page(first, last)
+            elif state.writes:
+                written = state.find_writes(self._sorted_writes().irange(first, last, (True, False)))
+            total += len(written) - list(written.values()).count(None)
+            total += yield from SpanCount(state, range_cache, first, end, sorted(written)).run()
+            first = end
+        return total
 
     def first_write(self, first: bytes, last: bytes, reverse: bool = False) -> bytes | None:
         """Return the first or last range key in [first, last) that has a buffered write or delete, if any."""
-        if not self._state.writes:
+        writes = self._state.writes
+        if type(writes) is SpilledWrites:
+            return writes.first_key(first, last, reverse)
+        if not writes:
             return None
         key: bytes | None = next(self._sorted_writes().irange(first, last, (True, False), reverse), None)
         return key
@@ -406,11 +451,7 @@ class KvTransaction:
             max_rows -= writes[key] is not None
             if max_rows < 0:
                 break
-        if not keys:
-            return list(rows)
-        merged: dict[bytes, bytes | None] = dict(rows)
-        merged.update((key, writes[key]) for key in keys)
-        return [(key, value) for key in sorted(merged, reverse=reverse) if (value := merged[key]) is not None]
+        return _merge_rows(rows, {key: writes[key] for key in keys}, reverse)
 
     # -- Commit ------------------------------------------------------------------------------------------------------
 
@@ -419,7 +460,7 @@ class KvTransaction:
 
         The commit then fails if anything that was read had changed before it began, even if nothing is written.
         """
-        self._reserve(0, 0)  # This rejects a snapshot, which never commits.
+        self._require_writable()
         self._state.fresh_commit = True
 
     def add_guard(self, guard: CommitGuard) -> None:
@@ -446,17 +487,27 @@ class KvTransaction:
         """Commit the write buffer with the read set of the present snapshot. Only `commit` leads here."""
         state = self._state
         state.finished = True
-        if state.write_bytes > WRITE_SET_KEY_BYTES_MAX and sum(map(len, state.writes)) > WRITE_SET_KEY_BYTES_MAX:
-            raise BadInput(
-                f"transaction too large: the keys that it writes can total at most {WRITE_SET_KEY_BYTES_MAX} bytes"
-            )
-        if not state.writes and not state.fresh_commit:
+        if state.write_bytes > WRITE_SET_KEY_BYTES_MAX and sum(map(len, state.recent_writes)) > WRITE_SET_KEY_BYTES_MAX:
+            self._spill({})
+        writes = state.writes
+        if not writes and not state.fresh_commit:
             return state.start_ts
         yield from self.ensure_start_ts()
-        reads = ReadSet(state.start_ts, state.reads, state.spans, state.scanned_rows)
-        commit_set = self._commit_set(reads, tuple(sorted(state.writes.items())), find_conflict)
+        if type(writes) is SpilledWrites:
+            return (yield from self._commit_large(writes))
+        commit_set = self._commit_set(state.read_set(), tuple(sorted(writes.items())), find_conflict)
         commit = self._committer.commit_fresh if state.fresh_commit else self._committer.commit
         state.timestamp = yield from commit(commit_set, state.timeout)
+        return state.timestamp
+
+    def _commit_large(self, writes: SpilledWrites) -> Coro[int]:
+        from argosy.txn.client.commit import large  # A program without large transactions never loads it.
+
+        state = self._state
+        commit_set = self._commit_set(state.read_set(), (), False)
+        on_cancellable = None if state.locker is None else state.locker.on_commit_wait
+        commit = large.LargeCommit(self.database, self._committer, commit_set, writes, on_cancellable)
+        state.timestamp = yield from commit.run()
         return state.timestamp
 
     def _commit_set(self, reads: ReadSet, writes: tuple[KeyWrite, ...], find_conflict: bool) -> CommitSet:
@@ -475,7 +526,7 @@ class KvTransaction:
 
     def refresh(self) -> Coro[None]:
         """Move the snapshot to the present. Raises Aborted if anything in the read set has changed (rule C8)."""
-        self._reserve(0, 0)  # This rejects a snapshot, which has no read set.
+        self._require_writable()  # A snapshot has no read set.
         if self._state.is_read_committed:
             next_snapshot(self, ALL_KEYS)
         elif self._state.start_ts:
@@ -497,6 +548,15 @@ class KvTransaction:
     def record_commit(self, commit_ts: int) -> None:
         """Set `timestamp` after a commit whose outcome was unknown has turned out to be a success."""
         self._state.timestamp = commit_ts
+
+
+def _merge_rows(rows: Sequence[Row], changes: dict[bytes, bytes | None], reverse: bool) -> list[Row]:
+    """Return scanned rows with buffered writes applied to them."""
+    if not changes:
+        return list(rows)
+    merged: dict[bytes, bytes | None] = dict(rows)
+    merged.update(changes)
+    return [(key, value) for key in sorted(merged, reverse=reverse) if (value := merged[key]) is not None]
 
 
 def _check_limit(limit: SupportsIndex) -> int:

@@ -10,15 +10,19 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, cast
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.config import READ_KEYS_MAX
+from argosy.ranges.base.keys import MAX_KEY, key_weight
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.batching import send_to_leaders
 from argosy.ranges.routing.range_cache import KeyRoute
-from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, unit_size
-from argosy.txn.client.commit.committer import coalesce_spans, read_error
+from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
+from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.context import CommitGuard, CommitHook, Revalidation
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.savepoint import Savepoint
+from argosy.txn.client.spill.spans import coalesce_spans, condense_keys
+from argosy.txn.client.spill.writes import SpilledWrites
+from argosy.txn.protocol.config import SPANS_MAX, TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import (
     BelowSafePoint,
@@ -57,11 +61,29 @@ class ReadSet(NamedTuple):
         return ReadSet(self.ts, {each: None for each in self.keys if each != key}, self.spans, self.rows)
 
     def under(self, prefixes: tuple[bytes, ...]) -> "ReadSet":
-        """Return the keys and spans that start with one of `prefixes`."""
+        """Return the keys and spans that start with one of `prefixes`. A span that reaches beyond is cut."""
         if not prefixes:
             return ReadSet(self.ts, {}, [])
         keys = {key: None for key in self.keys if key.startswith(prefixes)}
-        return ReadSet(self.ts, keys, [span for span in self.spans if span[0].startswith(prefixes)], self.rows)
+        cut = [(max(start, each), min(end, _prefix_end(each))) for each in prefixes for start, end in self.spans]
+        return ReadSet(self.ts, keys, [span for span in cut if span[0] < span[1]], self.rows)
+
+    def joined(self, later: "ReadSet", keys_max: int) -> "ReadSet":
+        """Return a read set of bounded size that implies both. It takes over the containers of this one."""
+        keys, spans, rows = self.keys, self.spans, self.rows + later.rows
+        keys.update(later.keys)
+        spans += later.spans
+        if (count := len(keys)) > keys_max:
+            spans += condense_keys(keys, keys_max // 2)
+        if len(spans) > 2 * SPANS_MAX:
+            spans = list(coalesce_spans(spans))
+        return ReadSet(self.ts, keys, spans, rows + count - len(keys))
+
+
+def _prefix_end(prefix: bytes) -> bytes:
+    """Return the lowest key above all that start with `prefix`."""
+    stem = prefix.rstrip(b"\xff")
+    return stem[:-1] + bytes((stem[-1] + 1,)) if stem else MAX_KEY
 
 
 class SendQuery(Protocol):
@@ -92,6 +114,8 @@ class TxnState:
     10. A transaction that `is_read_committed` takes many snapshots. `earlier_reads` holds what it has read at former
         ones and still depends on. Its commit checks those, its `locks` and its `revalidation` (rule N7).
     11. `on_snapshot` is called once, as soon as `start_ts` is assigned. If it raises, the read has no result.
+    12. `writes` is a dict, a SortedDict, or the `SpilledWrites` of a large transaction. `write_bytes` counts only what
+        is in memory. Beyond `keys_max` keys, most of `reads` is replaced by `key_spans`.
     """
 
     def __init__(
@@ -101,6 +125,7 @@ class TxnState:
         priority: int = 0,
         read_ts: int = 0,
         selector: ReplicaSelector | None = None,
+        keys_max: int = TRANSACTION_KEYS_MAX,
     ) -> None:
         self.start_ts = self.timestamp = read_ts
         self.priority = priority or read_ts
@@ -120,6 +145,9 @@ class TxnState:
         self.earlier_reads: tuple[ReadSet, ...] = ()
         self.reads: dict[bytes, None] = {}
         self.spans: list[tuple[bytes, bytes]] = []
+        self.key_spans: tuple[tuple[bytes, bytes], ...] = ()
+        self.keys_max = keys_max
+        self.kept_under: tuple[bytes, ...] = ()  # the locked prefixes that have kept the last of `earlier_reads`
         self.scanned_rows = 0  # the number of rows found in `spans`
         # The rows fetched for the last page, if buffered deletes left that page short of its limit. Otherwise 0.
         self.masked_rows = 0
@@ -137,6 +165,24 @@ class TxnState:
     def waits_for_locks(self) -> bool:
         """Whether a commit that meets another transaction's lock joins the queue for it (rule N3)."""
         return self.locks is not None or (self.locker is not None and self.locker.is_firm)
+
+    @property
+    def is_large(self) -> bool:
+        """Whether the write buffer has outgrown the memory."""
+        return type(self.writes) is SpilledWrites
+
+    @property
+    def recent_writes(self) -> Any:
+        """The part of the write buffer that is in memory."""
+        writes = self.writes
+        return writes.recent if type(writes) is SpilledWrites else writes
+
+    def find_writes(self, keys: Iterable[bytes]) -> dict[bytes, bytes | None]:
+        """Return the buffered writes of those `keys` that have one."""
+        writes = self.writes
+        if type(writes) is SpilledWrites:
+            return writes.find(keys)
+        return {key: writes[key] for key in keys if key in writes} if writes else {}
 
     def require_open(self) -> None:
         """Raise BadInput if the transaction has ended."""
@@ -189,29 +235,32 @@ class TxnState:
         """Add `keys` to the read set, keep the prefetched values, and return the first value."""
         for key, value in zip(keys[1:], values[1:], strict=True):
             self._prefetched[key] = value
-        if not self.read_only:
-            self.reads.update(dict.fromkeys(keys))
+        self._record_keys(keys)
         return values[0]
+
+    def _record_keys(self, keys: Iterable[bytes]) -> None:
+        if not self.read_only:
+            reads = self.reads
+            reads.update(dict.fromkeys(keys))
+            if (count := len(reads)) > self.keys_max:
+                self.key_spans = coalesce_spans([*self.key_spans, *condense_keys(reads, self.keys_max // 2)])
+                self.scanned_rows += count - len(reads)
 
     def get_many(self, keyspace: Keyspace, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order. Ranges are read in parallel."""
         self.require_open()
         range_keys = [keyspace.range_key(key) for key in keys]
-        writes = self.writes
-        value_by_key: dict[bytes, bytes | None] = (
-            {key: writes[key] for key in range_keys if key in writes} if writes else {}
-        )
+        value_by_key = self.find_writes(range_keys)
         missing = sorted({key for key in range_keys if key not in value_by_key})
-        routes = (
-            self._router.range_cache.route_keys(missing) if self._leader_reads and len(missing) <= READ_KEYS_MAX else []
-        )
+        is_direct = self._leader_reads and sum(map(key_weight, missing)) <= READ_KEYS_MAX
+        routes = self._router.range_cache.route_keys(missing) if is_direct else []
         if len(routes) > 1:
             yield from self.ensure_start_ts()
             messages = [ReadRequest(tuple(missing[part]), self.start_ts) for _, _, part in routes]
             missing = self._record_replies(
                 missing, routes, (yield send_to_leaders(routes, messages, RPC_TIMEOUT_SECONDS)), value_by_key
             )
-        batches = yield from self._router.batch_by_range(missing, bytes, unit_size, READ_KEYS_MAX)
+        batches = yield from self._router.batch_by_range(missing, bytes, key_weight, READ_KEYS_MAX)
         values: tuple[tuple[bytes | None, ...], ...] = ()
         if len(batches) == 1:
             values = ((yield from self._read(batches[0])),)
@@ -231,8 +280,7 @@ class TxnState:
             route_keys = keys[key_slice]
             if type(reply) is ReadResponse and len(reply.values) == len(route_keys):
                 values.update(zip(route_keys, reply.values, strict=True))
-                if not self.read_only:
-                    self.reads.update(dict.fromkeys(route_keys))
+                self._record_keys(route_keys)
             else:
                 self._router.record_failure(descriptor, node, reply)
                 retry_keys += route_keys
@@ -248,10 +296,16 @@ class TxnState:
             self.spans = list(coalesce_spans(self.spans))
             self._coalesced_count = len(self.spans)
 
+    def read_set(self) -> ReadSet:
+        """Return the read set."""
+        spans = [*self.spans, *self.key_spans] if self.key_spans else self.spans
+        return ReadSet(self.start_ts, self.reads, spans, self.scanned_rows)
+
     def take_reads(self) -> ReadSet:
         """Empty the read set, and return what it held."""
-        reads = ReadSet(self.start_ts, self.reads, self.spans, self.scanned_rows)
+        reads = self.read_set()
         self.reads, self.spans, self.scanned_rows, self._coalesced_count = {}, [], 0, 0
+        self.key_spans = ()
         return reads
 
     def add_reads(self, reads: ReadSet) -> None:
@@ -318,11 +372,10 @@ class TxnState:
             fetched += cast(tuple[bytes | None, ...], reply.values)
             remaining = keys[len(fetched) :]
             if not remaining:  # Keys remain if their values did not fit in the reply.
-                if not self.read_only:
-                    self.reads.update(dict.fromkeys(keys))
+                self._record_keys(keys)
                 return fetched
         yield from self.ensure_start_ts()
-        batches = yield from self._router.batch_by_range(keys, bytes, unit_size, READ_KEYS_MAX)
+        batches = yield from self._router.batch_by_range(keys, bytes, key_weight, READ_KEYS_MAX)
         values = yield from Gather(tuple(self._read(batch) for batch in batches))
         return tuple(value for batch_values in values for value in batch_values)
 

@@ -5,6 +5,7 @@ from itertools import islice
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Send
+from argosy.ranges.base.keys import count_fitting, key_weight
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.contention.lock_messages import (
     LISTED_LOCKS_MAX,
@@ -35,7 +36,7 @@ def hand_over(table: LockTable, message: TakeOverLocks, now: float) -> LocksHand
         keys = [key for key, modes in found if not modes & PREFIX_MODES]
         if keys:
             table.release(owner, keys, 0, now)
-        removed += len(keys)
+        removed += sum(map(key_weight, keys))
         if removed >= CHECK_KEYS_MAX:
             return LocksHandedOver(tuple(locks), True)
     return LocksHandedOver(tuple(locks), False)
@@ -71,4 +72,5 @@ def list_locks(table: LockTable, message: ListLocks) -> LocksListed:
                 yield from (ListedLock(party_of(each.id), key, modes, True) for each, modes in queue.holders.items())
                 yield from (ListedLock(party_of(each.owner.id), key, each.modes, False) for each in queue.waiters)
 
-    return LocksListed(tuple(islice((each for each in rows() if each.modes != TURN), LISTED_LOCKS_MAX)))
+    locks = tuple(islice((each for each in rows() if each.modes != TURN), LISTED_LOCKS_MAX))
+    return LocksListed(locks[: count_fitting((each.key for each in locks), LISTED_LOCKS_MAX)])

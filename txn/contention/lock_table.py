@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from argosy.node.base.coroutine import Signal
+from argosy.ranges.base.keys import key_weight
 from argosy.txn.contention.lock_messages import prefix_span_end
 from argosy.txn.contention.modes import KEY_MODES, NO_KEY_UPDATE, PREFIX_MODES, TURN, UPDATE, conflicts
 
@@ -75,6 +76,7 @@ class LockTable:
     def __init__(self) -> None:
         self.owners: dict[bytes, Owner] = {}
         self.queues: dict[bytes, Queue] = {}
+        self.weight = 0  # the total `key_weight` of their keys
         self.prefixes: dict[bytes, Queue] = {}
         self._contended: dict[bytes, None] = {}
 
@@ -135,6 +137,7 @@ class LockTable:
         queue = self.queues.get(key)
         if queue is None:
             queue = self.queues[key] = Queue()
+            self.weight += key_weight(key)
         if modes & PREFIX_MODES:
             self.prefixes[key] = queue
         return queue
@@ -214,6 +217,7 @@ class LockTable:
         queue = self.queues[key]
         if not queue.holders and not queue.waiters:
             del self.queues[key]
+            self.weight -= key_weight(key)
             self.prefixes.pop(key, None)
 
     # -- Commits -----------------------------------------------------------------------------------------------------

@@ -130,7 +130,7 @@ class LockService:
     def _admit(self, request: Request, owner_id: bytes, priority: int, key_count: int) -> Owner | None:
         """Return the owner of a request, or None if the node is at one of its limits."""
         table = self.table
-        is_full = len(table.queues) + key_count > LOCKS_MAX or len(self.waiting) >= WAITERS_MAX
+        is_full = table.weight + key_count > LOCKS_MAX or len(self.waiting) >= WAITERS_MAX
         if is_full or (owner_id not in table.owners and len(table.owners) >= OWNERS_MAX):
             return None
         owner = table.owner(owner_id, priority)

@@ -4,4 +4,5 @@
 - `commit_state`: the coordinator's state for one commit.
 - `chunk_buffer`: reassembly of commits that are too large for one message.
 - `intent_resolver`: resolution of intents, including recovery after a coordinator has failed.
+- `large_resolver`: pushes of large transactions, and the resolution of their intents.
 """

@@ -8,6 +8,8 @@ from argosy.node.base.coroutine import Signal
 from argosy.ranges.routing.batching import BATCH_BYTES_MAX, KEY_COST_BYTES
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest, ExactCommitRequest
 from argosy.txn.protocol.replies import Locked, ReadConflict, TxnAborted
+from argosy.txn.requests.large import LargePrewrite, LargeRefresh
+from argosy.txn.requests.read import Refresh
 from argosy.txn.requests.write import Prewrite
 
 SMALL_TXN_KEYS = 64  # Up to this many keys can each have their own message in flight at once.
@@ -37,6 +39,7 @@ class CommitState:
     reads_in_write_set: bool
     min_commit_ts: int = 0  # the client's lower bound for `commit_ts`, if it has one (rule C7)
     is_exact: bool = False  # whether `commit_ts` must be an oracle timestamp of its own (rule G1)
+    large_primary: bytes = b""  # set for a large transaction, of which `keys` is only a part (rule B2)
     key_commit_ts: dict[bytes, int] = field(default_factory=dict)
     failure: Any = None
     ambiguous: bool = False
@@ -50,12 +53,19 @@ class CommitState:
 
     def prewrite(self, writes: PrewriteItems, min_commit_ts: int) -> Prewrite:
         """Return the Prewrite for some of the writes. Only the message with the primary lists the write set."""
+        min_commit_ts = max(min_commit_ts, self.min_commit_ts)
+        if primary := self.large_primary:
+            return LargePrewrite(self.txn_id, self.start_ts, self.priority, min_commit_ts, writes, primary, (), False)
         primary = self.keys[0]
         keys = self.keys if writes[0][0] == primary else ()
-        min_commit_ts = max(min_commit_ts, self.min_commit_ts)
         return Prewrite(
             self.txn_id, self.start_ts, self.priority, min_commit_ts, writes, primary, keys, self.reads_in_write_set
         )
+
+    def refresh(self, commit_ts: int, keys: tuple[bytes, ...], spans: tuple[tuple[bytes, bytes], ...]) -> Refresh:
+        """Return the Refresh for a part of the read set."""
+        kind = LargeRefresh if self.large_primary else Refresh
+        return kind(self.txn_id, self.start_ts, self.priority, commit_ts, keys, spans)
 
     def fail(self, reply: Any) -> None:
         """Record the reply that prevents the commit. The first failure is kept."""

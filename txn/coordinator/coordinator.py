@@ -22,11 +22,12 @@ from argosy.node.base.coroutine import Coro, Gather, Send, Sleep, Spawn, Wait
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
+from argosy.ranges.base.keys import key_weight
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.batching import batch_timeout, run_in_batches
 from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.retry import RETRY_DELAY_SECONDS_MIN
-from argosy.ranges.routing.router import MOVED, ROUTING_ERRORS, RPC_TIMEOUT_SECONDS, Router, unit_size
+from argosy.ranges.routing.router import MOVED, ROUTING_ERRORS, RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.coordinator.chunk_buffer import ChunkBuffer
 from argosy.txn.coordinator.commit_state import CommitState, PrewriteItems, new_commit_state, write_key, write_size
 from argosy.txn.coordinator.intent_resolver import (
@@ -144,6 +145,10 @@ class TxnCoordinator:
             return (yield from self._commit_on_own_timestamp(txn, commit_ts))
         return (yield from self._commit_explicitly(txn, commit_ts))
 
+    def prewrite(self, txn: CommitState) -> Coro[object]:
+        """Prewrite a part of a large transaction (rule B2), and leave the result in `txn`. A client runs this."""
+        return self._prewrite_in_batches(txn, txn.writes)
+
     def _prewrite_small(self, txn: CommitState) -> Coro[None]:
         """Prewrite to all ranges at once. After a lost conflict, `commit` aborts without waiting for this to end.
 
@@ -253,13 +258,13 @@ class TxnCoordinator:
         return (yield from self._finalize(txn, commit_ts))
 
     def validate_reads(self, txn: CommitState, read_ts: int) -> Coro[Any]:
-        """Refresh the reads of a transaction without writes at `read_ts` (rule C7). A client runs this itself."""
+        """Refresh the reads of a transaction without `keys` at `read_ts` (rules C7 and B5). A client runs this."""
         return self._refresh(txn, read_ts)
 
     def _refresh(self, txn: CommitState, commit_ts: int) -> Coro[Any]:
         """Refresh the reads that are outside the write set. Returns Done, or the first failure."""
         reads = sorted(txn.reads.difference(txn.keys))
-        batches = yield from self._router.batch_by_range(reads, bytes, unit_size, REFRESH_KEYS_MAX)
+        batches = yield from self._router.batch_by_range(reads, bytes, key_weight, REFRESH_KEYS_MAX)
         coroutines = [self._refresh_keys(txn, commit_ts, each) for each in batches]
         coroutines += [self._refresh_span(txn, commit_ts, start, end) for start, end in txn.spans]
         for index in range(0, len(coroutines), REFRESH_CONCURRENCY):
@@ -270,11 +275,11 @@ class TxnCoordinator:
         return Done()
 
     def _refresh_keys(self, txn: CommitState, commit_ts: int, keys: tuple[bytes, ...]) -> Coro[Any]:
-        message = Refresh(txn.txn_id, txn.start_ts, txn.priority, commit_ts, keys, ())
+        message = txn.refresh(commit_ts, keys, ())
         reply = yield from self._send_refresh(txn, keys[0], message)
         if reply is not MOVED:
             return reply
-        batches = yield from self._router.batch_by_range(keys, bytes, unit_size, REFRESH_KEYS_MAX)
+        batches = yield from self._router.batch_by_range(keys, bytes, key_weight, REFRESH_KEYS_MAX)
         replies = yield from Gather(tuple(self._refresh_keys(txn, commit_ts, each) for each in batches))
         return next((each for each in replies if type(each) is not Done), Done())
 
@@ -288,7 +293,7 @@ class TxnCoordinator:
             if descriptor is None:
                 return None
             last = min(end, descriptor.end)
-            message = Refresh(txn.txn_id, txn.start_ts, txn.priority, commit_ts, (), ((start, last),))
+            message = txn.refresh(commit_ts, (), ((start, last),))
             reply = yield from self._send_refresh(txn, start, message)
             if type(reply) is Done:
                 start = last
@@ -305,6 +310,9 @@ class TxnCoordinator:
             result = yield from router.call(key, message, remaining, follow_range_change=False)
             reply = result.reply
             if type(reply) is not Locked:
+                if not txn.keys and type(reply) in (Done, RefreshResume):
+                    # No client waits for a coordinator's reply, so only a lack of progress ends this refresh.
+                    txn.deadline = max(txn.deadline, router.now() + RESOLVE_TIMEOUT_SECONDS)
                 return reply
             if (yield from self._should_abort(txn, reply.intent)):
                 self._remember_conflict(txn, reply.intent)

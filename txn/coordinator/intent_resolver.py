@@ -23,6 +23,7 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.batching import KEY_COST_BYTES, batch_timeout, run_in_batches
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router
+from argosy.txn.coordinator.large_resolver import LargeTxnResolver
 from argosy.txn.protocol.config import (
     INTENT_SCAN_KEYS_MAX,
     TXN_LIVENESS_SECONDS,
@@ -99,6 +100,7 @@ class IntentResolver:
         self._liveness_timeout = liveness_timeout
         self._in_progress: set[bytes] = set()
         self._orphans: deque[bytes] = deque(maxlen=ORPHANS_MAX)
+        self.large = LargeTxnResolver(router, self._resolve_keys, liveness_timeout)
 
     def resolve(self, intent: Intent) -> Coro[None]:
         """Commit or remove an intent. Returns without doing so if a range does not respond.
@@ -106,6 +108,9 @@ class IntentResolver:
         For a large write set, this then resolves the other intents too, while the waiting request proceeds. A scan
         would otherwise stop at each of them in turn.
         """
+        if intent.is_large:
+            yield from self.large.resolve(intent)
+            return
         txn_id = intent.txn_id
         while txn_id in self._in_progress:
             yield Sleep(RESOLVE_POLL_SECONDS)
@@ -198,6 +203,11 @@ class IntentResolver:
         if primaries := [(each.keys[0], each) for each in large if each.txn_id not in failed]:
             failed.update((yield from self._resolve_items(primaries)))
         return [each for each in txns if each.txn_id in failed]
+
+    def _resolve_keys(self, keys: tuple[bytes, ...], txn_id: bytes, start_ts: int, commit_ts: int) -> Coro[bool]:
+        """Resolve some intents of one transaction in one round, and return whether that succeeded."""
+        txn = FinalizedTxn((), txn_id, start_ts, commit_ts)
+        return not (yield from self._resolve_items([(key, txn) for key in keys]))
 
     def _resolve_items(self, items: list[ResolveItem]) -> Coro[list[bytes]]:
         """Resolve the items, and return the ids of the transactions for which that failed."""

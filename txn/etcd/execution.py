@@ -1,11 +1,13 @@
 """The evaluation of a Txn in one attempt of a transaction (rule G4). Other requests run as Txns of one operation."""
 
 from collections.abc import Callable, Sequence
+from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.etcd.errors import Compacted, FutureRevision, KeyNotFound, LeaseNotFound
 from argosy.txn.etcd.model import (
+    TARGET_VALUE,
     Compare,
     DeleteRangeRequest,
     DeleteRangeResponse,
@@ -25,6 +27,8 @@ from argosy.txn.etcd.view import Cursor, View
 from argosy.txn.evaluation.etcd import Condition, holds, next_version
 from argosy.txn.leases.attachments import is_lease_live, put_expiring
 from argosy.txn.protocol.errors import Aborted
+
+T = TypeVar("T")
 
 
 class Execution:
@@ -59,7 +63,9 @@ class Execution:
                 self.operations.append(operation)
 
     def _compare(self, compare: Compare) -> Coro[bool]:
-        cursor, condition, is_empty = Cursor(self.view, compare.key, compare.range_end), condition_of(compare), True
+        needs_values = compare.target == TARGET_VALUE or not compare.range_end  # Later steps reuse a point read.
+        cursor = Cursor(self.view, compare.key, compare.range_end, needs_values)
+        condition, is_empty = condition_of(compare), True
         while not cursor.is_done:
             for kv in (yield from cursor.next_page()):
                 if not holds(condition, (kv.version, kv.create_revision, kv.mod_revision, kv.value, kv.lease)):
@@ -115,7 +121,8 @@ class Execution:
         return PutResponse(PENDING, old)
 
     def _delete(self, request: DeleteRangeRequest) -> Coro[DeleteRangeResponse]:
-        cursor, response = Cursor(self.view, request.key, request.range_end), DeleteRangeResponse(0, 0, [])
+        cursor = Cursor(self.view, request.key, request.range_end, request.prev_kv or not request.range_end)
+        response = DeleteRangeResponse(0, 0, [])
         while not cursor.is_done:
             page = yield from cursor.next_page()
             for kv in page:
@@ -170,19 +177,29 @@ def read_range(view: View, request: RangeRequest, budget: Budget) -> Coro[RangeR
     """Evaluate a Range on the view, or at the revision that it names (rule G5)."""
     if request.revision <= 0:
         return (yield from select(view, request, budget))
-    transaction = view.transaction
-    compacted = yield from compacted_revision(transaction)
-    if request.revision > revision_of(transaction.start_ts):
-        raise FutureRevision()
-    if request.revision < compacted:
-        raise Compacted()
-    past = View(transaction.database.read_at(read_timestamp(request.revision)))
-    try:
-        response = yield from select(past, request, budget)
-    except Aborted:  # The revision is below the safe point.
-        raise Compacted() from None
+    past = yield from view_at(view, request.revision)
+    response = yield from reading_history(select(past, request, budget))
     response.revision = view.revision
     return response
+
+
+def view_at(present: View, revision: int) -> Coro[View]:
+    """Return the view of an earlier revision. Raises FutureRevision or Compacted."""
+    transaction = present.transaction
+    compacted = yield from compacted_revision(transaction)
+    if revision > revision_of(transaction.start_ts):
+        raise FutureRevision()
+    if revision < compacted:
+        raise Compacted()
+    return View(transaction.database.read_at(read_timestamp(revision)), present.counts)
+
+
+def reading_history(read: Coro[T]) -> Coro[T]:
+    """Run a read, and raise Compacted if its revision is below a safe point."""
+    try:
+        return (yield from read)
+    except Aborted:
+        raise Compacted() from None
 
 
 def stamp(response: ResponseOp, before: int, after: int) -> None:

@@ -61,7 +61,7 @@ def unpack_compaction(row: bytes | None) -> int:
 
 def is_storable(key: bytes) -> bool:
     """Return whether a key is within the size limit."""
-    return len(key) + key.count(0) <= KEY_BYTES_MAX
+    return len(key) <= KEY_BYTES_MAX
 
 
 def prefix_end(prefix: bytes) -> bytes:
@@ -79,9 +79,4 @@ def span_of(key: bytes, range_end: bytes) -> Span:
 
 def _bound(bound: bytes) -> bytes:
     """Return a valid bound that has the same storable keys below it."""
-    if is_storable(bound):
-        return bound
-    stem = bound[:KEY_BYTES_MAX]
-    while not is_storable(stem):
-        stem = stem[:-1]
-    return stem + b"\x00"
+    return bound if is_storable(bound) else bound[:KEY_BYTES_MAX] + b"\x00"

@@ -1,6 +1,7 @@
 """The evaluation of a Range: filters, sorting, the limit and the count, in bounded memory."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 from operator import attrgetter
 from typing import Final
 
@@ -38,13 +39,13 @@ def _size(kvs: Iterable[KeyValue]) -> int:
 
 def select(view: View, request: RangeRequest, budget: Budget) -> Coro[RangeResponse]:
     """Evaluate a Range on a view. The response has the view's revision."""
-    cursor = Cursor(view, request.key, request.range_end)
+    needs_values = not request.count_only and (not request.keys_only or request.sort_target == BY_VALUE)
+    cursor = Cursor(view, request.key, request.range_end, needs_values)
     if request.count_only:
         return RangeResponse(view.revision, [], False, (yield from cursor.count_rest()))
     limit, is_filtered = max(request.limit, 0), has_filter(request)
-    is_sorted = request.sort_target != BY_KEY or request.sort_order == SORT_DESCEND
     # Without an explicit order or a filter, etcd takes one key more than the limit before it sorts.
-    stops_early = limit > 0 and not is_filtered and (request.sort_order == SORT_NONE or not is_sorted)
+    stops_early = limit > 0 and not is_filtered and (request.sort_order == SORT_NONE or is_in_key_order(request))
     kvs: list[KeyValue] = []
     count = 0
     while not cursor.is_done and not (stops_early and count > limit):
@@ -54,8 +55,8 @@ def select(view: View, request: RangeRequest, budget: Budget) -> Coro[RangeRespo
             page = [kv for kv in page if _passes(kv, request)]
         if stops_early:
             del page[limit + 1 - len(kvs) :]
-        if request.keys_only and request.sort_target != BY_VALUE:
-            page = _without_values(page)
+        if not needs_values:
+            page = without_values(page)
         budget.spend(page)
         kvs += page
         if limit and len(kvs) > 2 * limit + 1:
@@ -63,8 +64,13 @@ def select(view: View, request: RangeRequest, budget: Budget) -> Coro[RangeRespo
     more = 0 < limit < len(kvs)
     _keep_first(kvs, limit or len(kvs), request, budget)
     if request.keys_only and request.sort_target == BY_VALUE:
-        kvs = _without_values(kvs)
+        kvs = without_values(kvs)
     return RangeResponse(view.revision, kvs, more, count + (yield from cursor.count_rest()))
+
+
+def is_in_key_order(request: RangeRequest) -> bool:
+    """Return whether a Range needs no sorting."""
+    return request.sort_target == BY_KEY and request.sort_order != SORT_DESCEND
 
 
 def has_filter(request: RangeRequest) -> bool:
@@ -93,5 +99,6 @@ def _keep_first(kvs: list[KeyValue], count: int, request: RangeRequest, budget: 
     del kvs[count:]
 
 
-def _without_values(kvs: list[KeyValue]) -> list[KeyValue]:
-    return [KeyValue(kv.key, kv.create_revision, kv.mod_revision, kv.version, b"", kv.lease) for kv in kvs]
+def without_values(kvs: list[KeyValue]) -> list[KeyValue]:
+    """Return the keys with empty values. The given objects are unchanged, because a view may hold them."""
+    return [replace(kv, value=b"") if kv.value else kv for kv in kvs]

@@ -4,12 +4,12 @@ from functools import partial
 from typing import Final, cast
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.pauses import pause_writers
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.client.txn_state import TxnState
+from argosy.txn.etcd.counts import RemainingCounts
 from argosy.txn.etcd.errors import Compacted, FutureRevision, TimedOut
 from argosy.txn.etcd.execution import Execution, condition_of, read_range, stamp
 from argosy.txn.etcd.leases import EtcdLeases, fresh_revision
@@ -39,7 +39,7 @@ from argosy.txn.etcd.view import View
 from argosy.txn.evaluation.etcd import Condition
 from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.protocol.replies import Committed, ConditionFailed, OnePhaseRejected
-from argosy.txn.requests.etcd import CONDITIONS_MAX, EtcdWrite
+from argosy.txn.requests.etcd import COMPARED_BYTES_MAX, CONDITIONS_MAX, EtcdWrite
 
 # A write whose timestamp is overtaken this often runs as a transaction, which cannot starve (rule G1).
 COMMAND_TRIES: Final = 3
@@ -63,6 +63,7 @@ class EtcdStore:
     def __init__(self, database: KvDatabase) -> None:
         self.database = database.with_keyspace(ETCD_SPACE)
         self.leases = EtcdLeases(self.database)
+        self.counts = RemainingCounts()
 
     @property
     def known_revision(self) -> int:
@@ -82,7 +83,7 @@ class EtcdStore:
             row, commit_ts = yield from transaction.get_versioned(key)
             kvs = [] if row is None else [unpack(key, row, commit_ts)]
             return RangeResponse(revision_of(transaction.start_ts), kvs, False, len(kvs))
-        response = yield from read_range(View(transaction), request, Budget())
+        response = yield from read_range(View(transaction, self.counts), request, Budget())
         yield from transaction.ensure_start_ts()
         response.revision = revision_of(transaction.start_ts)
         return response
@@ -222,7 +223,7 @@ def _single_write(request: TxnRequest) -> PutRequest | DeleteRangeRequest | None
         fits = (
             fits and isinstance(read, RangeRequest) and (read.key, read.range_end, read.revision) == (write.key, b"", 0)
         )
-    return write if fits and sum([len(each.value) for each in request.compare]) <= VALUE_BYTES_MAX else None
+    return write if fits and sum([len(each.value) for each in request.compare]) <= COMPARED_BYTES_MAX else None
 
 
 def _compact(revision: int, transaction: KvTransaction) -> Coro[KvTransaction]:

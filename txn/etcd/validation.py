@@ -37,9 +37,7 @@ def check_key(key: bytes) -> None:
 def check_storable(key: bytes) -> None:
     """Raise InvalidRequest for a key that is too long to exist."""
     if not is_storable(key):
-        raise InvalidRequest(
-            f"argosy: key too long: {len(key)} bytes (the limit is {KEY_BYTES_MAX}, and each zero byte counts twice)"
-        )
+        raise InvalidRequest(f"argosy: key too long: {len(key)} bytes (the limit is {KEY_BYTES_MAX})")
 
 
 def check_range(request: RangeRequest) -> None:

@@ -1,18 +1,21 @@
 """The etcd keys at one timestamp, overlaid with the writes of the request that reads them."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.ranges.base.config import SCAN_ROWS_MAX
+from argosy.ranges.base.config import SCAN_ROWS_MAX, SIZES_VERSION
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.etcd.counts import RemainingCounts
 from argosy.txn.etcd.errors import InvalidRequest
 from argosy.txn.etcd.model import KeyValue
 from argosy.txn.etcd.rows import PENDING, is_storable, span_of, unpack
+from argosy.txn.evaluation.etcd import ENVELOPE_BYTES
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 from argosy.txn.requests.read import ScanRequest
-from argosy.txn.requests.versioned import VersionedRead
+from argosy.txn.requests.versioned import ScanHeads, VersionedRead
 
 CONCURRENT_READS: Final = 32
 PREFETCH_KEYS_MAX: Final = 256
@@ -24,10 +27,11 @@ class View:
     1. `stored` caches the point reads. None stands for a missing key.
     2. `writes` holds each written key's new state or None, and the revision of its stored value or 0. The transaction
        gets them only at the end, because an own write has no revision yet.
+    3. Only the view of a request that cannot write has `counts`, because they leave keys out of the read set.
     """
 
-    def __init__(self, transaction: KvTransaction) -> None:
-        self.transaction = transaction
+    def __init__(self, transaction: KvTransaction, counts: RemainingCounts | None = None) -> None:
+        self.transaction, self.counts = transaction, counts
         self.stored: dict[bytes, KeyValue | None] = {}
         self.writes: dict[bytes, tuple[KeyValue | None, int]] = {}
 
@@ -71,12 +75,19 @@ class View:
 
 
 class Cursor:
-    """A reader of the keys within etcd's bounds, in ascending pages of about 1 MiB at most."""
+    """A reader of the keys within etcd's bounds, in ascending pages of about 1 MiB at most.
 
-    def __init__(self, view: View, key: bytes, range_end: bytes) -> None:
+    Without `with_values`, the ranges send only the envelopes, so a key may lack its value. `row_sizes` then has the
+    stored sizes for the last page, if the view has no writes.
+    """
+
+    def __init__(self, view: View, key: bytes, range_end: bytes, with_values: bool) -> None:
+        self.with_values = with_values
+        self.row_sizes: Sequence[int] = ()
         self._view = view
-        self._single_key = None if range_end else key
-        self._start, self._end = span_of(key, range_end) if range_end else (key, None)
+        self._single_key = key if not range_end and (with_values or key in view.stored) else None
+        self._start, self._end = span_of(key, range_end) if self._single_key is None else (key, None)
+        self._has_read = False
         self.is_done = self._end is not None and self._start >= self._end
 
     def next_page(self, limit: int = 0) -> Coro[list[KeyValue]]:
@@ -87,12 +98,16 @@ class Cursor:
             return [] if kv is None else [kv]
         transaction, writes = self._view.transaction, self._view.writes
         first, last = transaction.range_bound(self._start), transaction.database.keyspace.range_bound(self._end)
-        reply = yield from transaction.state.query(first, partial(_scan, first, last, min(limit, SCAN_ROWS_MAX)))
+        only_heads = not self.with_values and (yield from has_cluster_version(transaction.database, SIZES_VERSION))
+        make_query = partial(_scan, first, last, min(limit, SCAN_ROWS_MAX), only_heads)
+        reply = yield from transaction.state.query(first, make_query)
         rows, resume_key = reply.response.rows, reply.response.resume_key
         transaction.state.record_span(first, resume_key or last, len(rows))
+        if not self.with_values:
+            self.row_sizes = reply.sizes or [len(row) for _, row in rows]
         page = [unpack(key[1:], row, commit_ts) for (key, row), commit_ts in zip(rows, reply.versions, strict=True)]
         start, end = self._start, self._end if resume_key is None else resume_key[1:]
-        self.is_done, self._start = resume_key is None, end or b""
+        self.is_done, self._start, self._has_read = resume_key is None, end or b"", True
         if not writes:
             return page
         own = [new for key, (new, _) in writes.items() if new and start <= key and (end is None or key < end)]
@@ -100,16 +115,20 @@ class Cursor:
 
     def count_rest(self) -> Coro[int]:
         """Return the number of keys that have not been read."""
-        if not self.is_done and self._single_key is None and not self._view.writes:
-            return (yield from self._view.transaction.count(self._start, self._end))
-        count = 0
+        view = self._view
+        if not self.is_done and self._single_key is None and not view.writes:
+            if self._has_read and view.counts is not None:
+                return (yield from view.counts.count(view.transaction, self._start, self._end))
+            return (yield from view.transaction.count(self._start, self._end))
+        count, self.with_values = 0, False
         while not self.is_done:
             count += len((yield from self.next_page()))
         return count
 
 
-def _scan(first: bytes, last: bytes, limit: int, read_ts: int) -> VersionedRead:
-    return VersionedRead(ScanRequest(first, last, read_ts, limit, 0, False))
+def _scan(first: bytes, last: bytes, limit: int, only_heads: bool, read_ts: int) -> VersionedRead:
+    scan = ScanRequest(first, last, read_ts, limit, 0, False)
+    return ScanHeads(scan, ENVELOPE_BYTES) if only_heads else VersionedRead(scan)
 
 
 def _key_of(kv: KeyValue) -> bytes:

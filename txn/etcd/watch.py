@@ -62,8 +62,12 @@ class EtcdWatch:
         return revision
 
     def request_progress(self, revision: int) -> Coro[None]:
-        """Ask for a response without events after the events up to `revision`, which must have been reached."""
-        if self._watch is not None and (not self._marks or revision > self._marks[-1]):
+        """Ask for a response without events after the events up to `revision`, which must have been reached.
+
+        A revision below the start of the watch gets none (rule G9).
+        """
+        is_new = revision >= self._request.start_revision and (not self._marks or revision > self._marks[-1])
+        if self._watch is not None and is_new:
             self._marks.append(revision)
             # A waiting call is woken only by a batch, so the watch must get beyond those that it has delivered.
             yield from self._watch.sync(None if revision <= self._position else revision << LOGICAL_BITS)
@@ -115,8 +119,8 @@ class EtcdWatch:
         for _ in batches:
             watch.batches.popleft()
         self._position = max(self._position, revision_of(batches[-1].timestamp))
-        # Progress below the start would make a client that resumes from it get events that it did not ask for.
-        is_progress = self._request.progress_notify and self._position >= self._request.start_revision - 1
+        # Progress below the start would make a client that resumes from it get events that it did not ask for (G9).
+        is_progress = self._request.progress_notify and self._position >= self._request.start_revision
         if events or (is_progress and not batches[-1].changes and not self._marks):
             return WatchResponse(self._position, events)
         return None

@@ -3,9 +3,18 @@
 from typing import Final
 
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
-from argosy.ranges.base.keys import ESCAPED_ZERO, INTENT_KIND, decode_key, encode_key, version_commit_ts, version_suffix
+from argosy.ranges.base.keys import (
+    ESCAPED_ZERO,
+    HEAVY_KEY_BYTES,
+    INTENT_KIND,
+    decode_key,
+    encode_key,
+    key_weight,
+    version_commit_ts,
+    version_suffix,
+)
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.mvcc import VERSION_VALUE, MvccStorage, decode_intent, intent_commit_ts
+from argosy.ranges.state.mvcc import BLOCKED, VERSION_VALUE, MvccStorage, decode_intent
 
 Version = tuple[bytes, int, bytes | None]  # The range key, the commit timestamp, and the value or None for a deletion.
 _OLDEST_SUFFIX: Final = int.from_bytes(version_suffix(0), "big")
@@ -34,7 +43,7 @@ class ExportPage:
             if len(versions) >= SCAN_ROWS_MAX or size >= SCAN_BYTES_MAX or keys_scanned >= SCAN_KEYS_VISITED_MAX:
                 self.covered_end = self.resume_key = decode_key(prefix)
                 break
-            keys_scanned += 1
+            keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
             # Versions sort after all other rows, so this holds if the key's first row is a version that is old enough.
             if suffix >= settled_suffix:
                 if is_full_backup and not row[0]:  # The decoding is inlined because every row passes here.
@@ -43,7 +52,7 @@ class ExportPage:
                     size += len(prefix) + len(row)
                 continue
             key = decode_key(prefix)
-            if suffix[0] == INTENT_KIND and intent_commit_ts(row) <= self._read_ts:
+            if suffix[0] == INTENT_KIND and self._mvcc.visible_ts(row, self._read_ts) == BLOCKED:
                 self.intent = decode_intent(key, row)
             else:
                 self.size = size
@@ -56,6 +65,13 @@ class ExportPage:
 
     def _read_history(self, key: bytes, prefix: bytes, newest_ts: int) -> None:
         """Add the key's visible value, or for an incremental backup as many of its new versions as fit."""
+        value, intent_ts = self._mvcc.committed_intent(prefix, newest_ts)
+        if intent_ts > self._after:
+            if self._after or value is not None:
+                self.versions.append((key, intent_ts, value))
+                self.size += len(prefix) + len(value or b"")
+            if not self._after:
+                return
         for suffix, row in self._mvcc.view.rows(prefix, version_suffix(newest_ts)):
             commit_ts = version_commit_ts(suffix)
             if commit_ts <= self._after:

@@ -1,18 +1,19 @@
 """Evaluation of prewrites (rule C3), waiting for intents (rule C6) and intent resolution (rule X5)."""
 
+from bisect import bisect_left
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any
 
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
-from argosy.ranges.base.config import INTENT_WAIT_SECONDS, TXN_ID_BYTES
-from argosy.ranges.base.keys import encode_key
+from argosy.ranges.base.config import INTENT_WAIT_SECONDS, SCAN_BYTES_MAX, TXN_ID_BYTES
+from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation.pauses import wait_for_pauses
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_of, keys_to_admit, put_intents_if_untouched
-from argosy.txn.protocol.config import WAIT_DIE_GRACE_SECONDS
+from argosy.txn.protocol.config import RESOLVED_KEYS_MAX, WAIT_DIE_GRACE_SECONDS
 from argosy.txn.protocol.replies import Locked, ReadConflict, StartTsTooOld, TimestampPushed, TxnAborted
 from argosy.txn.protocol.validation import are_valid_keys
 
@@ -53,6 +54,25 @@ def wait_or_die(
     return machine.wait_for_intent(intent, remaining) if remaining > 0 else Answer(Locked(intent))
 
 
+def blocking_intent(machine: RangeStateMachine, key: bytes, row: bytes, keys: list[bytes]) -> Intent:
+    """Decode the intent that blocks a write of `keys`. That of a large transaction lists the others that it blocks.
+
+    The write would otherwise wait for one round of resolution per key (rule B7).
+    """
+    intent = decode_intent(key, row)
+    if not intent.is_large:
+        return intent
+    blocked, size, first = list[bytes](), 0, bisect_left(keys, key)
+    for each in keys[first : first + RESOLVED_KEYS_MAX]:
+        other = machine.mvcc.view.get(encode_key(each), INTENT_SUFFIX)
+        if other is not None and other.startswith(intent.txn_id):
+            blocked.append(each)
+            size += len(other)
+            if size >= SCAN_BYTES_MAX:
+                break
+    return intent.replace(write_keys=tuple(blocked))
+
+
 def refuse_timestamp(machine: RangeStateMachine, key: bytes) -> Answer | Wait:
     """Return the outcome of a write for whose key `choose_commit_ts` has found no timestamp."""
     return machine.wait_for_pins() if machine.active_leader_state.is_pinned(key) else Answer(TimestampPushed())
@@ -62,7 +82,7 @@ def refuse_timestamp(machine: RangeStateMachine, key: bytes) -> Answer | Wait:
 
 
 def admit_prewrite(
-    machine: RangeStateMachine, request: Request, now: float, prewrite: PrewriteFields, build_batch: BatchBuilder
+    machine: RangeStateMachine, request: Request, now: float, prewrite: PrewriteFields, build_batch: BatchBuilder | None
 ) -> Proposal | Answer | Wait:
     """Admit a prewrite on the leader: check the GC bound (F4), wait for intents (C6), and choose each commit_ts."""
     txn_id, start_ts, priority, min_commit_ts, writes, _, _, _ = prewrite
@@ -78,7 +98,7 @@ def admit_prewrite(
     for key in keys_to_admit(machine.mvcc, leader_state, keys, min_commit_ts, start_ts):
         row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
         if row is not None and row[:TXN_ID_BYTES] != txn_id:
-            return wait_or_die(machine, decode_intent(key, row), priority, txn_id, request, now)
+            return wait_or_die(machine, blocking_intent(machine, key, row, keys), priority, txn_id, request, now)
         commit_ts = leader_state.choose_commit_ts(key, min_commit_ts, start_ts, latest_ts)
         if not commit_ts:
             return refuse_timestamp(machine, key)
@@ -92,13 +112,15 @@ def admit_prewrite(
     return Proposal(machine.propose(request, 0, key_commit_ts).header, build_batch)
 
 
-def apply_prewrite(machine: RangeStateMachine, prewrite: PrewriteFields, key_commit_ts: Sequence[int]) -> ApplyResult:
+def apply_prewrite(
+    machine: RangeStateMachine, prewrite: PrewriteFields, key_commit_ts: Sequence[int], is_large: bool = False
+) -> ApplyResult:
     """Check every key, then write all the intents or none (rule C3). The reply is their timestamps, or an error."""
     txn_id, start_ts, priority, _, writes, primary, keys, reads_in_write_set = prewrite
     if machine.min_start_ts >= start_ts:
         return ApplyResult(StartTsTooOld(0))
     aborted = machine.start <= primary < machine.end and machine.mvcc.get_txn_record(primary, txn_id) == 0
-    if len(writes) >= SORTED_WRITES_MIN and not aborted and _apply_at_once(machine, prewrite, key_commit_ts):
+    if len(writes) >= SORTED_WRITES_MIN and not aborted and _apply_at_once(machine, prewrite, key_commit_ts, is_large):
         return ApplyResult(tuple(key_commit_ts))
     assigned: list[int] = []
     errors: list[PrewriteError] = []
@@ -124,6 +146,7 @@ def apply_prewrite(machine: RangeStateMachine, prewrite: PrewriteFields, key_com
                 primary,
                 keys if is_primary else (),
                 reads_in_write_set and is_primary,
+                is_large,
             )
             machine.mvcc.put_intent(intent, value)
     if machine.leader_state is not None and machine.leader_state.write_gate is not None:
@@ -131,11 +154,14 @@ def apply_prewrite(machine: RangeStateMachine, prewrite: PrewriteFields, key_com
     return ApplyResult(tuple(assigned))
 
 
-def _apply_at_once(machine: RangeStateMachine, prewrite: PrewriteFields, key_commit_ts: Sequence[int]) -> bool:
+def _apply_at_once(
+    machine: RangeStateMachine, prewrite: PrewriteFields, key_commit_ts: Sequence[int], is_large: bool
+) -> bool:
     """Apply a large prewrite and return True, if it has one timestamp and needs no checks (rule C2b)."""
     txn_id, start_ts, priority, _, writes, primary, keys, reads_in_write_set = prewrite
     key, commit_ts = writes[0][0], key_commit_ts[0]
-    first = Intent(key, txn_id, start_ts, priority, commit_ts, primary, keys, reads_in_write_set and key == primary)
+    is_implicit = reads_in_write_set and key == primary
+    first = Intent(key, txn_id, start_ts, priority, commit_ts, primary, keys, is_implicit, is_large)
     if key_commit_ts.count(commit_ts) != len(writes) or not put_intents_if_untouched(machine.mvcc, first, writes):
         return False
     if machine.leader_state is not None and machine.leader_state.write_gate is not None:

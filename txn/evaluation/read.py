@@ -8,7 +8,16 @@ from typing import Final
 
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.ranges.base.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
-from argosy.ranges.base.keys import ESCAPED_ZERO, decode_key, encode_key, encoded_key_end, version_suffix
+from argosy.ranges.base.keys import (
+    ESCAPED_ZERO,
+    HEAVY_KEY_BYTES,
+    decode_key,
+    encode_key,
+    encoded_key_end,
+    key_weight,
+    version_commit_ts,
+    version_suffix,
+)
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import VERSION_VALUE, MvccStorage, decode_intent
 from argosy.ranges.state.span_cache import RUN_KEYS_MIN, UNCHANGED_KEYS_MIN, CachedSpan
@@ -31,7 +40,9 @@ def evaluate_read(machine: RangeStateMachine, request: Request, keys: tuple[byte
         if leader_state.in_flight and leader_state.is_blocked(key, read_ts):
             return machine.wait_for_write(key)
         leader_state.record_read(key, read_ts)
-    return machine.wait_for_intent(result) if isinstance(result, Intent) else Answer(ReadResponse(read_ts, result))
+    if isinstance(result, Intent):
+        return machine.wait_to_read(result, read_ts)
+    return Answer(ReadResponse(read_ts, result))
 
 
 def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: int) -> tuple[bytes | None, ...] | Intent:
@@ -57,7 +68,8 @@ def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: in
 class ScanResult:
     """The rows that a scan found, the intent that stopped it if any, and the key at which to resume.
 
-    `is_unchanged` means that the covered keys are known to have no later write.
+    `is_unchanged` means that the covered keys are known to have no later write. `versions`, unless it is None, has the
+    commit timestamp of each row.
     """
 
     rows: list[tuple[bytes, bytes]]
@@ -65,18 +77,22 @@ class ScanResult:
     resume_key: bytes | None = None
     keys_scanned: int = 0
     is_unchanged: bool = False
+    versions: list[int] | None = None
 
 
 def scan_span(
-    machine: RangeStateMachine, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int, reverse: bool
-) -> ScanResult:
+    machine: RangeStateMachine, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int, reverse: bool,
+    versions: list[int] | None = None,
+) -> ScanResult:  # fmt: skip
     """Scan a span at `read_ts` until it ends, a reply limit is reached, or an intent blocks it (rules R3, R4).
+
+    The commit timestamp of each row is appended to `versions`, if that is given.
 
     Long runs of deleted keys are noted for later scans to skip, and long pages without later writes for refreshes.
     """
     rows_max = min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX)
-    bytes_left = min(bytes_max or SCAN_BYTES_MAX, SCAN_BYTES_MAX)
-    result, mvcc = ScanResult([], None, None, 0, rows_max >= UNCHANGED_KEYS_MIN), machine.mvcc
+    bytes_left = bytes_max or SCAN_BYTES_MAX
+    result, mvcc = ScanResult([], None, None, 0, rows_max >= UNCHANGED_KEYS_MIN, versions), machine.mvcc
     head_rows = rows_max if reverse or rows_max < 4 * HEAD_ROWS else HEAD_ROWS
     bytes_left = _scan_each(result, mvcc, first, last, read_ts, head_rows, bytes_left, reverse)
     position = result.resume_key
@@ -109,6 +125,8 @@ def _scan_in_bulk(
     keys, values = stored.keys(), stored.values()
     count = 1 + bisect_left(list(accumulate(map(add, map(len, keys), map(len, values)))), bytes_left)
     result.rows += zip(keys[:count], values, strict=False)
+    if result.versions is not None:
+        result.versions += stored.versions()[:count]
     result.resume_key = keys[count] if count < len(keys) else stored.resume_key
     result.keys_scanned += stored.keys_scanned
     result.is_unchanged = result.is_unchanged and stored.is_unchanged
@@ -121,11 +139,11 @@ def _scan_each(
 ) -> int:  # fmt: skip
     """Continue a scan key by key, and return the bytes that its reply has left."""
     rows, key, keys_scanned, is_unchanged = result.rows, b"", result.keys_scanned, result.is_unchanged
-    result.resume_key, read_suffix = None, version_suffix(read_ts)
+    result.resume_key, read_suffix, versions = None, version_suffix(read_ts), result.versions
     run: list[bytes] = []  # the prefixes of the deleted keys since `run_start`
     run_start = last if reverse else first
     for prefix, suffix, row in mvcc.scan_undeleted(encode_key(first), encode_key(last), read_ts, reverse):
-        keys_scanned += 1
+        keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
         if not rows_left or bytes_left <= 0 or keys_scanned > SCAN_KEYS_VISITED_MAX:
             result.resume_key = key if reverse else decode_key(prefix)
             break
@@ -143,6 +161,9 @@ def _scan_each(
             is_unchanged = is_unchanged and is_latest
         if value is not None:
             rows.append((key, value))
+            if versions is not None:
+                is_first = suffix >= read_suffix
+                versions.append(version_commit_ts(suffix) if is_first else mvcc.visible_version(prefix, read_ts))
             rows_left -= 1
             bytes_left -= len(key) + len(value)
         elif is_latest:

@@ -10,14 +10,16 @@ from typing import Final
 
 from argosy.node.storage.state.format import CHECKSUM_BYTES
 from argosy.node.storage.state.reader import StateReader
-from argosy.ranges.base.config import TXN_ID_BYTES
+from argosy.ranges.base.config import SCAN_BYTES_MAX, TXN_ID_BYTES
 from argosy.ranges.base.keys import ESCAPED_ZERO, INTENT_SUFFIX, KEY_TERMINATOR, decode_key, encode_key, version_suffix
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import MvccStorage
 
 # A stored version is the length of its suffix, the tombstone flag, the transaction id, the value and the checksum.
 _VERSION_SUFFIX_BYTES: Final = len(version_suffix(0))
 _PREFIX: Final = slice(None, -_VERSION_SUFFIX_BYTES)
 _SUFFIX: Final = slice(-_VERSION_SUFFIX_BYTES, None)
+_INVERTED_TS: Final = slice(1 - _VERSION_SUFFIX_BYTES, None)
 _KEY: Final = slice(None, -_VERSION_SUFFIX_BYTES - len(KEY_TERMINATOR))
 _VALUE: Final = slice(2 + TXN_ID_BYTES, -CHECKSUM_BYTES)
 _LIVE_VERSION: Final = bytes((_VERSION_SUFFIX_BYTES, 0))
@@ -45,6 +47,10 @@ class StoredScan:
         """Return the values."""
         return list(map(itemgetter(_VALUE), self.rows))
 
+    def versions(self) -> list[int]:
+        """Return the commit timestamps."""
+        return [TIMESTAMP_MAX - int.from_bytes(each[_INVERTED_TS]) for each in self.full_keys]
+
 
 def scan_stored(
     mvcc: MvccStorage, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int
@@ -54,7 +60,8 @@ def scan_stored(
     if not isinstance(view, StateReader):
         return None
     keys, rows, resume_prefix, is_full = view.stored_rows(encode_key(first), encode_key(last), limit, bytes_max)
-    if resume_prefix is not None and not is_full and len(keys) < limit // 2:
+    is_short = resume_prefix is not None and not is_full and len(keys) < limit // 2
+    if is_short and sum(map(len, rows)) < SCAN_BYTES_MAX // 2:
         return None
     scan = StoredScan(keys, rows, None if resume_prefix is None else decode_key(resume_prefix), len(keys))
     read_suffix = version_suffix(read_ts)

@@ -1,14 +1,16 @@
-"""A forward scan that returns only values, for computations that need no keys (rules R3 and R4)."""
+"""Forward scans for computations that need only values, and for counts (rules R3 and R4)."""
 
 from dataclasses import dataclass
 from typing import Final
 
-from argosy.ranges.base.keys import decode_key, encode_key
+from argosy.ranges.base.config import SCAN_ROWS_MAX
+from argosy.ranges.base.keys import decode_key, encode_key, key_weight
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.span_cache import UNCHANGED_KEYS_MIN
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.read import note_unchanged, scan_span
 from argosy.txn.evaluation.stored import scan_stored
+from argosy.txn.protocol.config import SKIMMED_BYTES_MAX, SKIMMED_BYTES_PER_KEY
 
 BULK_ROWS_MIN: Final = 64  # A shorter scan gains nothing from reading in bulk.
 
@@ -21,6 +23,7 @@ class ValueScan:
     intent: Intent | None
     resume_key: bytes | None
     keys_scanned: int
+    is_unchanged: bool = False  # The covered keys are known to have no later write.
 
 
 def scan_values(
@@ -41,11 +44,30 @@ def scan_values(
         scan = ValueScan([b""] * counted.values, None, None, 1)
     else:
         scan = _scan(machine, first, stop, read_ts, limit, bytes_max, False)
-        if scan.intent is None and scan.keys_scanned >= UNCHANGED_KEYS_MIN:
+        # A few large values are as costly to count again as many small ones.
+        scan.keys_scanned += sum(map(len, scan.values)) // SKIMMED_BYTES_PER_KEY
+        if scan.intent is None and scan.is_unchanged and scan.keys_scanned >= UNCHANGED_KEYS_MIN:
+            note_unchanged(mvcc, first, scan.resume_key or stop, read_ts, scan.keys_scanned)
             mvcc.note_count(start, encode_key(scan.resume_key or stop), read_ts, len(scan.values))
     if scan.resume_key is None and stop < last:
         scan.resume_key = stop
     return scan
+
+
+def count_span(machine: RangeStateMachine, first: bytes, last: bytes, read_ts: int) -> tuple[int, ValueScan]:
+    """Add up the counted spans that follow each other from `first` on, and then scan one page.
+
+    Returns the number of all those keys, and the scan of the page, which may be empty.
+    """
+    position, end, count = encode_key(first), encode_key(last), 0
+    while (counted := machine.mvcc.first_counted(position, end)) is not None:
+        if counted.first != position or counted.last > end or counted.ts > read_ts:
+            break
+        position, count = counted.last, count + counted.values
+    if position == end:
+        return count, ValueScan([], None, None, 1)
+    scan = scan_values(machine, decode_key(position), last, read_ts, SCAN_ROWS_MAX, SKIMMED_BYTES_MAX, False)
+    return count + len(scan.values), scan
 
 
 def _scan(
@@ -54,7 +76,10 @@ def _scan(
     stored = scan_stored(machine.mvcc, first, last, read_ts, limit, bytes_max) if limit >= BULK_ROWS_MIN else None
     if stored is None:
         page = scan_span(machine, first, last, read_ts, limit, bytes_max, False)
-        return ValueScan([value for _, value in page.rows], page.intent, page.resume_key, page.keys_scanned)
+        values = [value for _, value in page.rows]
+        return ValueScan(values, page.intent, page.resume_key, page.keys_scanned, page.is_unchanged)
     if stored.is_unchanged:
         note_unchanged(machine.mvcc, first, stored.resume_key or last, read_ts, stored.keys_scanned)
-    return ValueScan(stored.values() if extract else stored.rows, None, stored.resume_key, stored.keys_scanned)
+    values = stored.values() if extract else stored.rows
+    weight = key_weight(stored.full_keys[0]) if stored.full_keys else 1
+    return ValueScan(values, None, stored.resume_key, weight * stored.keys_scanned, stored.is_unchanged)

@@ -123,6 +123,10 @@ class GcWorker:
             if reply.intents:
                 # One intent per transaction is enough, because the resolver handles the rest of a large write set.
                 first_by_txn = {each.txn_id: each for each in reversed(reply.intents)}
+                for txn_id, first in first_by_txn.items():
+                    if first.is_large:  # Its intents list no write set (rule B7).
+                        keys = tuple([each.key for each in reply.intents if each.txn_id == txn_id])
+                        first_by_txn[txn_id] = first.replace(write_keys=keys)
                 yield from Gather(tuple(self._resolver.resolve(each) for each in first_by_txn.values()))
                 rounds = rounds + 1 if reply.intents[0].key == cursor else 0
                 cursor = reply.intents[0].key

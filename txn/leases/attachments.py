@@ -22,7 +22,8 @@ from argosy.txn.leases.records import (
     unpack_record,
 )
 from argosy.txn.leases.renewal import expired_error
-from argosy.txn.protocol.errors import Aborted, VersionMismatch
+from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.errors import Aborted, BadInput, VersionMismatch
 
 
 class _Attachments(CommitHook):
@@ -98,8 +99,10 @@ def attach(transaction: KvTransaction, key: bytes, value: bytes, lease_id: int) 
 def put_expiring(transaction: KvTransaction, key: bytes, value: bytes, lease_id: int = 0, ttl: float = 0.0) -> None:
     """Buffer the write of a key with either a lease or a TTL. Only the commit checks the lease and starts the TTL."""
     lease_id, ttl = (check_lease_id(lease_id), 0.0) if lease_id else (0, check_ttl(ttl))
-    transaction.put(key, value)
     attachments, range_key = _attachments_of(transaction), transaction.range_key(key)
+    if len(attachments.lease_by_key) + len(attachments.ttl_by_key) >= TRANSACTION_KEYS_MAX:
+        raise BadInput(f"transaction too large: it can write at most {TRANSACTION_KEYS_MAX} keys with a lease or a TTL")
+    transaction.put(key, value)
     if lease_id:
         attachments.lease_by_key[range_key] = lease_id
     else:

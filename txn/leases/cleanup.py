@@ -8,6 +8,7 @@ from functools import partial
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
+from argosy.ranges.base.keys import count_fitting
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.records import (
@@ -77,7 +78,8 @@ def _delete_attached(lease_id: int, transaction: KvTransaction) -> Coro[bool]:
         return True
     start, end = attachment_span(lease_id)
     rows = yield from transaction.scan_versioned(start, end, ATOMIC_CLEANUP_KEYS_MAX + 1)
-    is_last, rows = len(rows) <= ATOMIC_CLEANUP_KEYS_MAX, rows[:ATOMIC_CLEANUP_KEYS_MAX]
+    count = count_fitting([row[1] for row in rows], ATOMIC_CLEANUP_KEYS_MAX)
+    is_last, rows = count == len(rows), rows[:count]
     attached = yield from _are_attached(transaction, rows)
     for (row_key, range_key, _), is_attached in zip(rows, attached, strict=True):
         transaction.delete(row_key)

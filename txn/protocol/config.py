@@ -7,12 +7,21 @@ from dataclasses import dataclass
 
 from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 
+# The limits of an ordinary transaction. One that exceeds any of the three is a large transaction (rules B1 to B7).
 TRANSACTION_KEYS_MAX = 100_000
 TRANSACTION_BYTES_MAX = 64 << 20
 # The total size of a transaction's written keys, all of which its primary intent lists.
 WRITE_SET_KEY_BYTES_MAX = 5 << 20
+LARGE_TRANSACTION_KEYS_MAX = 50_000_000
+LARGE_TRANSACTION_BYTES_MAX = 16 << 30
+WRITE_SPANS_MAX = 128  # spans in the span record of a large transaction
+RESOLVED_KEYS_MAX = 2_000  # intents of a large transaction that are resolved in one round
 SPANS_MAX = 4_096  # read spans per message
 COUNT_EXCLUDED_KEYS_MAX = 1_024  # keys that one CountRequest may exclude
+# The bytes of values that one step of a count or of `ScanHeads` reads. They stay on the node, so this exceeds a reply.
+SKIMMED_BYTES_MAX = 8 << 20
+SKIMMED_BYTES_PER_KEY = 2 << 10  # Reading this many of those bytes takes about as long as visiting a key.
+HEAD_BYTES_MAX = 256  # of each value in the reply to `ScanHeads`
 CHECK_KEYS_MAX = 1_024  # keys that one request may lock or check
 LOCKS_VERSION = 4  # the cluster version that has locks
 PINS_VERSION = 5  # the one that has pins, and locks that return a value
@@ -27,6 +36,8 @@ LOCKED_WRITE_SECONDS = 0.5  # how long a write without intents waits for a lock 
 # How long a resolver waits for an intent's owner before aborting it (rule X3). It is longer than a failover.
 TXN_LIVENESS_SECONDS = 3.0
 TXN_LIVENESS_SECONDS_MAX = 30.0  # the longest wait that a request may ask for
+HEARTBEAT_SECONDS = 0.5  # between the heartbeats of a large transaction (rule B6)
+SEAL_SECONDS_MAX = 4.0  # the longest time for which a large transaction holds pushes back (rule B5)
 
 TTL_SECONDS_MIN = 1  # of a lease, or of a key (txn/leases/)
 TTL_SECONDS_MAX = 10 * 365 * 86_400

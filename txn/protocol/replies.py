@@ -139,10 +139,14 @@ class ScanResponse(Message, frozen=True, tag=Tag.SCAN_RESPONSE):
 
 
 class VersionedResponse(Message, frozen=True, tag=Tag.VERSIONED_RESPONSE):
-    """The reply to a read or scan, and the version of each of its values or rows. A missing key has version 0."""
+    """The reply to a read or scan, and the version of each of its values or rows. A missing key has version 0.
+
+    In the reply to `ScanHeads`, `sizes` has the full length of each value.
+    """
 
     response: ReadResponse | ScanResponse
     versions: tuple[int, ...]
+    sizes: tuple[int, ...] = ()
     holds_rows: ClassVar[bool] = True
 
     @property

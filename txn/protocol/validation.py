@@ -6,8 +6,8 @@ The codec (`node/base/codec.py`) has already checked the types of the fields.
 from operator import ge
 from typing import Any
 
-from argosy.ranges.base.config import TXN_ID_BYTES, VALUE_BYTES_MAX
-from argosy.ranges.base.keys import SHORT_KEY_BYTES_MAX, is_valid_bound, is_valid_key
+from argosy.ranges.base.config import KEY_BYTES_MAX, TXN_ID_BYTES, VALUE_BYTES_MAX
+from argosy.ranges.base.keys import is_valid_bound
 from argosy.txn.protocol.config import SPANS_MAX, TRANSACTION_KEYS_MAX
 
 
@@ -23,11 +23,11 @@ def are_non_negative(*values: int) -> bool:
 
 def are_valid_keys(keys: Any, ascending: bool = False) -> bool:
     """Return whether the range keys are valid, within the count limit, and strictly ascending if required."""
-    if len(keys) > 16 and min(keys) and max(map(len, keys)) <= SHORT_KEY_BYTES_MAX:
+    if len(keys) > 16 and min(keys) and max(map(len, keys)) <= KEY_BYTES_MAX:
         return len(keys) <= TRANSACTION_KEYS_MAX and not (ascending and any(map(ge, keys, keys[1:])))
     previous = b""
     for key in keys:
-        if not (0 < len(key) <= SHORT_KEY_BYTES_MAX or is_valid_key(key)) or (ascending and key <= previous):
+        if not (0 < len(key) <= KEY_BYTES_MAX + 1) or (ascending and key <= previous):
             return False
         previous = key
     return len(keys) <= TRANSACTION_KEYS_MAX

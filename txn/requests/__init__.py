@@ -17,5 +17,6 @@ in one step (`read`). `check` validates a message when it is decoded.
 - `etcd`: the write of one key of the etcd key space.
 - `write`: one-phase commits and prewrites.
 - `resolve`: rollback records, transaction records and intent resolution.
+- `large`: the steps of a large transaction, pushes and heartbeats.
 - `gc`: the steps of garbage collection.
 """

@@ -79,7 +79,9 @@ class CheckKeys(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.CHECK_KE
                 continue
             row, value = machine.mvcc.get(encode_key(key), read_ts)
             if row is not None:
-                return machine.wait_for_intent(decode_intent(key, row))
+                return machine.wait_to_read(decode_intent(key, row), read_ts)
             has_changed = machine.mvcc.has_changed(key, since_ts, read_ts)
+            if machine.mvcc.commit_bounds and machine.mvcc.committed_intent(encode_key(key), read_ts)[1] > since_ts:
+                has_changed = True
             states.append((0 if value is None else PRESENT) | (CHANGED if has_changed else 0))
         return Answer(KeysChecked(read_ts, bytes(states)))

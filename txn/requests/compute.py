@@ -113,7 +113,7 @@ class ComputeRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COM
         if progress.read_ts < machine.safe_point:
             return Answer(BelowSafePoint(machine.safe_point))
         scan, covered_end = self._scan(machine, request, progress)
-        wait = _check_writes(machine, scan, progress.position, covered_end, progress.read_ts)
+        wait = check_writes(machine, scan, progress.position, covered_end, progress.read_ts)
         if wait is not None:
             # A request that has a result does not hold it during a wait, which may be long.
             return Answer(self._response(progress)) if progress.slices else wait
@@ -154,16 +154,14 @@ class ComputeRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COM
         return ComputeResponse(self.read_ts or request.ts, None, 0, self.start, str(error))
 
 
-def _check_writes(
-    machine: RangeStateMachine, scan: "ValueScan", first: bytes, last: bytes, read_ts: int
-) -> Wait | None:
+def check_writes(machine: RangeStateMachine, scan: "ValueScan", first: bytes, last: bytes, read_ts: int) -> Wait | None:
     """Apply rules R1 to R3 to a slice. Returns the wait that they require, if any."""
     leader_state = machine.active_leader_state
     blocked = leader_state.first_blocked_key(first, last, read_ts)
     if blocked is not None:
         return machine.wait_for_write(blocked)
     leader_state.record_span_read(first, last, read_ts)
-    return None if scan.intent is None else machine.wait_for_intent(scan.intent)
+    return None if scan.intent is None else machine.wait_to_read(scan.intent, read_ts)
 
 
 def _advance(progress: _Progress, scan: "ValueScan", covered_end: bytes) -> None:

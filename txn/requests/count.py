@@ -1,10 +1,10 @@
 """The query that counts the keys of a span on the range that holds them.
 
-A count is evaluated as a scan whose rows stay on the node. It therefore follows rules R1 to R4 exactly as a scan does,
-and one step does no more work than one page of a scan.
+A count follows rules R1 to R4 as a scan does, but its rows stay on the node. One step reads at most one page of them.
+It skips the spans that earlier counts have covered, unless they were written since.
 """
 
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
@@ -14,9 +14,13 @@ from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import COUNT_EXCLUDED_KEYS_MAX
-from argosy.txn.protocol.replies import CountResponse, ScanResponse
+from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ScanResponse
 from argosy.txn.protocol.validation import are_valid_keys, are_valid_spans, require
+from argosy.txn.requests.compute import check_writes
 from argosy.txn.requests.read import ScanRequest
+
+if TYPE_CHECKING:
+    from argosy.txn.evaluation.values import ValueScan
 
 
 class CountRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT_REQUEST):
@@ -63,15 +67,24 @@ class CountRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Count on the leader, applying rules R1 to R4 to the covered part."""
-        outcome = self._scan().read(machine, request, now)
-        if isinstance(outcome, Answer) and type(outcome.reply) is ScanResponse:
-            return Answer(self._response(outcome.reply))
-        return outcome
+        if self.excluded:  # Only a scan tells which keys it has found.
+            outcome = self._scan().read(machine, request, now)
+            if isinstance(outcome, Answer) and type(outcome.reply) is ScanResponse:
+                return Answer(self._count_rows(outcome.reply))
+            return outcome
+        if (self.read_ts or request.ts) < machine.safe_point:
+            return Answer(BelowSafePoint(machine.safe_point))
+        response, scan = self._count(machine, request)
+        wait = check_writes(machine, scan, self.start, response.resume_key or self.end, response.read_ts)
+        return Answer(response) if wait is None else wait
 
     def read_applied(self, machine: RangeStateMachine, request: Request) -> CountResponse | None:
         """Count applied data only, for a follower read (rule R4). Returns None if an intent blocks the count."""
-        page = self._scan().read_applied(machine, request)
-        return None if page is None else self._response(page)
+        if self.excluded:
+            page = self._scan().read_applied(machine, request)
+            return None if page is None else self._count_rows(page)
+        response, scan = self._count(machine, request)
+        return response if scan.intent is None else None
 
     def clip_to_range(self, machine: RangeStateMachine) -> tuple[bytes, bytes]:
         """Return the part of the span that lies in this range."""
@@ -80,6 +93,14 @@ class CountRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT
     def _scan(self) -> ScanRequest:
         return ScanRequest(self.start, self.end, self.read_ts, 0, 0, False)
 
-    def _response(self, page: ScanResponse) -> CountResponse:
-        count = len({key for key, _ in page.rows}.difference(self.excluded)) if self.excluded else len(page.rows)
-        return CountResponse(page.read_ts, count, page.resume_key)
+    def _count(self, machine: RangeStateMachine, request: Request) -> tuple[CountResponse, "ValueScan"]:
+        from argosy.txn.evaluation.values import count_span  # It loads LMDB, which a client does not need.
+
+        read_ts, last = self.read_ts or request.ts, min(self.end, machine.end)
+        count, scan = count_span(machine, self.start, last, read_ts)
+        request.keys_scanned = scan.keys_scanned
+        covered_end = scan.resume_key or last
+        return CountResponse(read_ts, count, covered_end if covered_end < self.end else None), scan
+
+    def _count_rows(self, page: ScanResponse) -> CountResponse:
+        return CountResponse(page.read_ts, len({key for key, _ in page.rows} - set(self.excluded)), page.resume_key)

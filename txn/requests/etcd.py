@@ -8,7 +8,7 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.ranges.base.config import VALUE_BYTES_MAX
+from argosy.ranges.base.config import LEGACY_VALUE_BYTES_MAX, SIZES_VERSION, VALUE_BYTES_MAX
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
@@ -19,6 +19,7 @@ from argosy.txn.protocol.validation import are_valid_spans, require
 from argosy.txn.requests.conditional import ConditionalBatch, ConditionalCommand
 
 CONDITIONS_MAX = 8
+COMPARED_BYTES_MAX = 1 << 20  # the values of all conditions
 PAUSES_MAX = 64  # for each range; a further one replaces the oldest
 ETCD_SPACE_END = bytes((ETCD_SPACE[0] + 1,))
 ETCD_VALUE_BYTES_MAX = VALUE_BYTES_MAX - ENVELOPE_BYTES
@@ -37,7 +38,11 @@ class EtcdWrite(ConditionalCommand, Message, frozen=True, tag=Tag.ETCD_WRITE):
     value: bytes | None
     conditions: tuple[tuple[int, int, int, bytes], ...]
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = 2
+
+    @property
+    def since(self) -> int:  # type: ignore[override]
+        """The cluster version that it needs. The earlier limit of a value included the envelope."""
+        return SIZES_VERSION if len(self.value or b"") > LEGACY_VALUE_BYTES_MAX - ENVELOPE_BYTES else 2
 
     def check(self) -> None:
         """Validate the fields."""
@@ -50,8 +55,8 @@ class EtcdWrite(ConditionalCommand, Message, frozen=True, tag=Tag.ETCD_WRITE):
             require(
                 len(self.conditions) <= CONDITIONS_MAX
                 and all(0 <= target <= 4 and 0 <= result <= 3 for target, result, _, _ in self.conditions)
-                and sum(len(value) for _, _, _, value in self.conditions) <= VALUE_BYTES_MAX,
-                f"an etcd write can have at most {CONDITIONS_MAX} valid conditions, within the size limit of a value",
+                and sum(len(value) for _, _, _, value in self.conditions) <= COMPARED_BYTES_MAX,
+                f"an etcd write can have at most {CONDITIONS_MAX} valid conditions, with values of 1 MiB in all",
             )
 
     def key_access(self) -> KeyAccess:

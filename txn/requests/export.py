@@ -65,5 +65,5 @@ class ExportVersions(RangeQuery, Message, frozen=True, tag=Tag.EXPORT_VERSIONS):
             return machine.wait_for_write(blocked)
         leader_state.record_span_read(self.start, page.covered_end, self.read_ts)
         if page.intent is not None:
-            return machine.wait_for_intent(page.intent)
+            return machine.wait_to_read(page.intent, self.read_ts)
         return Answer(ExportResponse(tuple(page.versions), page.size, page.resume_key, page.resume_ts))

@@ -23,6 +23,7 @@ from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.requests import FollowerReadRequest
 from argosy.node.protocol.state_machine import Answer, GrantReadIndex, Request, StateMachine, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -114,7 +115,7 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
             elif isinstance(query, ScanRequest | CountRequest | ComputeRequest):
                 span = query.clip_to_range(machine)
                 spans[span] = max(read_ts, spans.get(span, 0))
-            elif len(query.keys) > POINT_KEYS_MAX:
+            elif len(query.keys) > count_fitting(query.keys, POINT_KEYS_MAX):
                 span = (min(query.keys), max(query.keys) + b"\x00")
                 spans[span] = max(read_ts, spans.get(span, 0))
             else:
@@ -172,6 +173,10 @@ class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_
             *(read_ts for _, _, read_ts in self.spans),
         ]
         require(are_non_negative(*timestamps), "a read index request has a negative timestamp")
+
+    def key_access(self) -> KeyAccess:
+        """Return the keys and spans, whose size the cluster version limits."""
+        return KeyAccess([key for key, _ in self.keys], [(start, end) for start, end, _ in self.spans])
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all keys and spans are in [start, end)."""

@@ -6,7 +6,7 @@ from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.ranges.base.keys import decode_key, encode_key, is_valid_bound
+from argosy.ranges.base.keys import decode_key, encode_key, is_valid_bound, key_weight
 from argosy.ranges.state.requests import RangeCommand, RangeQuery, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import GC_BATCH_ROWS
@@ -87,14 +87,15 @@ class CollectGarbage(GcCommand, Message, frozen=True, tag=Tag.COLLECT_GARBAGE):
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
         """Remove obsolete rows key by key, until the limit is reached."""
-        mvcc, removed = machine.mvcc, 0
+        mvcc, removed, budget = machine.mvcc, 0, self.limit
         first, last = encode_key(max(self.start, machine.start)), encode_key(machine.end)
         # List the candidates before removing anything, because the rows must not change during an iteration.
         prefixes, next_prefix = mvcc.gc_candidates(first, last, self.limit)
         for prefix in prefixes:
-            deleted, done = mvcc.collect_garbage(prefix, machine.safe_point, self.limit - removed)
-            removed += deleted
-            if not done or removed >= self.limit:
+            weight = key_weight(prefix)
+            deleted, done = mvcc.collect_garbage(prefix, machine.safe_point, max(1, budget // weight))
+            removed, budget = removed + deleted, budget - deleted * weight
+            if not done or budget <= 0:
                 return ApplyResult(GcResponse(decode_key(prefix), removed))
         return ApplyResult(GcResponse(None if next_prefix is None else decode_key(next_prefix), removed))
 

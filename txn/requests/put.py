@@ -7,8 +7,8 @@ from argosy.node.base.codec import Message, encode
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.ranges.base.config import TXN_ID_BYTES, VALUE_BYTES_MAX
-from argosy.ranges.base.keys import SHORT_KEY_BYTES_MAX, SYSTEM_SPACE, is_valid_key
+from argosy.ranges.base.config import KEY_BYTES_MAX, TXN_ID_BYTES, VALUE_BYTES_MAX
+from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
@@ -43,7 +43,7 @@ class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PUT):
         if (
             len(self.txn_id) != TXN_ID_BYTES
             or self.created_ts < 0
-            or not (0 < len(key) <= SHORT_KEY_BYTES_MAX or is_valid_key(key))
+            or not 0 < len(key) <= KEY_BYTES_MAX + 1
             or (value is not None and len(value) > VALUE_BYTES_MAX)
         ):
             raise ValueError(

@@ -13,9 +13,9 @@ from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import READ_KEYS_MAX, SCAN_BYTES_MAX
-from argosy.ranges.base.keys import INTENT_KIND, decode_key, encode_key, is_valid_bound, is_valid_key
+from argosy.ranges.base.keys import INTENT_KIND, decode_key, encode_key, is_valid_bound, is_valid_key, key_weight
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.mvcc import decode_intent, intent_start_ts
+from argosy.ranges.state.mvcc import RefreshResult, decode_intent, intent_start_ts
 from argosy.ranges.state.requests import RangeQuery, RangeWide
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -137,12 +137,18 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Scan on the leader, applying rules R1 to R4 to the covered part."""
+        return self.evaluate(machine, request, min(self.bytes_max, SCAN_BYTES_MAX), None)
+
+    def evaluate(
+        self, machine: RangeStateMachine, request: Request, bytes_max: int, versions: list[int] | None
+    ) -> Answer | Wait:
+        """Scan like `read`, up to `bytes_max`. The version of each row is appended to `versions`, if that is given."""
         read_ts = self.read_ts or request.ts
         if read_ts < machine.safe_point:
             return Answer(BelowSafePoint(machine.safe_point))
         leader_state = machine.active_leader_state
         first, last = self.clip_to_range(machine)
-        result = scan_span(machine, first, last, read_ts, self.limit, self.bytes_max, self.reverse)
+        result = scan_span(machine, first, last, read_ts, self.limit, bytes_max, self.reverse, versions)
         request.keys_scanned = result.keys_scanned
         if result.resume_key is not None:
             first, last = (result.resume_key, last) if self.reverse else (first, result.resume_key)
@@ -151,13 +157,13 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
             return machine.wait_for_write(blocked)
         leader_state.record_span_read(first, last, read_ts)
         if result.intent is not None:
-            return machine.wait_for_intent(result.intent)
+            return machine.wait_to_read(result.intent, read_ts)
         return Answer(self._response(machine, result, read_ts))
 
     def read_applied(self, machine: RangeStateMachine, request: Request) -> ScanResponse | None:
         """Scan applied data only, for a follower read (rule R4). Returns None if an intent blocks the scan."""
         read_ts, (first, last) = self.read_ts or request.ts, self.clip_to_range(machine)
-        result = scan_span(machine, first, last, read_ts, self.limit, self.bytes_max, self.reverse)
+        result = scan_span(machine, first, last, read_ts, self.limit, min(self.bytes_max, SCAN_BYTES_MAX), self.reverse)
         request.keys_scanned = result.keys_scanned
         return None if result.intent is not None else self._response(machine, result, read_ts)
 
@@ -228,15 +234,21 @@ class Refresh(RangeQuery, Message, frozen=True, tag=Tag.REFRESH):
             if blocked is not None:
                 return machine.wait_for_write(blocked)
             leader_state.record_span_read(first, last, read_ts)
-        result = refresh_read_set(
-            machine, self.reads, self.spans, self.start_ts, read_ts, self.txn_id, REFRESH_SPAN_KEYS_MAX
-        )
+        result = self.find_changes(machine)
         request.keys_scanned += result.keys_scanned
+        if result.intent is not None and result.intent.is_large:
+            return machine.wait_to_read(result.intent, read_ts)
         if result.intent is not None:
             return wait_or_die(machine, result.intent, self.priority, self.txn_id, request, now)
         if result.changed_key is not None:
             return Answer(ReadConflict(result.changed_key))
         return Answer(Done() if result.resume_key is None else RefreshResume(result.resume_key))
+
+    def find_changes(self, machine: RangeStateMachine) -> RefreshResult:
+        """Look for a blocking intent or a changed key, in a bounded part of each span."""
+        return refresh_read_set(
+            machine, self.reads, self.spans, self.start_ts, self.commit_ts, self.txn_id, REFRESH_SPAN_KEYS_MAX, True
+        )
 
 
 class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=Tag.CHECK_TXN_STATUS):
@@ -344,9 +356,11 @@ class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTE
         """Collect intents by looking at the first row of each key, which is where an intent sorts."""
         intents: list[Intent] = []
         first, last, size = encode_key(max(self.start, machine.start)), encode_key(machine.end), 0
-        for visits, (prefix, suffix, row) in enumerate(machine.mvcc.scan_keys(first, last)):
+        visits = 0
+        for prefix, suffix, row in machine.mvcc.scan_keys(first, last):
             if visits >= INTENT_SCAN_KEYS_MAX or len(intents) >= self.limit or size >= SCAN_BYTES_MAX:
                 return Answer(ScanIntentsResponse(tuple(intents), decode_key(prefix)))
+            visits += key_weight(prefix)
             if suffix[0] == INTENT_KIND and intent_start_ts(row) <= self.max_start_ts:
                 intents.append(decode_intent(decode_key(prefix), row))
                 size += len(row)  # A primary intent can be large, because it lists the whole write set.

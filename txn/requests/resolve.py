@@ -96,7 +96,8 @@ class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=Tag.PUT_TXN_RECO
     """A command that records a transaction as committed at `commit_ts`, or as aborted if that is 0.
 
     The first record is final (rule X5), and a version of the transaction on its primary key counts as a committed
-    record. An `explicit` commit is accepted only while the primary's intent exists (rule C5).
+    record. An `explicit` commit is accepted only while the primary's intent exists (rule C5). This command cannot
+    commit a large transaction (rule B5).
 
     Replies: TxnRecordResponse, IntentMissing or StartTsTooOld.
     """
@@ -132,9 +133,10 @@ class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=Tag.PUT_TXN_RECO
         existing = mvcc.txn_status(self.primary, self.txn_id, self.start_ts)
         if existing is not None:
             return ApplyResult(TxnRecordResponse(existing))
-        if self.commit_ts and self.explicit:
+        if self.commit_ts:
             intent = mvcc.get_intent(self.primary)
-            if intent is None or intent.txn_id != self.txn_id:
+            is_own = intent is not None and intent.txn_id == self.txn_id
+            if (self.explicit and not is_own) or (is_own and intent is not None and intent.is_large):
                 return ApplyResult(IntentMissing())
         mvcc.put_txn_record(self.primary, self.txn_id, self.start_ts, self.commit_ts)
         return ApplyResult(TxnRecordResponse(self.commit_ts), machine.txn_wake_tokens(self.txn_id))

@@ -1,4 +1,4 @@
-"""Point reads and scans that also return the version of each key (rule K1)."""
+"""Point reads and scans that also return the version of each key (rule K1), and scans without whole values."""
 
 from typing import Any, ClassVar
 
@@ -6,11 +6,14 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.ranges.base.config import SCAN_BYTES_MAX, SIZES_VERSION
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.protocol.config import HEAD_BYTES_MAX, SKIMMED_BYTES_MAX, SKIMMED_BYTES_PER_KEY
 from argosy.txn.protocol.replies import ReadResponse, ScanResponse, VersionedResponse
+from argosy.txn.protocol.validation import require
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 
 
@@ -52,8 +55,49 @@ class VersionedRead(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.VERS
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Evaluate the wrapped query on the leader, and look up the versions in the same step."""
-        outcome = self.query.read(machine, request, now)
-        return Answer(with_versions(machine, self.query, outcome.reply)) if isinstance(outcome, Answer) else outcome
+        query = self.query
+        if type(query) is ScanRequest:
+            return _scan_with_versions(machine, request, query, min(query.bytes_max, SCAN_BYTES_MAX))
+        outcome = query.read(machine, request, now)
+        return Answer(with_versions(machine, query, outcome.reply)) if isinstance(outcome, Answer) else outcome
+
+
+class ScanHeads(VersionedRead, Message, frozen=True, tag=Tag.SCAN_HEADS):
+    """A scan on the leader whose reply has only the first `head_bytes` of each value, with its version and its size.
+
+    The scan's own `bytes_max` is ignored. Replies: VersionedResponse or BelowSafePoint.
+    """
+
+    query: ScanRequest
+    head_bytes: int
+    since: ClassVar[int] = SIZES_VERSION
+
+    def check(self) -> None:
+        """Validate the fields and the wrapped scan."""
+        self.query.check()
+        require(0 <= self.head_bytes <= HEAD_BYTES_MAX, f"the head of a value has 0 to {HEAD_BYTES_MAX} bytes")
+
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
+        """Evaluate the scan, and cut its values."""
+        outcome = _scan_with_versions(machine, request, self.query, SKIMMED_BYTES_MAX)
+        if not isinstance(outcome, Answer) or type(outcome.reply) is not VersionedResponse:
+            return outcome
+        page, length = outcome.reply.response, self.head_bytes
+        assert type(page) is ScanResponse, "the wrapped query is a scan"
+        sizes = tuple([len(value) for _, value in page.rows])
+        request.keys_scanned += sum(sizes) // SKIMMED_BYTES_PER_KEY
+        heads = page.replace(rows=tuple([(key, value[:length]) for key, value in page.rows]))
+        return Answer(VersionedResponse(heads, outcome.reply.versions, sizes))
+
+
+def _scan_with_versions(
+    machine: RangeStateMachine, request: Request, scan: ScanRequest, bytes_max: int
+) -> Answer | Wait:
+    versions: list[int] = []
+    outcome = scan.evaluate(machine, request, bytes_max, versions)
+    if isinstance(outcome, Answer) and type(outcome.reply) is ScanResponse:
+        return Answer(VersionedResponse(outcome.reply, tuple(versions)))
+    return outcome
 
 
 def with_versions(machine: Any, query: Any, reply: Any) -> Any:
@@ -64,5 +108,5 @@ def with_versions(machine: Any, query: Any, reply: Any) -> Any:
         keys = [key for key, _ in reply.rows]
     else:
         return reply
-    versions = [machine.mvcc.get_versioned(encode_key(key), reply.read_ts)[1] for key in keys]
+    versions = [machine.mvcc.visible_version(encode_key(key), reply.read_ts) for key in keys]
     return VersionedResponse(reply, tuple(versions))

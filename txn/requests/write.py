@@ -15,8 +15,8 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import TXN_ID_BYTES
-from argosy.ranges.base.keys import encode_key, is_valid_key
-from argosy.ranges.state.mvcc import RefreshResult, decode_intent
+from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key, is_valid_key
+from argosy.ranges.state.mvcc import BLOCKED, RefreshResult, decode_intent
 from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
@@ -113,7 +113,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
             if row is not None and row[:TXN_ID_BYTES] != txn_id:
                 # This transaction holds no intents, so it can wait for any owner without risking a deadlock (rule C6).
-                return machine.wait_for_intent(decode_intent(key, row))
+                return machine.wait_for_intent(intents.blocking_intent(machine, key, row, keys))
             commit_ts = leader_state.choose_commit_ts(key, self.min_commit_ts, self.start_ts, latest_ts)
             if not commit_ts:
                 return intents.refuse_timestamp(machine, key)
@@ -178,8 +178,8 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         valid = self._reads_within(machine.start, machine.end)
         assert valid, "a one-phase commit above its start_ts with reads in another range must be rejected at admission"
         result = refresh_read_set(machine, self.reads, self.spans, self.start_ts, commit_ts, self.txn_id)
-        if result.intent is not None:
-            return locked_result(machine, result.intent)
+        if result.intent is not None:  # Only the refresh of a two-phase commit can pass a large transaction (B4).
+            return ApplyResult(OnePhaseRejected()) if result.intent.is_large else locked_result(machine, result.intent)
         return None if result.changed_key is None else ApplyResult(ReadConflict(result.changed_key))
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
@@ -225,20 +225,21 @@ def refresh_read_set(
     read_ts: int,
     txn_id: bytes,
     limit: int = maxsize,
+    is_query: bool = False,
 ) -> RefreshResult:
     """Look for a blocking intent or a version in (start_ts, read_ts] among reads that are all in this range.
 
-    At most `limit` keys of each span are visited.
+    At most `limit` keys of each span are visited. Only a query can pass the intents of a large transaction (rule B4).
     """
     mvcc, changed_key, keys_scanned = machine.mvcc, None, 0
     for key in keys_to_check(mvcc, reads, start_ts + 1):
-        intent = mvcc.get_intent(key)
-        if intent is not None and intent.txn_id != txn_id and intent.commit_ts <= read_ts:
-            return RefreshResult(intent, changed_key)
-        if changed_key is None and mvcc.has_changed(key, start_ts, read_ts, txn_id):
+        row, intent_ts = mvcc.view.get(encode_key(key), INTENT_SUFFIX), 0
+        if row is not None and (intent_ts := mvcc.refreshed_ts(row, read_ts, txn_id, is_query)) == BLOCKED:
+            return RefreshResult(decode_intent(key, row), changed_key)
+        if changed_key is None and (intent_ts > start_ts or mvcc.has_changed(key, start_ts, read_ts, txn_id)):
             changed_key = key
     for first, last in spans:
-        result = mvcc.refresh_span(first, last, start_ts, read_ts, txn_id, limit)
+        result = mvcc.refresh_span(first, last, start_ts, read_ts, txn_id, limit, is_query)
         changed_key, keys_scanned = changed_key or result.changed_key, keys_scanned + result.keys_scanned
         if result.intent is not None or result.resume_key is not None:
             return RefreshResult(result.intent, changed_key, result.resume_key, keys_scanned)
@@ -270,13 +271,7 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
 
     def check(self) -> None:
         """Validate the fields."""
-        require(
-            is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority, self.min_commit_ts),
-            "a prewrite has an invalid transaction id or timestamp",
-        )
-        valid = bool(self.writes) and are_valid_writes(self.writes)
-        require(valid, "a prewrite needs writes that are within the size limits and in key order")
-        require(is_valid_key(self.primary), "a prewrite has an invalid primary key")
+        self.check_writes()
         require(
             are_valid_keys(self.write_keys, ascending=True),
             "a prewrite's write set has invalid keys or is not in key order",
@@ -287,6 +282,16 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
             valid and bool(self.write_keys) == (self.primary in keys),
             "a prewrite must list the write set if and only if it writes the primary key, which must come first",
         )
+
+    def check_writes(self) -> None:
+        """Validate all fields but the write set."""
+        require(
+            is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority, self.min_commit_ts),
+            "a prewrite has an invalid transaction id or timestamp",
+        )
+        valid = bool(self.writes) and are_valid_writes(self.writes)
+        require(valid, "a prewrite needs writes that are within the size limits and in key order")
+        require(is_valid_key(self.primary), "a prewrite has an invalid primary key")
 
     @property
     def row_count(self) -> int:  # type: ignore[override]
@@ -308,24 +313,24 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Check the GC bound, apply wait-die to existing intents, and choose each key's commit timestamp."""
-        return intents.admit_prewrite(machine, request, now, _prewrite_fields(self), batch_prewrites)
+        return intents.admit_prewrite(machine, request, now, prewrite_fields(self), batch_prewrites)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
         """Apply a prewrite that has its own log entry. `PrewriteBatch` applies batched prewrites."""
-        applied = intents.apply_prewrite(machine, _prewrite_fields(self), key_commit_ts)
-        return ApplyResult(_to_response(applied.reply), wait=applied.wait)
+        applied = intents.apply_prewrite(machine, prewrite_fields(self), key_commit_ts)
+        return ApplyResult(to_prewrite_response(applied.reply), wait=applied.wait)
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight writes, and return the keys that have waiters."""
-        return intents.release_prewrites(leader_state, (_prewrite_fields(self),), key_commit_ts)
+        return intents.release_prewrites(leader_state, (prewrite_fields(self),), key_commit_ts)
 
 
-_prewrite_fields: Callable[[Prewrite], intents.PrewriteFields] = attrgetter(*Prewrite.__struct_fields__)
+prewrite_fields: Callable[[Prewrite], intents.PrewriteFields] = attrgetter(*Prewrite.__struct_fields__)
 
 
-def _to_response(reply: Any) -> Any:
+def to_prewrite_response(reply: Any) -> Any:
     """Wrap a tuple of commit timestamps in a PrewriteResponse. An error reply is returned unchanged."""
     return PrewriteResponse(reply) if type(reply) is tuple else reply
 
@@ -348,19 +353,21 @@ class PrewriteBatch(Message, frozen=True, tag=Tag.PREWRITE_BATCH):
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
         """Apply each prewrite."""
-        return intents.apply_prewrites(machine, [_prewrite_fields(each) for each in self.prewrites], self.key_commit_ts)
+        return intents.apply_prewrites(machine, [prewrite_fields(each) for each in self.prewrites], self.key_commit_ts)
 
     def split_results(self, applied: ApplyResult, batch: Sequence[Request]) -> Sequence[ApplyResult]:
         """Return each prewrite's result. If the whole entry was rejected (rule M1), all get that rejection."""
         waits = applied.batch_waits
         if waits is None:
             return [applied] * len(batch)
-        return [ApplyResult(_to_response(reply), wait=waits.get(index)) for index, reply in enumerate(applied.reply)]
+        return [
+            ApplyResult(to_prewrite_response(reply), wait=waits.get(index)) for index, reply in enumerate(applied.reply)
+        ]
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight writes, and return the keys that have waiters."""
         return intents.release_prewrites(
-            leader_state, [_prewrite_fields(each) for each in self.prewrites], self.key_commit_ts
+            leader_state, [prewrite_fields(each) for each in self.prewrites], self.key_commit_ts
         )
 
 

@@ -4,7 +4,7 @@ from collections import deque
 from typing import NamedTuple
 
 from argosy.txn.watch.frontier import Frontier
-from argosy.txn.watch.limits import CHANGE_OVERHEAD_BYTES, change_size
+from argosy.txn.watch.limits import BATCH_BYTES_MAX, CHANGE_OVERHEAD_BYTES, change_size
 from argosy.txn.watch.messages import ChangesResponse
 
 
@@ -61,18 +61,20 @@ class ChangeBuffer:
     1. All changes up to `resolved`, the frontier's minimum, are complete. They wait in `ready`, as runs of batches.
     2. `_pending` holds exactly the changes above `resolved` that the frontier covers.
     3. `ceiling`, unless it is 0, is the highest timestamp worth asking for, because later changes did not fit.
+    4. `oversized_ts`, unless it is 0, is a timestamp whose changes do not fit into one batch (rule W8).
     """
 
     def __init__(self, start: bytes, end: bytes, after: int, bytes_max: int) -> None:
         self.frontier = Frontier(start, end, after)
         self.resolved = after
         self.newest = 0  # the highest timestamp of any change received
-        self.ceiling = 0
+        self.ceiling = self.oversized_ts = 0
         self.ready: deque[tuple[list[Batch], int]] = deque()  # Each run comes with its size.
         self.ready_bytes = 0
         self.pending_bytes = 0
         self._last_batch_ts = after
         self._pending: dict[int, list[Change]] = {}
+        self._batch_bytes: dict[int, int] = {}  # the size of each pending timestamp, as BATCH_BYTES_MAX counts it
         self._start, self._end, self._bytes_max = start, end, bytes_max
 
     @property
@@ -99,6 +101,8 @@ class ChangeBuffer:
                     if changes:
                         self._pending.setdefault(commit_ts, []).extend(changes)
                         self.pending_bytes += _size_of(changes)
+                        size = sum([change_size(each.key, each.value) for each in changes])
+                        self._batch_bytes[commit_ts] = self._batch_bytes.get(commit_ts, 0) + size
 
     def release(self) -> None:
         """Move the changes that have become complete to `ready`, and drop the newest others if they do not fit."""
@@ -110,6 +114,7 @@ class ChangeBuffer:
             batches, size = [], 0
             for commit_ts in sorted([each for each in self._pending if each <= resolved]):
                 changes = self._pending.pop(commit_ts)
+                del self._batch_bytes[commit_ts]
                 changes.sort()
                 batches.append(Batch(commit_ts, tuple(changes)))
                 size += _size_of(changes)
@@ -118,6 +123,9 @@ class ChangeBuffer:
                 self._append(batches, size)
         if self.pending_bytes > self._bytes_max and len(self._pending) > 1:
             self._drop_newest()
+        if self.pending_bytes > BATCH_BYTES_MAX and self._batch_bytes[oldest := min(self._pending)] > BATCH_BYTES_MAX:
+            self.oversized_ts, self.pending_bytes, self._pending, self._batch_bytes = oldest, 0, {}, {}
+            self.frontier.lower_to(oldest - 1)
 
     def _drop_newest(self) -> None:
         """Drop pending timestamps, to be requested again later. The oldest stays, so that the watch makes progress."""
@@ -126,6 +134,7 @@ class ChangeBuffer:
         while self.pending_bytes > self._bytes_max and len(timestamps) > 1:
             dropped = timestamps.pop()
             self.pending_bytes -= _size_of(self._pending.pop(dropped))
+            del self._batch_bytes[dropped]
         self.frontier.lower_to(dropped - 1)
         self.ceiling = min(self.ceiling or dropped, dropped - 1)
 

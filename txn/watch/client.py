@@ -6,14 +6,18 @@ from typing import Any, Final
 
 from argosy.node.base.codec import UINT_MAX
 from argosy.node.base.coroutine import Coro, Signal, Wait
+from argosy.node.base.permissions import KeyAccess
 from argosy.node.protocol.access import Denied
+from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.sizes import oversized_part, too_old
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.loop import backoff_seconds
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, HistoryCollected, PermissionDenied, Unavailable
 from argosy.txn.watch.buffer import Batch, ChangeBuffer, Reply
 from argosy.txn.watch.hub import SharedRequest, Watcher, hub_of
-from argosy.txn.watch.limits import BUFFER_BYTES_MAX
+from argosy.txn.watch.limits import BATCH_BYTES_MAX, BUFFER_BYTES_MAX
 from argosy.txn.watch.messages import ChangesRequest
 
 # A change in one range makes the watch read all others. Over many ranges, rounds of reads are therefore spaced out.
@@ -51,6 +55,7 @@ class KvWatch(Watcher):
         self.buffer = ChangeBuffer(self._start, self._end, after or 0, buffer_bytes)
         self.batches: deque[Batch] = deque()  # `fetch` adds to these, and any thread may pop them.
         self._router, self._timeout, self._hub = database.router, database.timeout, hub_of(database)
+        self._database = database
         self._previous, self._progress, self._buffer_bytes = previous, progress, buffer_bytes
         self._requests: dict[bytes, SharedRequest] = {}  # by the start of their span
         self._target = 0  # the highest timestamp for which progress was requested
@@ -63,10 +68,14 @@ class KvWatch(Watcher):
     # -- Interface for the consumer ----------------------------------------------------------------------------------
 
     def open(self) -> Coro[None]:
-        """Start the watch. Raises BadInput if `after` is in the future, or Unavailable.
+        """Start the watch. Raises BadInput if `after` is in the future, ClusterTooOld or Unavailable.
 
         This does not wait if the connection has already seen a timestamp as high as `after`.
         """
+        # A node of an earlier release would close the connection, on which all other watches wait.
+        part = oversized_part(KeyAccess(spans=((self._start, self._end),)))
+        if part and not (yield from has_cluster_version(self._database, SIZES_VERSION, recheck_seconds=0.0)):
+            raise too_old(part).error()
         if self.after is None:
             after = yield from self._fresh_timestamp()
             self._start_at(after)
@@ -232,6 +241,12 @@ class KvWatch(Watcher):
         if self._marks and min(self._marks) <= buffer.resolved:
             buffer.mark_progress(max([each for each in self._marks if each <= buffer.resolved]))
             self._marks = [each for each in self._marks if each > buffer.resolved]
+        if buffer.oversized_ts:
+            message = (
+                f"a transaction changed more of the watched keys at timestamp {buffer.oversized_ts} than one batch can "
+                f"hold ({BATCH_BYTES_MAX >> 20} MiB); read the current data and continue from there"
+            )
+            self._error = HistoryCollected(buffer.oversized_ts, message)
         has_failed = self._safe_point > 0 or self._error is not None
         if has_failed:
             self._stop()

@@ -2,7 +2,7 @@
 
 from bisect import bisect_left
 
-from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, version_commit_ts, version_suffix
+from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, key_weight, version_commit_ts, version_suffix
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE, MvccStorage
 from argosy.txn.watch.limits import WatchLimits, change_size
@@ -31,6 +31,9 @@ def resolve_timestamp(trackers: RangeTrackers, tracker: Tracker, request: Change
     resolved = min(read_ts, request.ceiling) if request.ceiling else read_ts
     if tracker.intents:
         resolved = min(resolved, min(tracker.intents.values()) - 1)
+    for txn_id, each in tracker.large.items():
+        lowest_ts = (trackers.machine.mvcc.commit_bounds or {}).get(txn_id, (0, False))[0]
+        resolved = min(resolved, max(lowest_ts, each.sample.commit_ts) - 1)
     for key in [start] if tracker.is_single_key else list(leader_state.in_flight):
         in_flight = leader_state.in_flight.get(key) if start <= key < end else None
         if in_flight is not None and in_flight[0] <= resolved:
@@ -80,10 +83,10 @@ def changes_from_rows(
     rows: list[ChangeRow] = []
     end, size, visited, unchanged_suffix = request.end, 0, 0, version_suffix(request.after)
     for prefix, suffix, _ in mvcc.scan_undeleted(encode_key(request.first), encode_key(end), request.after):
-        if visited == limits.page_keys or size >= limits.reply_bytes:
+        if visited >= limits.page_keys or size >= limits.reply_bytes:
             end = decode_key(prefix)
             break
-        visited += 1
+        visited += key_weight(prefix)
         if suffix[0] == VERSION_KIND and suffix >= unchanged_suffix:
             continue
         found, complete = _key_history(mvcc, prefix, request, resolved, limits.reply_bytes - size)

@@ -13,6 +13,7 @@ from argosy.node.base.coroutine import Coro, Send, Signal, Spawn, Wait
 from argosy.node.protocol.access import Denied
 from argosy.node.protocol.messages import Busy
 from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
@@ -97,6 +98,7 @@ class _Subscription:
 
     def next_poll(self, now: float) -> PollWatches:
         add = tuple(islice(self.unsent.items(), POLL_ADDS_MAX))
+        add = add[: count_fitting([each.longest_bound for _, each in add], POLL_ADDS_MAX)]
         for request_id, _ in add:
             del self.unsent[request_id]
         poll = PollWatches(self.subscription_id, self.next_sequence, add, tuple(self.cancelled))

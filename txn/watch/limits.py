@@ -14,6 +14,8 @@ NODE_REQUESTS_MAX: Final = 100_000  # waiting requests on one node
 NODE_SUBSCRIPTIONS_MAX: Final = 20_000
 SUBSCRIPTION_ID_BYTES: Final = 16
 BUFFER_BYTES_MAX: Final = 16 << 20  # A watch buffers this much that it can deliver, and as much that it cannot yet.
+# The changes at one timestamp, without their previous values. Only a large transaction can exceed this (rule W8).
+BATCH_BYTES_MAX: Final = 256 << 20
 CHANGE_OVERHEAD_BYTES: Final = 200  # the approximate memory of a change, apart from its key and values
 
 

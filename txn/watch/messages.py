@@ -52,6 +52,11 @@ class ChangesRequest(Message, frozen=True, tag=Tag.CHANGES_REQUEST):
         """Return the span."""
         return KeyAccess(spans=((self.start, self.end),))
 
+    @property
+    def longest_bound(self) -> bytes:
+        """The longest of the three keys, whose `key_weight` stands for that of the request."""
+        return max(self.start, self.end, self.first, key=len)
+
 
 class ChangesResponse(Message, frozen=True, tag=Tag.CHANGES_RESPONSE):
     """All versions that [start, end) will ever have in (after, resolved], by timestamp and then by key."""

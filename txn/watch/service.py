@@ -12,6 +12,7 @@ from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Signal, Sleep, Wa
 from argosy.node.protocol.messages import Busy, Done, NotLeader, Refused
 from argosy.node.protocol.state_machine import Caller, Request
 from argosy.node.raftstore.store import Store
+from argosy.ranges.base.keys import key_weight
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.replies import BelowSafePoint
@@ -78,6 +79,7 @@ class WatchService:
         self._limits, self._counters = limits, counters
         self._subscriptions: dict[bytes, _Subscription] = {}
         self._ranges: dict[RangeTrackers, None] = {}
+        self._weight = 0  # of the waiting requests, each of which counts like its longest bound
         self._is_sweeping = False
 
     # -- Polls -------------------------------------------------------------------------------------------------------
@@ -118,7 +120,7 @@ class WatchService:
         if message.sequence != (0 if subscription is None else subscription.next_sequence):
             return Refused("the subscription has lapsed or has missed a poll; start a new one", retryable=True)
         is_new_beyond_limit = subscription is None and counters.subscriptions >= NODE_SUBSCRIPTIONS_MAX
-        if is_new_beyond_limit or counters.requests + len(message.add) > NODE_REQUESTS_MAX:
+        if is_new_beyond_limit or self._weight + len(message.add) > NODE_REQUESTS_MAX:
             counters.rejections += 1
             return AT_LIMIT
         if subscription is None:
@@ -137,6 +139,7 @@ class WatchService:
             waiting = subscription.requests[request_id] = _WaitingRequest(subscription, request_id, changes)
             subscription.due[waiting] = None
             counters.requests += 1
+            self._weight += key_weight(changes.longest_bound)
         return subscription
 
     def _remove(self, subscription: _Subscription, request_id: int) -> None:
@@ -144,6 +147,7 @@ class WatchService:
         if waiting is not None:
             waiting.removed = True
             self._counters.requests -= 1
+            self._weight -= key_weight(waiting.message.longest_bound)
             subscription.due.pop(waiting, None)
             if waiting.tracker is not None:
                 del waiting.tracker.waiters[waiting]

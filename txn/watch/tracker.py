@@ -2,15 +2,15 @@
 
 from bisect import insort
 from collections.abc import Callable
+from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.raftstore.store import Store
-from argosy.ranges.base.config import TXN_ID_BYTES
-from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, version_commit_ts
+from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, key_weight, version_commit_ts
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.mvcc import intent_commit_ts
+from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.observer import WriteObserver
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.watch.limits import WatchCounters, WatchLimits, change_size
@@ -30,12 +30,21 @@ class Waiter:
         raise NotImplementedError
 
 
+@dataclass(slots=True)
+class LargeIntents:
+    """The number of intents that a large transaction has in a span, and one of its intents."""
+
+    sample: Intent
+    count: int = 0
+
+
 class Tracker:
     """The intents and recent versions of one span.
 
     1. Recording starts when the tracker is created. The scan for what existed before continues at `scan_key`.
     2. Once `scan_key` is None, `intents` is complete, and `versions` holds every version above `base`.
     3. `newest` is then at least the timestamp of every version, and at least `base`.
+    4. The intents of large transactions are only counted, in `large`. That covers the keys below `scan_key`.
     """
 
     def __init__(self, start: bytes, end: bytes, limits: WatchLimits, counters: WatchCounters) -> None:
@@ -46,6 +55,7 @@ class Tracker:
         self.newest = 0
         self.versions: list[ChangeRow] = []  # ascending, and without previous values
         self.intents: dict[bytes, int] = {}  # the provisional timestamp by key
+        self.large: dict[bytes, LargeIntents] = {}  # by transaction id
         self.cached_ts = 0  # The span's entry in the timestamp cache is at least this.
         self.used_at = 0.0
         self.waiters: dict[Waiter, None] = {}
@@ -87,6 +97,23 @@ class Tracker:
             self._counters.tracker_bytes -= change_size(key, None)
             self.wake()
 
+    def count_large_intent(self, sample: Intent) -> None:
+        """Count an intent of a large transaction, which holds the resolved timestamp below its commit."""
+        if sample.txn_id not in self.large:
+            self.large[sample.txn_id] = LargeIntents(sample)
+        self.large[sample.txn_id].count += 1
+
+    def remove_large_intent(self, txn_id: bytes) -> None:
+        """Subtract an intent, and wake the waiters if it was the transaction's last."""
+        self.large[txn_id].count -= 1
+        if not self.large[txn_id].count:
+            del self.large[txn_id]
+            self.wake()
+
+    def has_scanned(self, key: bytes) -> bool:
+        """Return whether the scan for existing intents has passed a key."""
+        return self.scan_key is None or key < self.scan_key
+
     def wake(self) -> None:
         """Wake and forget all waiters."""
         waiters, self.waiters = self.waiters, {}
@@ -122,6 +149,7 @@ class RangeTrackers(WriteObserver):
         # For each transaction with tracked intents, the time at which the first was seen, and their keys.
         self._open_txns: dict[bytes, tuple[float, dict[bytes, None]]] = {}
         self._resolving: set[bytes] = set()
+        self._pushing: set[bytes] = set()  # the large transactions for which `_push` is running
         self._resolver_is_running = False
         self._store, self._resolve_intent = store, resolve_intent
         self._limits, self._counters = limits, counters
@@ -156,17 +184,19 @@ class RangeTrackers(WriteObserver):
         mvcc, visited = self.machine.mvcc, 0
         tracker.scan_key = None
         for prefix, suffix, _ in mvcc.scan_keys(encode_key(first), encode_key(tracker.end)):
-            if visited == self._limits.page_keys:
+            if visited >= self._limits.page_keys:
                 tracker.scan_key = decode_key(prefix)
                 break
-            visited += 1
+            visited += key_weight(prefix)
             if suffix[0] == VERSION_KIND:
                 latest_ts = version_commit_ts(suffix)
             else:
-                intent, latest_ts = mvcc.intent_and_latest(prefix)
-                if intent is not None:
-                    tracker.add_intent(decode_key(prefix), intent_commit_ts(intent))
-                    self._note_open_txn(decode_key(prefix), intent[:TXN_ID_BYTES])
+                row, latest_ts = mvcc.intent_and_latest(prefix)
+                if row is not None and (intent := decode_intent(decode_key(prefix), row)).is_large:
+                    self._count_large_intent(tracker, intent)
+                elif row is not None:
+                    tracker.add_intent(intent.key, intent.commit_ts)
+                    self._note_open_txn(intent.key, intent.txn_id)
             if latest_ts > tracker.base:
                 tracker.base = latest_ts
         tracker.newest = max(tracker.newest, tracker.base)
@@ -192,9 +222,17 @@ class RangeTrackers(WriteObserver):
         if trackers:
             self._note_open_txn(key, txn_id)
 
+    def on_large_intent(self, key: bytes, sample: Intent) -> None:
+        """Count an intent in the trackers that contain its key, unless their scan will find it."""
+        for tracker in self._index.containing(key):
+            if tracker.has_scanned(key):
+                self._count_large_intent(tracker, sample)
+
     def on_intent_removed(self, key: bytes, txn_id: bytes) -> None:
         """Remove an intent from the trackers."""
         for tracker in self._index.containing(key):
+            if txn_id in tracker.large and tracker.has_scanned(key):
+                tracker.remove_large_intent(txn_id)
             tracker.remove_intent(key)
         txn = self._open_txns.get(txn_id)
         if txn is not None:
@@ -214,6 +252,26 @@ class RangeTrackers(WriteObserver):
         for tracker in list(self.by_span.values()):
             self.drop(tracker)
         self._open_txns.clear()
+
+    # -- Large transactions ------------------------------------------------------------------------------------------
+
+    def _count_large_intent(self, tracker: Tracker, sample: Intent) -> None:
+        tracker.count_large_intent(sample)
+        if sample.txn_id not in self._pushing:
+            self._pushing.add(sample.txn_id)
+            self._store.start_task(self._push(sample))
+
+    def _push(self, sample: Intent) -> Coro[None]:
+        """Keep pushing a large transaction, so that watches get the changes of others meanwhile (rule W8)."""
+        while True:
+            yield Sleep(INTENT_AGE_SECONDS)
+            trackers = [each for each in self.by_span.values() if sample.txn_id in each.large]
+            if not trackers:
+                break
+            yield from self.machine.push_txn(sample, 0)
+            for tracker in trackers:
+                tracker.wake()
+        self._pushing.discard(sample.txn_id)
 
     # -- Abandoned intents -------------------------------------------------------------------------------------------
 

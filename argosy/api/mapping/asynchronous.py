@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar
 
 from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
-from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncKeyValueBase, AsyncTransaction
@@ -158,15 +157,17 @@ class AsyncObjectMapping:
 
         With `atomic=False`, a database's mapping of any size is cleared in several transactions.
         """
-        limit = TRANSACTION_KEYS_MAX + 1 if atomic else CLEAR_BATCH_KEYS
+        if atomic:
+            await self._owner._atomically(lambda transaction: transaction.delete_range(prefix=self.prefix))
+            return
         start: bytes | None = b""
         while start is not None:
-            start = await self._owner._atomically(partial(self._delete_from, start, limit))
+            start = await self._owner._atomically(partial(self._delete_from, start, CLEAR_BATCH_KEYS))
 
     async def _delete_from(self, start: bytes, limit: int, transaction: "AsyncTransaction") -> bytes | None:
         """Delete up to `limit` rows. Returns the key at which to continue, or None at the end."""
         row_keys = [key async for key, _ in transaction.scan(start, prefix=self.prefix, limit=limit)]
-        transaction._txn.write_many(self._format.deletions(row_keys))
+        transaction._txn.write_many(dict.fromkeys(row_keys))
         return row_keys[-1] if len(row_keys) == limit else None
 
     # -- Syntax that cannot be awaited -------------------------------------------------------------------------------

@@ -8,14 +8,14 @@ from argosy.api.mapping.keys import Key, pack, pack_prefix, unpack
 from argosy.api.mapping.values import CodecChoice, choose_codec
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.txn.client.keyspace import check_value
-from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+from argosy.txn.protocol.config import LARGE_TRANSACTION_BYTES_MAX, LARGE_TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
 
 # The first byte of every mapping's prefix. It never occurs in UTF-8, so no text key can collide with a mapping.
 MARKER = b"\xfe"
 NAME_BYTES_MAX = 100
 SHOWN_CHARACTERS_MAX = 200  # of a key or a codec's message, in an error message
-CLEAR_BATCH_KEYS = 2_000  # keys per transaction of `clear(atomic=False)`
+CLEAR_BATCH_KEYS = 1_000  # keys per transaction of `clear(atomic=False)`. The longest keys fit.
 
 
 class _Missing:
@@ -46,9 +46,9 @@ class RowFormat:
     def encode_key(self, key: Key) -> bytes:
         """Return the row key of an item. Raises BadInput."""
         row_key = self.prefix + pack(key)
-        if (size := len(row_key) + row_key.count(0)) > KEY_BYTES_MAX:
+        if len(row_key) > KEY_BYTES_MAX:
             raise BadInput(
-                f"{self._describe(key)} is too long: packed with the name, it counts as {size} bytes (the limit is "
+                f"{self._describe(key)} is too long: packed with the name, it has {len(row_key)} bytes (the limit is "
                 f"{KEY_BYTES_MAX})"
             )
         return row_key
@@ -104,21 +104,13 @@ class RowFormat:
             row_key, data = self.encode_key(key), self.encode_value(key, value)
             size += len(data) - len(rows.get(row_key) or b"")
             rows[row_key] = data
-            if len(rows) > TRANSACTION_KEYS_MAX or size > TRANSACTION_BYTES_MAX:
+            if len(rows) > LARGE_TRANSACTION_KEYS_MAX or size > LARGE_TRANSACTION_BYTES_MAX:
                 raise BadInput(
-                    f"update too large: one transaction can write at most {TRANSACTION_KEYS_MAX} keys and "
-                    f"{TRANSACTION_BYTES_MAX} bytes; nothing was written, so split the items over several transactions"
+                    f"update too large: one transaction can write at most {LARGE_TRANSACTION_KEYS_MAX} keys and "
+                    f"{LARGE_TRANSACTION_BYTES_MAX >> 30} GiB; nothing was written, so split the items over several "
+                    "transactions"
                 )
         return rows
-
-    def deletions(self, row_keys: list[bytes]) -> dict[bytes, bytes | None]:
-        """Return the writes with which `clear` deletes these rows. Raises BadInput if they exceed one transaction."""
-        if len(row_keys) > TRANSACTION_KEYS_MAX or sum(map(len, row_keys)) + len(row_keys) > WRITE_SET_KEY_BYTES_MAX:
-            raise BadInput(
-                f"mapping {self.name!r} is too large to clear in one transaction, and nothing was deleted; call "
-                "clear(atomic=False) on the database's mapping"
-            )
-        return dict.fromkeys(row_keys)
 
     def _describe(self, key: Key) -> str:
         return f"key {_shorten(repr(key))} of mapping {self.name!r}"

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any
 
 from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
-from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 
 if TYPE_CHECKING:
     from argosy.api.sync import KeyValueBase, Transaction
@@ -166,15 +165,17 @@ class ObjectMapping(MutableMapping[Any, Any]):
 
         With `atomic=False`, a database's mapping of any size is cleared in several transactions.
         """
-        limit = TRANSACTION_KEYS_MAX + 1 if atomic else CLEAR_BATCH_KEYS
+        if atomic:
+            self._owner._atomically(lambda transaction: transaction.delete_range(prefix=self.prefix))
+            return
         start: bytes | None = b""
         while start is not None:
-            start = self._owner._atomically(partial(self._delete_from, start, limit))
+            start = self._owner._atomically(partial(self._delete_from, start, CLEAR_BATCH_KEYS))
 
     def _delete_from(self, start: bytes, limit: int, transaction: "Transaction") -> bytes | None:
         """Delete up to `limit` rows. Returns the key at which to continue, or None at the end."""
         row_keys = [key for key, _ in transaction.scan(start, prefix=self.prefix, limit=limit)]
-        transaction._txn.write_many(self._format.deletions(row_keys))
+        transaction._txn.write_many(dict.fromkeys(row_keys))
         return row_keys[-1] if len(row_keys) == limit else None
 
 

@@ -14,17 +14,20 @@ from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.shared import SharedQuery
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import ETCD_SPACE, MIN_KEY
 from argosy.ranges.placement.protocol import admin
 from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, RoutesResponse
+from argosy.runtime.monitoring.messages import CheckNodeHealth
 from argosy.txn.etcd.members import publish_url, read_urls
 from argosy.txn.etcd.model import RangeRequest
 from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.requests.etcd import ETCD_SPACE_END
 
-VERSION: Final = "3.5.0"  # Clients choose paths and features by the version.
+# Clients choose paths and features by the version. Kubernetes asks for watch progress only from this one on (rule G9).
+VERSION: Final = "3.5.13"
 QUERY_SECONDS: Final = 3.0
 FRESH_SECONDS: Final = 0.1
 POLL_SECONDS: Final = 1.0
@@ -48,6 +51,7 @@ class Cluster:
         self.has_leader = True
         self.view = SharedQuery(self._query_view, FRESH_SECONDS)
         self.problem = SharedQuery(self._query_problem, FRESH_SECONDS)
+        self.node_problem = SharedQuery(self._query_node_problem, FRESH_SECONDS)
         self._gateway, self._store, self._router = gateway, store, gateway.database.router
         self._view = ClusterView()
 
@@ -77,6 +81,12 @@ class Cluster:
             await self._gateway.run(self._store.range(RangeRequest(b"health", keys_only=True)))
             return ""
         return "RAFT NO LEADER"
+
+    async def _query_node_problem(self) -> str:
+        """Return why the gateway's own node counts as stuck, or an empty text. This needs no quorum."""
+        node = self._gateway.config.node
+        reply = await self._gateway.ask_node(node, CheckNodeHealth(False), QUERY_SECONDS)
+        return "" if type(reply) is Done else f"node {node} has not answered within {QUERY_SECONDS:g} s"
 
     async def _query_view(self) -> ClusterView:
         self._view = replace(self._view, leader=0)

@@ -1,6 +1,6 @@
 """A call as seen by a handler that runs in a task of its own."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
 import trio
@@ -16,19 +16,25 @@ from argosy.txn.etcd.errors import as_etcd_error
 from argosy.txn.protocol.errors import ArgosyError
 
 REQUEST_BYTES_MAX: Final = 3 << 19  # etcd's default, 1.5 MiB
+LARGE_READS_MAX: Final = 16  # Further calls that can return many keys wait, which bounds the responses being built.
 TOO_MANY_REQUESTS: Final = "etcdserver: too many requests"
 T = TypeVar("T")
 
 
 @dataclass(slots=True)
 class Services:
-    """The state that all calls of a gateway share. `watches` counts those of all streams."""
+    """The state that all calls of a gateway share. `watches` counts those of all streams.
+
+    `long_reads` and `held_bytes` bound the work and the memory of `long_ranges`.
+    """
 
     gateway: Gateway
     accounts: Accounts
     cluster: Cluster
     responses: Responses
     watches: int = 0
+    held_bytes: int = 0
+    long_reads: trio.Semaphore = field(default_factory=lambda: trio.Semaphore(LARGE_READS_MAX))
 
 
 def as_rpc_error(error: RpcError | ArgosyError) -> RpcError:

@@ -108,6 +108,26 @@ def _add_key_values(field: Any, kvs: Iterable[model.KeyValue]) -> None:
         fill_key_value(field.add(), kv)
 
 
+def encode_key_values(kvs: Iterable[model.KeyValue]) -> bytes:
+    """Return a RangeResponse that has only these keys. Encoded messages merge when they are concatenated."""
+    message = pb.RangeResponse()
+    _add_key_values(message.kvs, kvs)
+    encoded: bytes = message.SerializeToString()
+    return encoded
+
+
+def encoded_size(kv: model.KeyValue, value_bytes: int) -> int:
+    """Return what a key without its value would add to `encode_key_values` if it had a value of this size."""
+    message = pb.KeyValue()
+    fill_key_value(message, kv)
+    return _field_size(message.ByteSize() + (_field_size(value_bytes) if value_bytes else 0))
+
+
+def _field_size(size: int) -> int:
+    """Return the size of a field with a one-byte tag, a length as a varint, and `size` bytes."""
+    return 1 + max(1, (size.bit_length() + 6) // 7) + size
+
+
 def fill_range(message: Any, response: model.RangeResponse) -> Any:
     """Fill and return a RangeResponse."""
     message.more, message.count = response.more, response.count

@@ -13,8 +13,16 @@ import trio
 
 from argosy.gateway.base.log import first_error
 from argosy.gateway.etcd.accounts import Account
-from argosy.gateway.etcd.context import TOO_MANY_REQUESTS, CallContext, Services, as_rpc_error, take_request
-from argosy.gateway.etcd.methods import GRPC_METHODS, JSON_METHODS, Method
+from argosy.gateway.etcd.context import (
+    LARGE_READS_MAX,
+    TOO_MANY_REQUESTS,
+    CallContext,
+    Services,
+    as_rpc_error,
+    take_request,
+)
+from argosy.gateway.etcd.long_ranges import is_long_range
+from argosy.gateway.etcd.methods import GRPC_METHODS, JSON_METHODS, LONG_RANGE, Method, unimplemented_text
 from argosy.gateway.etcd.streams import NO_LEADER
 from argosy.gateway.etcd.unary import reads_many_keys
 from argosy.gateway.rpc.calls import BufferBudget, Call
@@ -28,7 +36,6 @@ from argosy.txn.protocol.errors import ArgosyError
 
 CALLS_MAX: Final = 20_000  # applies to the open calls, and separately to those whose work has not ended
 RUNNING_BYTES_MAX: Final = 128 << 20  # the requests whose work has not ended
-LARGE_READS_MAX: Final = 16  # Further calls that can return many keys wait, which bounds the responses being built.
 SWEEP_SECONDS: Final = 0.25
 
 _log = logging.getLogger("argosy.gateway")
@@ -56,8 +63,7 @@ class Dispatcher:
         headers = call.exchange.headers
         try:
             if method is None:
-                name = headers[b":path"].decode(errors="replace")
-                raise RpcError(Code.UNIMPLEMENTED, f"argosy: the method {name} is not implemented")
+                raise RpcError(Code.UNIMPLEMENTED, unimplemented_text(headers[b":path"].decode(errors="replace")))
             call.many_requests, call.many_responses = method.many_requests, method.many_responses
             if len(self._calls) >= CALLS_MAX:
                 raise RpcError(Code.RESOURCE_EXHAUSTED, TOO_MANY_REQUESTS)
@@ -81,7 +87,7 @@ class Dispatcher:
             return
         try:
             if (request := take_request(call, method.request)) is not None:
-                self._start(method, call, request)
+                self._start(LONG_RANGE if is_long_range(call, request) else method, call, request)
             elif call.requests_ended:
                 raise RpcError(Code.INTERNAL, "grpc: the call has no request")
         except Exception as error:

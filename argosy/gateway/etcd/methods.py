@@ -1,5 +1,6 @@
 """The methods that the gateway serves. All others are unimplemented."""
 
+import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, Final
@@ -7,6 +8,7 @@ from typing import Any, Final
 from argosy.gateway.etcd import streams, unary
 from argosy.gateway.etcd.context import CallContext
 from argosy.gateway.etcd.convert import Responses
+from argosy.gateway.etcd.long_ranges import serve_long_range
 from argosy.gateway.etcd.schema import pb
 from argosy.gateway.etcd.watches import serve_watches
 from argosy.node.base.coroutine import Coro
@@ -61,9 +63,11 @@ METHODS: Final = (
     Method(_ETCD + "Maintenance/Status", "maintenance/status", pb.Empty, task=streams.status),
     Method(_ETCD + "Maintenance/Alarm", "maintenance/alarm", pb.AlarmRequest, task=streams.alarm),
     Method(_ETCD + "Auth/Authenticate", "auth/authenticate", pb.AuthenticateRequest, task=streams.authenticate),
+    Method(_ETCD + "Auth/AuthStatus", "auth/status", pb.Empty, task=streams.auth_status),
     Method(_HEALTH + "Check", "", pb.HealthCheckRequest, task=streams.check_health),
     Method(_HEALTH + "Watch", "", pb.HealthCheckRequest, task=streams.watch_health, many_responses=True),
 )
+LONG_RANGE: Final = Method(_KV + "Range", "", pb.RangeRequest, task=serve_long_range)
 JSON_PREFIXES: Final = (b"/v3/", b"/v3beta/", b"/v3alpha/")
 GRPC_METHODS: Final = {method.path.encode(): method for method in METHODS}
 JSON_METHODS: Final = {
@@ -72,3 +76,21 @@ JSON_METHODS: Final = {
     for path in method.json_paths.split()
     for prefix in JSON_PREFIXES
 }
+# What to do in place of the methods whose gRPC or JSON paths match, in any case.
+_ALTERNATIVES: Final = {
+    "maintenance/snapshot": "take a backup with `argosy backup`",
+    "maintenance/defragment": "freed space is reused, and `argosy compact` shrinks the files of a stopped node",
+    "maintenance/hash": "compare the replicas with `argosy check`",
+    "maintenance/(moveleader|transfer-leadership)": "move the leaders off a node with `argosy drain`",
+    "maintenance/downgrade": "keep a downgrade possible with `argosy upgrade hold`",
+    "member/?(add|promote)": "add a node with `argosy start --join`",
+    "member/?remove": "remove a node with `argosy decommission`",
+    "member/?update": "restart the node with `argosy start --advertise`",
+    "auth/": "manage users and roles with `argosy auth`",
+}
+
+
+def unimplemented_text(path: str) -> str:
+    """Return the error text for a method that the gateway does not serve."""
+    advice = [text for pattern, text in _ALTERNATIVES.items() if re.search(pattern, path, re.IGNORECASE)]
+    return "; ".join([f"argosy: the method {path} is not implemented", *advice[:1]])

@@ -80,6 +80,7 @@ MESSAGES: Final = {
     "AlarmRequest": "1 action AlarmAction",
     "AuthenticateRequest": "1 name string, 2 password string",
     "AuthenticateResponse": f"{_HEADER}, 2 token string",
+    "AuthStatusResponse": f"{_HEADER}, 2 enabled bool, 3 authRevision uint64",
     "HealthCheckRequest": "1 service string",
     "HealthCheckResponse": "1 status ServingStatus",
 }

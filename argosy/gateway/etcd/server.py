@@ -1,4 +1,4 @@
-"""The server of `argosy start --etcd-listen`: gRPC, the JSON form of each method, `/version` and `/health`."""
+"""The server of `argosy start --etcd-listen`: gRPC, the JSON form of each method, `/version` and health checks."""
 
 import socket
 from functools import partial
@@ -14,6 +14,7 @@ from argosy.gateway.etcd.cluster import VERSION, Cluster
 from argosy.gateway.etcd.context import Services
 from argosy.gateway.etcd.convert import Responses
 from argosy.gateway.etcd.dispatcher import Dispatcher
+from argosy.gateway.etcd.health import HEALTH_PATHS, TEXT_TYPE, check_health
 from argosy.gateway.etcd.methods import JSON_PREFIXES
 from argosy.gateway.rpc import grpc
 from argosy.gateway.rpc.exchange import Exchange, Peer
@@ -47,10 +48,10 @@ class _Routes:
             refuse(403, Code.PERMISSION_DENIED, "argosy: requests from web pages are not accepted")
         elif path == b"/version":
             exchange.reply(200, CONTENT_TYPE, encode_json({"etcdserver": VERSION, "etcdcluster": VERSION}))
-        elif path == b"/health" and self._health_checks < HEALTH_CHECKS_MAX:
+        elif path in HEALTH_PATHS and self._health_checks < HEALTH_CHECKS_MAX:
             self._health_checks += 1
             self._nursery.start_soon(self._check_health, exchange)
-        elif path == b"/health":
+        elif path in HEALTH_PATHS:
             refuse(429, Code.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
         elif not path.startswith(JSON_PREFIXES):
             refuse(404, Code.NOT_FOUND, "Not Found")
@@ -60,13 +61,12 @@ class _Routes:
             refuse(405, Code.UNIMPLEMENTED, "Method Not Allowed")
 
     async def _check_health(self, exchange: Exchange) -> None:
-        problem = "internal error; see the node's log"
+        answer = 503, TEXT_TYPE, b"internal error; see the node's log\n"
         with contained(self._log, "a health check"):
-            problem = await self._cluster.problem.get()
+            answer = await check_health(self._cluster, exchange.headers[b":path"])
         self._health_checks -= 1
         with contained(self._log, "a health check"):
-            body = encode_json({"health": "false" if problem else "true", "reason": problem})
-            exchange.reply(503 if problem else 200, CONTENT_TYPE, body)
+            exchange.reply(*answer)
 
 
 def _refuse(exchange: Exchange, status: int, code: int, text: str) -> None:

@@ -79,6 +79,14 @@ async def authenticate(context: CallContext, request: Any) -> None:
     context.call.send(context.responses.new(pb.AuthenticateResponse, revision, token=token))
 
 
+async def auth_status(context: CallContext, _: Any) -> None:
+    """Answer Auth.AuthStatus."""
+    await context.log_in()
+    rules = await context.services.accounts.logins.rules()
+    fields = {"enabled": rules.enabled, "authRevision": rules.version + 1}  # etcd counts from 1.
+    context.call.send(context.responses.new(pb.AuthStatusResponse, await context.services.cluster.revision(), **fields))
+
+
 async def member_list(context: CallContext, _: Any) -> None:
     """Answer Cluster.MemberList. Without a leader, the list is the last one known."""
     view = await context.services.cluster.view.get()
@@ -109,7 +117,8 @@ async def status(context: CallContext, _: Any) -> None:
 async def alarm(context: CallContext, request: Any) -> None:
     """Answer Maintenance.Alarm. The list is empty, because nothing here stays blocked until it is disarmed."""
     if request.action:
-        raise RpcError(Code.UNIMPLEMENTED, "argosy: alarms can only be listed")
+        text = "argosy: alarms can only be listed; `argosy status` shows problems, which end without being disarmed"
+        raise RpcError(Code.UNIMPLEMENTED, text)
     context.call.send(context.responses.new(pb.HeaderResponse, await context.services.cluster.revision()))
 
 

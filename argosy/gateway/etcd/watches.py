@@ -10,7 +10,7 @@ from argosy.gateway.etcd import convert
 from argosy.gateway.etcd.context import REQUEST_BYTES_MAX, TOO_MANY_REQUESTS, CallContext, as_rpc_error
 from argosy.gateway.etcd.schema import pb
 from argosy.gateway.rpc.status import Code, RpcError
-from argosy.node.base.coroutine import Gather
+from argosy.node.base.coroutine import Coro, Gather
 from argosy.txn.etcd.errors import InvalidRequest, NotPermitted
 from argosy.txn.etcd.model import Event, WatchCreateRequest, WatchResponse
 from argosy.txn.etcd.store import EtcdStore
@@ -18,7 +18,7 @@ from argosy.txn.etcd.watch import EtcdWatch
 from argosy.txn.protocol.errors import BadInput, PermissionDenied
 
 WATCHES_MAX: Final = 20_000  # on all streams of a gateway
-WATCH_KEY_BYTES_MAX: Final = 4 << 10  # Longer bounds select no other keys, and a watch would keep them in memory.
+WATCH_KEY_BYTES_MAX: Final = 8 << 10  # Longer bounds select no other keys, and a watch would keep them in memory.
 NO_WATCH: Final = -1  # the id in a response that concerns no single watch
 # A watch whose client has not read for this long frees its buffers, and later catches up from the stored history.
 STALL_SECONDS: Final = 2.0
@@ -124,11 +124,33 @@ class _WatchStream:
             self._arrivals.unpark_all()
             self._send(self._known_revision, watch_id, canceled=True, **fields)
 
-    async def report_progress(self) -> None:
-        """Report a revision up to which every watch has sent its events, and beyond which none has."""
+    async def serve(self, request: Any) -> None:
+        """Answer a request."""
+        match request.WhichOneof("union"):
+            case "create_request":
+                await self.create(request.create_request)
+            case "cancel_request":
+                self.cancel(request.cancel_request.watch_id)
+            case "progress_request":
+                await self._context.log_in()
+                if await self._report_progress():
+                    return
+                # Kubernetes asks ten times a second. The requests that have queued up must not each wait in turn.
+                while (request := self._context.take_request()) is not None:
+                    if not request.HasField("progress_request"):
+                        await self._context.drained()
+                        await self.serve(request)
+
+    async def _report_progress(self) -> bool:
+        """Report a revision up to which every watch has sent its events, and beyond which none has (rule G9).
+
+        Nothing is reported while a watch starts in the future. Returns False after a timeout.
+        """
         context, watchers = self._context, self._watchers.values()
-        with trio.move_on_after(PROGRESS_SECONDS):
+        with trio.move_on_after(PROGRESS_SECONDS) as timeout:
             goal = await context.services.cluster.revision()
+            if any(each.request.start_revision > goal for each in watchers):
+                return True
             while behind := [each for each in watchers if each.reached < goal]:
                 for watcher in behind:
                     watcher.resume(goal)
@@ -139,11 +161,12 @@ class _WatchStream:
             self._send(goal, NO_WATCH)
         for watcher in watchers:
             watcher.resume(0)
+        return not timeout.cancelled_caught
 
     async def _run(self, watcher: _Watcher) -> None:
         try:
             with watcher.scope:
-                while response := await self._context.run(watcher.watch.next_response()):
+                while response := await self._context.run(self._send_while_drained(watcher)):
                     if not watcher.scope.cancel_called:
                         await self._deliver(watcher, response)
         except _REFUSALS as error:
@@ -152,6 +175,14 @@ class _WatchStream:
         finally:
             watcher.watch.close()
             self._context.services.watches -= 1
+
+    def _send_while_drained(self, watcher: _Watcher) -> Coro[WatchResponse | None]:
+        """Send events without waking the watcher's task, and return the first response that needs the task."""
+        while True:
+            response = yield from watcher.watch.next_response()
+            if not (response and response.events and self._context.call.is_drained) or watcher.scope.cancel_called:
+                return response
+            self._send_events(watcher, response)
 
     async def _deliver(self, watcher: _Watcher, response: WatchResponse) -> None:
         if response.compact_revision:
@@ -192,11 +223,4 @@ async def serve_watches(context: CallContext, _: None) -> None:
     async with trio.open_nursery() as nursery:
         stream = _WatchStream(context, nursery)
         while (request := await context.receive()) is not None:
-            match request.WhichOneof("union"):
-                case "create_request":
-                    await stream.create(request.create_request)
-                case "cancel_request":
-                    stream.cancel(request.cancel_request.watch_id)
-                case "progress_request":
-                    await context.log_in()
-                    await stream.report_progress()
+            await stream.serve(request)

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from argosy.sql.base.errors import SqlError
 
-MESSAGE_BYTES_MAX: Final = 32 << 20
+MESSAGE_BYTES_MAX: Final = 40 << 20  # The largest row fits in hexadecimal.
 SMALL_MESSAGE_BYTES: Final = 256 << 10  # Such a message is accepted however much memory other connections hold.
 MESSAGE_OVERHEAD_BYTES: Final = 100  # the memory of a queued message, besides its body
 

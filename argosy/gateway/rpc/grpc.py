@@ -11,6 +11,7 @@ from argosy.gateway.rpc.calls import MESSAGE_BYTES_MAX, Call
 from argosy.gateway.rpc.status import Code, RpcError
 
 CONTENT_TYPE: Final = b"application/grpc"
+RESPONSE_BYTES_MAX: Final = (1 << 31) - 1  # the limit of a protobuf message
 _PREFIX: Final = Struct(">BI")  # whether the message is compressed, and its length
 _HEADERS: Final = ((b"content-type", CONTENT_TYPE),)
 _SUCCESS: Final = ((b"grpc-status", b"0"),)
@@ -57,6 +58,22 @@ class GrpcCall(Call):
         if not self.has_responded:
             self.has_responded = True
             self.exchange.respond(200, _HEADERS)
+
+    def begin_response(self, size: int) -> None:
+        """Announce a response that `send_part` supplies in encoded parts. Raises RpcError if it is too large."""
+        if size > RESPONSE_BYTES_MAX:
+            text = f"grpc: trying to send message larger than max ({size} vs. {RESPONSE_BYTES_MAX})"
+            raise RpcError(Code.RESOURCE_EXHAUSTED, text)
+        if not self.is_finished:
+            self.many_responses = True  # The sender waits for each part to drain, as that of a stream does.
+            self.open()
+            self.exchange.write(_PREFIX.pack(0, size))
+
+    def send_part(self, data: bytes) -> None:
+        """Send the next part of the announced response."""
+        if not self.is_finished:
+            self.exchange.write(data)
+            self._account()
 
     def _write(self, message: Any) -> None:
         self.open()

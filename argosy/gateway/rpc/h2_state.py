@@ -27,6 +27,7 @@ CACHED_BLOCK_BYTES_MAX: Final = 512
 UNSWEPT_STREAMS_MIN: Final = 8
 
 _FRAME_START: Final = Struct(">I5x")  # The first word of a frame's header has its length and its type.
+_DATA_HEADER: Final = Struct(">IxI")  # that word with the type 0, no flags, and the stream
 _HEADERS, _SETTINGS, _GOAWAY, _CONTINUATION = 1, 4, 7, 9
 _EMPTY_TABLE: Final = b"\x20"  # the HPACK instruction that sets the size of the dynamic table to 0
 # Responses have fixed headers, and those of a request are only looked up and never passed on.
@@ -123,6 +124,19 @@ class ServerState(H2Connection):
         if len(self.streams) > self._sweep_size:
             self._sweep_size = 2 * super().open_inbound_streams + UNSWEPT_STREAMS_MIN
         return 0
+
+    def append_data(self, output: bytearray, stream_id: int, data: bytes | bytearray) -> None:
+        """Append DATA frames for a stream whose response is under way. The data must fit in its window.
+
+        This replaces `send_data`, which copies the data five times and costs more than all else in a long response.
+        """
+        self.outbound_flow_control_window -= len(data)
+        self.streams[stream_id].outbound_flow_control_window -= len(data)
+        view = memoryview(data)
+        for offset in range(0, len(data), FRAME_BYTES_MAX):
+            part = view[offset : offset + FRAME_BYTES_MAX]
+            output += _DATA_HEADER.pack(len(part) << 8, stream_id)
+            output += part
 
     def whole_frames(self, data: bytes) -> bytes:
         """Return the frames that these bytes complete, for `receive_data`. Raises ProtocolError after a GOAWAY.

@@ -20,7 +20,7 @@ from h2.events import (
 from h2.exceptions import ProtocolError
 
 from argosy.gateway.rpc.exchange import DISCARD, OUTPUT_BYTES_TARGET, Connection, Exchange, Headers
-from argosy.gateway.rpc.h2_state import FRAME_BYTES_MAX, STREAMS_MAX, ServerState
+from argosy.gateway.rpc.h2_state import STREAMS_MAX, ServerState
 
 ALL_STREAMS_MAX: Final = 40_000  # on all connections
 
@@ -160,30 +160,35 @@ class Http2Connection(Connection):
 
     def send_data(self, stream: _Stream, data: bytes) -> None:
         """Send as much as the windows and the output allow, and keep the rest in `stream.unsent`."""
-        if stream.unsent or len(data) > min(self._frame_room(stream), self._room()):
+        if stream.unsent or len(data) > self._stream_room(stream):
             stream.unsent += data
             self._waiting[stream] = None
             self.refill()
         else:
-            self._state.send_data(stream.id, data)
-            self._flush()
+            self._append_data(stream, data)
 
-    def _frame_room(self, stream: _Stream) -> int:
-        return min(self._state.local_flow_control_window(stream.id), FRAME_BYTES_MAX)
+    def _append_data(self, stream: _Stream, data: bytes | bytearray) -> None:
+        self._flush()
+        was_empty = not self.output
+        self._state.append_data(self.output, stream.id, data)
+        if was_empty and self.output:
+            self.on_output()
+
+    def _stream_room(self, stream: _Stream) -> int:
+        return min(self._state.local_flow_control_window(stream.id), self._room())
 
     def _room(self) -> int:
         return OUTPUT_BYTES_TARGET - len(self.output)
 
     def refill(self) -> None:
-        """Send a frame for each waiting stream in turn, while there is room. Close once a leaving client is served."""
+        """Let the waiting streams take turns while there is room. Close once a leaving client is served."""
         while self._waiting and self._state.outbound_flow_control_window > 0 and self._room() > 0:
             stream = next(iter(self._waiting))
             del self._waiting[stream]
-            size = min(len(stream.unsent), self._frame_room(stream))
+            size = min(len(stream.unsent), self._stream_room(stream))
             if size <= 0:
                 continue
-            self._state.send_data(stream.id, bytes(stream.unsent[:size]))
-            self._flush()
+            self._append_data(stream, stream.unsent[:size])
             del stream.unsent[:size]
             if stream.unsent:
                 self._waiting[stream] = None

@@ -91,6 +91,8 @@ class EventLog:
         for response in history.responses:
             if response.revision < position:
                 raise Violation(f"a watch that had reached revision {position} went back to {response.revision}")
+            if response.revision < history.start_revision:
+                raise Violation(f"a watch from revision {history.start_revision} reported {response.revision}")
             due = events[bisect_right(revisions, position) : bisect_right(revisions, response.revision)]
             for actual, expected in zip_longest(response.events, due):
                 # The value before a deletion may have been garbage collected.

@@ -52,7 +52,7 @@ from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, ScanRequest
-from argosy.txn.requests.versioned import VersionedRead
+from argosy.txn.requests.versioned import ScanHeads, VersionedRead
 from argosy.txn.requests.write import ExactCommit, OnePhaseCommit, Prewrite
 
 
@@ -68,6 +68,7 @@ class PreconditionChecker:
             CountRequest: self._check_read,
             ComputeRequest: self._check_read,
             VersionedRead: self._check_read,
+            ScanHeads: self._check_read,
             CommitMerge: self._check_commit_merge,
             AbortMerge: _check_abort_merge,
             CheckTxnStatus: _check_txn_status,

@@ -457,6 +457,14 @@ TXN_PROBES = (
         "argosy.txn.requests.gc:CollectGarbage.apply",
         lambda _, result: result.reply.removed,
     ),
+    CoverageProbe("txn: large transaction pushed (B3)", "argosy.ranges.state.mvcc:MvccStorage.note_commit_bound"),
+    CoverageProbe("txn: large transaction refreshes (B5)", "argosy.ranges.state.mvcc:MvccStorage.refresh_span_again"),
+    CoverageProbe(
+        "txn: large commit overtaken (B5)",
+        "argosy.txn.requests.large:CommitLargeTxn.admit",
+        _rejected_with_reply(TimestampPushed),
+    ),
+    CoverageProbe("txn: large transaction finished (B7)", "argosy.txn.requests.large:EndLargeTxn.execute"),
 )
 
 SQL_PROBES = (

@@ -5,6 +5,7 @@ The seed determines every random choice, including the number of nodes, their se
 
 import gc
 from collections.abc import Callable, Container
+from io import BytesIO
 from random import Random
 from typing import Any
 
@@ -44,6 +45,7 @@ from argosy.testing.sim.network import random_link_model
 from argosy.testing.sim.world import CLOCK_RATE_ERROR_WILD, SimProcess, SimWorld
 from argosy.testing.workloads import WORKLOADS, Workload
 from argosy.txn.client.connection.client import Client
+from argosy.txn.client.context import MemoryLimits
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.safe_point import SafePointTracker
@@ -68,6 +70,7 @@ SCRUB_SECONDS = (3600.0, 3600.0, 7.0)  # With the short period, replicas are com
 ELECTION_SECONDS = (0.25, 0.6)  # The minimum election timeout. The short one stresses lease support.
 # The factor by which nodes overstate how busy they are. With a large one, a small workload is balanced by load.
 SLOWNESS = (1.0, 1.0, 8.0, 16.0)
+LARGE_TXNS_PROBABILITY = 0.25  # fraction of runs in which most clients spill after a few keys
 BOOTSTRAP_TIMEOUT_SECONDS = 60.0  # for each step of the setup, such as a join
 FINISH_TIMEOUT_SECONDS = 90.0  # for clients to finish after the faults, and for the final read
 INITIAL_SPLITS_MAX = 3
@@ -115,6 +118,7 @@ class Simulation:
     - With `wild_clocks`, clocks exceed their drift bound, so leases and client histories are not checked.
     - With `files`, nodes use the real log and state stores.
     - Without `leases`, reads use ReadIndex, leaders use check quorum, and no group quiesces.
+    - With `large`, all clients but one commit even a few writes as a large transaction. None leaves that to the seed.
     """
 
     def __init__(
@@ -129,15 +133,15 @@ class Simulation:
         wild_clocks: bool = False,
         files: bool = False,
         leases: bool = True,
+        large: bool | None = None,
     ) -> None:
         self.world = SimWorld(seed)
-        self._wild_clocks = wild_clocks
+        self._wild_clocks, self._large = wild_clocks, large
         configured_rate_error = 2 * self.world.clock_rate_error
         if wild_clocks:
             self.world.clock_rate_error = CLOCK_RATE_ERROR_WILD
         rng = self.world.rng
-        self.seconds = seconds
-        self.cluster = SimCluster(self.world, self._build_store)
+        self.seconds, self.cluster = seconds, SimCluster(self.world, self._build_store)
         self.durability_checker = DurabilityLeaseChecker(self.cluster, check_leases=not wild_clocks)
         self.cluster.leader_observers.append(self.durability_checker.after_step)
         self.cluster.changes_addresses = Random(f"homes of {seed}").random() < ADDRESS_CHANGE_PROBABILITY
@@ -183,12 +187,14 @@ class Simulation:
         return self
 
     def _run(self) -> None:
+        self.world.network.large_bytes_per_second = self.workload.large_bytes_per_second
         self.workload.clocks_are_bounded = not self._wild_clocks
         self._precondition_checker = None if self._wild_clocks else PreconditionChecker(self.cluster)
         self._watch_checker = WatchReplyChecker(random_watch_limits(self.world.seed))
         self.bootstrap()
         self._check_queue_bounds()
         self._create_initial_ranges()
+        self._shrink_transactions()
         self.nemesis.start()
         self._run_until_done(
             "the workload setup", BOOTSTRAP_TIMEOUT_SECONDS, self.workload.prepare(self.admin_client.database)
@@ -222,6 +228,15 @@ class Simulation:
         if not self._wild_clocks:
             self.workload.check()
         self._check_convergence(self._watch_checker)
+
+    def _shrink_transactions(self) -> None:
+        """Lower the memory limits of clients, in some runs. The etcd key space has no large transactions."""
+        rng = Random(f"memory limits of {self.world.seed}")
+        is_chosen = rng.random() < LARGE_TXNS_PROBABILITY
+        if (is_chosen if self._large is None else self._large) and self.workload.name != "etcd":
+            for client in self.clients[1:]:
+                keys, batch_keys = rng.choice((1, 1, 3)), rng.choice((1, 4, 64))
+                client.database.limits = MemoryLimits(keys, batch_keys=batch_keys, open_file=BytesIO)
 
     def _check_convergence(self, watch_checker: WatchReplyChecker) -> None:
         """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""

@@ -50,8 +50,10 @@ from argosy.txn.requests.conditional import Add, ConditionalCommand, Conditional
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.gc import RaiseMinStartTs, RaiseSafePoint
+from argosy.txn.requests.large import CommitLargeTxn, LargeRefresh
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.versioned import ScanHeads
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 
 RequestResponse = tuple[Any, Any]  # a request and its response
@@ -88,6 +90,8 @@ class MvccModel:
         self._commits: list[RequestResponse] = []
         self._versioned_reads: list[tuple[bytes, int, int]] = []  # (key, read_ts, version)
         self._refusals: list[RequestResponse] = []
+        self._large_refreshes: list[LargeRefresh] = []  # those that found no change
+        self.large_commit_count = 0
 
     def attach(self, store: Any) -> None:
         """Intercept the replies of a newly started `ObservedStore`."""
@@ -136,6 +140,8 @@ class MvccModel:
         self._intents[key] = intent
         if intent.write_keys:
             self._write_sets[intent.txn_id] = intent.write_keys
+        elif intent.is_large:
+            self._write_sets[intent.txn_id] = (*self._write_sets.get(intent.txn_id, ()), key)
         if (key, intent.txn_id) in self._rollbacks:
             raise Violation(f"transaction {intent.txn_id.hex()} wrote an intent on {key!r} despite its rollback record")
         if max(self.safe_point, self._min_start_ts.get(group_id, 0)) >= intent.start_ts:
@@ -148,7 +154,9 @@ class MvccModel:
 
     def _on_done(self, request: Request, _: Any) -> None:
         message = request.message
-        if type(message) is RaiseMinStartTs:
+        if type(message) is LargeRefresh:
+            self._large_refreshes.append(message)
+        elif type(message) is RaiseMinStartTs:
             self._pending_min_start_ts[request.group_id] = max(
                 message.timestamp, self._min_start_ts.get(request.group_id, 0)
             )
@@ -168,7 +176,7 @@ class MvccModel:
     def _on_versioned_read(self, request: Request, response: Any) -> None:
         message: Any = request.message
         query, inner = message.query, response.response
-        self._reads.append((query, inner))
+        self._reads.append((message, response) if type(message) is ScanHeads else (query, inner))
         keys = query.keys if type(query) is ReadRequest else [key for key, _ in inner.rows]
         self._versioned_reads += [
             (key, inner.read_ts, version) for key, version in zip(keys, response.versions, strict=False)
@@ -199,6 +207,7 @@ class MvccModel:
 
     def _on_txn_status(self, request: Request, response: Any) -> None:
         message: Any = request.message
+        self.large_commit_count += type(message) is CommitLargeTxn and bool(response.commit_ts)
         if response.commit_ts is not None:
             self._record_outcome(message.txn_id, response.commit_ts)
 
@@ -214,7 +223,8 @@ class MvccModel:
 
     def _on_aborted(self, request: Request, _: Any) -> None:
         message: Any = request.message
-        self._record_outcome(message.txn_id, 0)
+        if type(message) is not LargeRefresh:  # An attempt at an earlier timestamp may still commit (rule B5).
+            self._record_outcome(message.txn_id, 0)
 
     def _record_outcome(self, txn_id: bytes, commit_ts: int) -> None:
         first = self._outcomes.setdefault(txn_id, commit_ts)
@@ -252,6 +262,8 @@ class MvccModel:
                 history.check_values(
                     ((key, rows.get(key)) for key in history.keys_in_span(first, last)), response.read_ts
                 )
+            elif type(message) is ScanHeads:
+                history.check_heads(message, response)
             elif type(message) is CountRequest:
                 history.check_count(message, response)
             elif type(message) is ComputeRequest and response.result is not None:
@@ -266,6 +278,9 @@ class MvccModel:
         for message, response in self._commits:
             if isinstance(message, OnePhaseCommit | CommitRequest) and response.commit_ts > message.start_ts:
                 history.check_read_set_unchanged(message, response.commit_ts)
+        for refresh in self._large_refreshes:
+            if self._outcomes.get(refresh.txn_id) == refresh.commit_ts:
+                history.check_read_set_unchanged(refresh, refresh.commit_ts)
 
     def _check_versions(self, history: "_VersionHistory") -> None:
         """Check the versions that reads returned, and what each conditional put and add must have found."""
@@ -336,6 +351,16 @@ class _VersionHistory:
                     f"{self._value_before(key, read_ts)!r}"
                 )
 
+    def check_heads(self, message: ScanHeads, response: Any) -> None:
+        """Check the heads and sizes of a forward scan, with the same allowance as `check_values`."""
+        page = response.response
+        found = {key: (head, size) for (key, head), size in zip(page.rows, response.sizes, strict=True)}
+        for key in self.keys_in_span(message.query.start, page.resume_key or message.query.end):
+            values = [self._value_before(key, ts) for ts in (page.read_ts, page.read_ts + 1)]
+            heads = [None if each is None else (each[: message.head_bytes], len(each)) for each in values]
+            if found.get(key) not in heads:
+                raise Violation(f"a scan at {page.read_ts} returned {found.get(key)} for {key!r}, not {heads[0]}")
+
     def check_count(self, message: CountRequest, response: CountResponse) -> None:
         """Check a count. As in `check_values`, a write at exactly the read timestamp may or may not be visible."""
         read_ts, least, most = response.read_ts, 0, 0
@@ -387,7 +412,7 @@ class _VersionHistory:
         row = self._versions[key][timestamps[position - 1]] if position else b"\x01"
         return None if row[0] else row[VERSION_VALUE]
 
-    def check_read_set_unchanged(self, message: OnePhaseCommit | CommitRequest, commit_ts: int) -> None:
+    def check_read_set_unchanged(self, message: OnePhaseCommit | CommitRequest | LargeRefresh, commit_ts: int) -> None:
         """Check that no other transaction wrote a key of the read set in (start_ts, commit_ts]."""
         for key in self._read_set(message):
             timestamps = self._timestamps.get(key, [])
@@ -400,7 +425,7 @@ class _VersionHistory:
                         f"committed at {commit_ts}, but another transaction wrote that key at {version_ts}"
                     )
 
-    def _read_set(self, message: OnePhaseCommit | CommitRequest) -> Iterator[bytes]:
+    def _read_set(self, message: OnePhaseCommit | CommitRequest | LargeRefresh) -> Iterator[bytes]:
         yield from message.reads
         for first, last in message.spans:
             yield from self.keys_in_span(first, last)

@@ -24,6 +24,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from argosy.node.base.codec import decode
+from argosy.node.base.config import LARGE_MESSAGE_BYTES, MESSAGE_BYTES_MAX
 from argosy.node.protocol.events import (
     HEARTBEAT,
     RAFT,
@@ -39,6 +40,7 @@ from argosy.node.protocol.raft_codec import RaftRow, decode_raft_row, encode_raf
 from argosy.node.raft.messages import Append
 from argosy.node.transport.frame import decode_payload, encode_payload
 from argosy.node.transport.heartbeat import reason_to_close
+from argosy.node.transport.large_messages import LargeMessageQueue
 from argosy.txn.protocol.replies import Committed, PrewriteResponse, RolledBack, TxnRecordResponse
 
 if TYPE_CHECKING:
@@ -100,8 +102,10 @@ class Slowdown:
         latency = min(latency * self.factor, max(latency, LATENCY_SECONDS_MAX))
         if not self.bytes_per_second:
             return latency
-        self.busy_until = max(now, self.busy_until) + frame_bytes(payload) / self.bytes_per_second
-        return self.busy_until - now + latency
+        size = frame_bytes(payload)
+        if size < LARGE_MESSAGE_BYTES:  # A larger message would block the path until long after the fault.
+            self.busy_until = max(now, self.busy_until) + size / self.bytes_per_second
+        return max(0.0, self.busy_until - now) + latency
 
 
 def frame_bytes(payload: Any) -> int:
@@ -141,6 +145,7 @@ class ConnectionEnd:
     blocked_frames: list[Frame] = field(default_factory=list)
     blocked_since: float = 0.0
     timeout_pending: bool = False
+    large: LargeMessageQueue = field(default_factory=LargeMessageQueue)  # the messages that this end is sending
 
     def deliver(self, frame: Frame) -> None:
         """Hand a frame to the process, unless this end is closed."""
@@ -177,6 +182,7 @@ class SimNetwork:
         self.fault_counts: dict[str, int] = {}  # frame fault -> affected frames
         self.slowdowns: dict[tuple[str, str], Slowdown] = {}  # (source, target) names
         self.encode_payloads = False  # whether to encode and decode every payload
+        self.large_bytes_per_second = 0.0  # the rate of large messages, or 0 if the workload has none
         self.frames_sent = 0
         self.on_frame: Callable[[SimProcess, SimProcess, Frame], None] | None = None
         self.on_frame_fault: Callable[[str], None] = lambda fault: None  # reports a fault of the frame sent last
@@ -258,27 +264,55 @@ class SimNetwork:
             end = self._ends.get(connection_id)
             if end is None or not end.up:
                 continue
-            other = end.peer
             if kind == HEARTBEAT and reason_to_close(payload, self._is_unacknowledged(end)):
                 self.disconnect(connection_id, notify=True)
-                continue
-            frame = Frame(
-                other.connection_id,
-                kind,
-                decode_payload(kind, encode_payload(kind, payload)) if self.encode_payloads else payload,
-            )
-            self.frames_sent += 1
-            if self.on_frame is not None:
-                self.on_frame(process, other.process, frame)
-            if other.blocked_frames or (self.blocked and other.path in self.blocked):
-                self._hold_blocked_frame(other, frame)
-            elif not (self.fault_probabilities and self._inject_frame_fault(other, frame)):
-                self._schedule_delivery(other, frame)
+            elif not self.large_bytes_per_second:
+                self._send(end, kind, payload)
+            elif (rest := self._divert_large(end, kind, payload)) is not None:
+                self._send(end, kind, rest)
         if effects.dials or effects.disconnects:
             for node, address in effects.dials:
                 self.dial(process, node, address)
             for connection_id in effects.disconnects:
                 self.disconnect(connection_id)
+
+    def _send(self, end: ConnectionEnd, kind: int, payload: object) -> None:
+        other = end.peer
+        frame = Frame(
+            other.connection_id,
+            kind,
+            decode_payload(kind, encode_payload(kind, payload)) if self.encode_payloads else payload,
+        )
+        self.frames_sent += 1
+        if self.on_frame is not None:
+            self.on_frame(end.process, other.process, frame)
+        if other.blocked_frames or (self.blocked and other.path in self.blocked):
+            self._hold_blocked_frame(other, frame)
+        elif not (self.fault_probabilities and self._inject_frame_fault(other, frame)):
+            self._schedule_delivery(other, frame)
+
+    def _divert_large(self, end: ConnectionEnd, kind: int, payload: object) -> object:
+        """Queue a frame's large messages as the transport does, and return the rest of the frame, or None."""
+        was_idle = not end.large
+        rest = end.large.divert(kind, payload)
+        if was_idle and end.large:
+            self._transmit_large(end)
+        return rest
+
+    def _transmit_large(self, end: ConnectionEnd) -> None:
+        """Send the first large message once its fragments would have left, and then the next one."""
+        kind, payload = end.large.first()
+        size = frame_bytes(payload)
+        assert size <= MESSAGE_BYTES_MAX, "the receiver would close the connection"
+
+        def on_transmitted() -> None:
+            if end.up:
+                end.large.remove_first()
+                self._send(end, kind, payload)
+                if end.large:
+                    self._transmit_large(end)
+
+        self._after(size / self.large_bytes_per_second, on_transmitted)
 
     def _is_unacknowledged(self, end: ConnectionEnd) -> bool:
         """Return whether TCP would report that the packets from this end, or their acknowledgements, are lost."""

@@ -5,6 +5,7 @@ has their base class, and `WORKLOADS` maps their names to them:
 
     backups     backups.py          full and incremental backups under writes and GC; each restores the exact data
     bank        bank.py             transfers between accounts; every snapshot, even a past one, has the same total
+    blobs       registers.py        `registers` with values up to the size limit; linearizable
     bulk        bulk.py             `watches` with large bulk loads; none lands below a read or under an intent
     counters    counters.py         increments in retried transactions; none is lost or applied twice
     crowd       contention.py       concurrent operations of every kind on a few keys; checked by the MVCC model
@@ -13,6 +14,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     followers   follower_reads.py   `lists` with follower reads and historical snapshots; strictly serializable
     lists       list_append.py      reads, scans and appends over several lists; strictly serializable
     locks       recipes/            locks, semaphores and barriers; holders are exclusive, and paused ones are fenced
+    long-keys   follower_reads.py   `followers` on keys of up to 4,096 bytes with long common prefixes
     queues      recipes/            a work queue and unique ids; every item is consumed exactly once
     registers   registers.py        every kind of operation on single keys; linearizable
     sets        sets.py             inserts into spans that are being scanned; no element is lost
@@ -37,11 +39,11 @@ from argosy.testing.workloads.bulk import BulkWorkload
 from argosy.testing.workloads.contention import ContentionWorkload
 from argosy.testing.workloads.counters import CounterWorkload, TurnWorkload
 from argosy.testing.workloads.cycle import CycleWorkload
-from argosy.testing.workloads.follower_reads import FollowerReadWorkload
+from argosy.testing.workloads.follower_reads import FollowerReadWorkload, LongKeyWorkload
 from argosy.testing.workloads.list_append import ListAppendWorkload
 from argosy.testing.workloads.recipes.locks import LockWorkload
 from argosy.testing.workloads.recipes.queues import QueueWorkload
-from argosy.testing.workloads.registers import RegisterWorkload
+from argosy.testing.workloads.registers import BlobWorkload, RegisterWorkload
 from argosy.testing.workloads.sets import SetWorkload
 from argosy.testing.workloads.ttl_leases import TtlLeaseWorkload
 from argosy.testing.workloads.versions import VersionWorkload
@@ -115,4 +117,6 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "etcd": _create_etcd_workload,
     "sql-locks": _create_sql_locks_workload,
     "sql-rows": _create_sql_rows_workload,
+    "long-keys": LongKeyWorkload,
+    "blobs": BlobWorkload,
 }

@@ -1,6 +1,7 @@
 """The `etcd` workload: every kind of etcd request on a few keys, with leases that end and watches that resume."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from random import Random
 from typing import Any
 
@@ -14,6 +15,7 @@ from argosy.testing.workloads.base import OperationFields, Workload
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.etcd import model
 from argosy.txn.etcd.errors import Compacted, LeaseNotFound, TimedOut
+from argosy.txn.etcd.paging import PagedRange
 from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.etcd.watch import EtcdWatch
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
@@ -21,6 +23,7 @@ from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 REGISTERS = [b"r%d" % number for number in range(8)]
 LEASED_KEYS = [b"l%d" % number for number in range(4)]  # These keys expire at unknown times, so they are not registers.
 CATCH_UP_SECONDS = 80.0
+FUTURE_REVISIONS = 40  # A watch may start this far beyond the revision that it resumes from.
 PAST_REQUESTS = 30  # A read of the past takes the revision of one of this many requests.
 
 Keys = dict[bytes, model.KeyValue | None]
@@ -53,8 +56,8 @@ class EtcdWorkload(Workload):
             self._stores[client] = EtcdStore(database)
             self._watcher_count += 1
             yield Spawn(self._follow(self._stores[client]))
-        actions = (self._put, self._swap, self._write_several, self._delete, self._read, self._use_lease)
-        (action,) = self.rng.choices(actions, (5, 4, 4, 1, 6, 1))
+        actions = (self._put, self._swap, self._write_several, self._delete, self._read, self._list, self._use_lease)
+        (action,) = self.rng.choices(actions, (5, 4, 4, 1, 6, 2, 1))
         yield from action(client, self._stores[client])
 
     def finish(self, database: KvDatabase) -> Coro[None]:
@@ -121,13 +124,18 @@ class EtcdWorkload(Workload):
 
     def _delete(self, client: int, store: EtcdStore) -> Coro[None]:
         span = self._random_range()
-        request = model.DeleteRangeRequest(span.key, span.range_end, prev_kv=True)
+        request = model.DeleteRangeRequest(span.key, span.range_end, prev_kv=self.rng.random() < 0.5)
         fields, response = yield from self._call(client, store.delete_range(request))
         for key in self._shown(span, []):
             if key in REGISTERS:
                 self._registers.record(RegisterOp(*fields, key, written=None))
-        if response is not None:
+        if response is not None and request.prev_kv:
             self._record(fields, response.revision, response.revision - 1, self._shown(span, response.prev_kvs))
+        elif response is not None:
+            self._record(fields, response.revision, response.revision, self._shown(span, []))
+            _, before = yield from self._call(client, store.range(replace(span, revision=response.revision - 1)))
+            if before is not None and len(before.kvs) != response.deleted:
+                raise Violation(f"{response} does not count {before.kvs}")
 
     def _read(self, client: int, store: EtcdStore) -> Coro[None]:
         request = self._random_range()
@@ -141,6 +149,25 @@ class EtcdWorkload(Workload):
             for key, kv in shown.items():
                 if key in REGISTERS and not request.revision:
                     self._registers.record(RegisterOp(*fields, key, observed=kv.value if kv else None))
+
+    def _list(self, client: int, store: EtcdStore) -> Coro[None]:
+        yield from self._call(client, self._compare_pages(store))
+
+    def _compare_pages(self, store: EtcdStore) -> Coro[None]:
+        """Page through a span as Kubernetes does, and compare each page with one plain read of that revision."""
+        start, end = sorted(self.rng.sample(self.keys, 2))
+        request = model.RangeRequest(start, end, self.rng.randint(1, 4), keys_only=self.rng.random() < 0.5)
+        page = yield from _read_paged(store, request)
+        request.revision = page.revision
+        whole = yield from store.range(model.RangeRequest(start, end, revision=page.revision))
+        rest = [replace(kv, value=b"") if request.keys_only else kv for kv in whole.kvs]
+        while True:
+            if page != model.RangeResponse(page.revision, rest[: request.limit], len(rest) > request.limit, len(rest)):
+                raise Violation(f"{request} returned {page}, but the remaining keys are {rest}")
+            if not page.more:
+                return
+            request.key, rest = page.kvs[-1].key + b"\x00", rest[request.limit :]
+            page = yield from _read_paged(store, request)
 
     def _use_lease(self, client: int, store: EtcdStore) -> Coro[None]:
         _, lease = yield from self._call(client, store.leases.grant(2))
@@ -175,6 +202,8 @@ class EtcdWorkload(Workload):
                 self._histories.append(history)
                 is_done = yield from self._consume(store, watch, history)
                 start_revision = history.position + 1
+                if history.responses and self.rng.random() < 0.2:
+                    start_revision += self.rng.randint(1, FUTURE_REVISIONS)
             except Compacted:
                 start_revision = 0
             except Unavailable:
@@ -189,7 +218,7 @@ class EtcdWorkload(Workload):
             if not final_revision and (self._is_finishing or self.rng.random() < 0.1):
                 is_final, revision = self._is_finishing, (yield from store.revision())
                 yield from watch.request_progress(revision)
-                final_revision = revision if is_final else 0
+                final_revision = revision if is_final and revision >= history.start_revision else 0
             response = yield from watch.next_response(1.0)
             if response is not None:
                 if response.compact_revision:
@@ -199,6 +228,22 @@ class EtcdWorkload(Workload):
                 if 0 < final_revision <= response.revision:
                     return True
         return False
+
+
+def _read_paged(store: EtcdStore, request: model.RangeRequest) -> Coro[model.RangeResponse]:
+    """Read a Range like a gateway that must announce its size, and check that the pages have the announced sizes."""
+    reader = PagedRange(store, request)
+    yield from reader.open()
+    preview = reader.preview()
+    announced: list[tuple[model.KeyValue, int]] = []
+    while not preview.is_done:
+        announced += yield from preview.next_sizes()
+    response = yield from preview.summary()
+    while not reader.is_done:
+        response.kvs += yield from reader.next_page()
+    if announced != [(replace(kv, value=b""), len(kv.value)) for kv in response.kvs]:
+        raise Violation(f"{request} announced {announced}, but returned {response.kvs}")
+    return response
 
 
 def _with_native_errors(request: Coro[Any]) -> Coro[Any]:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from random import Random
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.serializability import TxnAttempt
 from argosy.testing.workloads.list_append import LISTS_END, ListAppendWorkload, to_scan_step
@@ -73,5 +74,20 @@ class FollowerReadWorkload(ListAppendWorkload):
         rows = sorted((yield from snapshot.scan(self.keys[0], LISTS_END, reverse=self.rng.random() < 0.5)))
         key = self.rng.choice(self.keys)
         if (yield from snapshot.get(key)) != dict(rows).get(key):
-            raise Violation(f"{key.decode()} changed within a snapshot")
+            raise Violation(f"{key!r} changed within a snapshot")
         return snapshot.timestamp, rows
+
+
+class LongKeyWorkload(FollowerReadWorkload):
+    """The same transactions on keys up to the size limit, which share long prefixes and have many zero bytes."""
+
+    name = "long-keys"
+
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        super().__init__(rng, clock)
+        longest = KEY_BYTES_MAX - len(b"list-~00-000")
+        common = b"\x00" + bytes(rng.choices(rng.choice((b"\x00", b"\x00\x01\xffk", b"k")), k=longest))
+        lengths = [longest, *rng.sample(range(1, longest), len(self.keys) - 2), 0]
+        stems = sorted(common[:length] + b"}" for length in lengths)
+        self.keys = [b"list-%s%02d-000" % (stem, slot) for slot, stem in enumerate(stems)]
+        self._current_keys = list(self.keys)

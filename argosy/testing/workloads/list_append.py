@@ -81,7 +81,7 @@ class ListAppendWorkload(Workload):
             steps.append(ListAppend(key, item))
         if kind == "b":
             steps.append(ListRead(key, _decode_items((yield from transaction.get(key)))))
-        slot = int(key[5:7])
+        slot = int(key[-6:-4])
         if len(_decode_items(value)) >= ITEMS_PER_LIST and self._current_keys[slot] == key:
             self._current_keys[slot] = b"%s%03d" % (key[:-3], int(key[-3:]) + 1)
 

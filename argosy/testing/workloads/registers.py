@@ -6,14 +6,18 @@ Registers come in pairs with no possible key between them, so a split at the sec
 from collections.abc import Callable
 from random import Random
 
+from argosy.node.base.config import LARGE_MESSAGE_BYTES
 from argosy.node.base.coroutine import Coro
-from argosy.testing.checkers.history import Outcome
+from argosy.ranges.base.config import READ_BYTES_MAX, VALUE_BYTES_MAX
+from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.linearizability import LinearizabilityChecker, RegisterOp
 from argosy.testing.workloads.base import OperationFields, Workload
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 
 PAIRS = 3
+LARGE_VALUE_BYTES = (LARGE_MESSAGE_BYTES - 100, LARGE_MESSAGE_BYTES, READ_BYTES_MAX + 1, VALUE_BYTES_MAX)
+LARGE_VALUE_SECONDS = 2.0  # the mean time between large values, which bounds the memory of a run
 
 
 class RegisterWorkload(Workload):
@@ -38,7 +42,7 @@ class RegisterWorkload(Workload):
             op_fields, values = yield from self.run_operation(client, self._read_pair(database, key))
             self._record_reads(op_fields, values or {})
         elif roll < 0.75:
-            value = b"%d" % self.next_unique_id()
+            value = self._new_value()
             op_fields, _ = yield from self.run_operation(client, database.put(key, value))
             self._checker.record(RegisterOp(*op_fields, key, written=value))
         elif roll < 0.82:
@@ -56,6 +60,9 @@ class RegisterWorkload(Workload):
     def check(self) -> None:
         """Check that each key is linearizable."""
         self._checker.check()
+
+    def _new_value(self) -> bytes:
+        return b"%d" % self.next_unique_id()
 
     def _record_reads(self, op_fields: OperationFields, values: dict[bytes, bytes | None]) -> None:
         for key, value in values.items():
@@ -77,7 +84,7 @@ class RegisterWorkload(Workload):
 
     def _compare_and_set(self, client: int, database: KvDatabase, key: bytes) -> Coro[None]:
         """Write the key if it holds the value that this client last read. Definite aborts are retried."""
-        expected, value = self._last_observed.get((client, key)), b"%d" % self.next_unique_id()
+        expected, value = self._last_observed.get((client, key)), self._new_value()
         observed: list[bytes | None] = []
 
         def body(transaction: KvTransaction) -> Coro[None]:
@@ -91,3 +98,38 @@ class RegisterWorkload(Workload):
             self._checker.record(RegisterOp(*op_fields, key, observed=expected, written=value))
         elif observed:
             self._record_reads(op_fields, {key: observed[-1]})
+
+
+class BlobWorkload(RegisterWorkload):
+    """The `blobs` workload: `registers` with some values up to the size limit, which other messages overtake."""
+
+    name = "blobs"
+
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        super().__init__(rng, clock)
+        self.large_bytes_per_second = rng.choice((30e6, 120e6, 1200e6))
+        self._large_at = 0.0
+
+    def prepare(self, database: KvDatabase) -> Coro[None]:
+        """Write a value that is never replaced, so that its range always has a large snapshot."""
+        yield from self.retry_until_ok(lambda: database.put(self.keys[2] + b"\x00kept", bytes(LARGE_MESSAGE_BYTES)))
+
+    def finish(self, database: KvDatabase) -> Coro[None]:
+        """Read every key once more. Then a transaction must be able to write and read two of the largest values."""
+        yield from super().finish(database)
+        keys, value = (b"first", b"the last"), b"v" * VALUE_BYTES_MAX
+
+        def write(transaction: KvTransaction) -> Coro[None]:
+            transaction.write_many(dict.fromkeys(keys, value))
+            yield from ()
+
+        yield from self.retry_until_ok(lambda: database.run(write))
+        if (yield from self.retry_until_ok(lambda: database.get_many(keys)))[1] != [value, value]:
+            raise Violation("the largest values were not read as they were written")
+
+    def _new_value(self) -> bytes:
+        value = super()._new_value()
+        if self.clock() < self._large_at:
+            return value
+        self._large_at = self.clock() + self.rng.expovariate(1 / LARGE_VALUE_SECONDS)
+        return value.ljust(self.rng.choices(LARGE_VALUE_BYTES, (3, 6, 2, 1))[0])

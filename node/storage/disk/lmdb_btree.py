@@ -8,6 +8,7 @@ transaction that began before the reader was opened, which stops LMDB from reusi
 import os
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
+from itertools import pairwise
 from operator import lt
 from struct import Struct, unpack_from
 from typing import Final
@@ -29,7 +30,7 @@ from argosy.node.storage.disk.lmdb_pages import (
     read_metas,
 )
 
-KEYS_END: Final = b"\xff" * 512  # This sorts after every key, because LMDB's keys have at most 511 bytes.
+KEYS_END: Final = b"\xff" * 512  # This sorts after every key of LMDB, and after every long key of the state store.
 CACHED_PAGES_MAX: Final = 128  # The limit for branches and for leaves. A parsed page takes about 20 KiB.
 
 _overflow_header: Final = Struct("=QHHI")  # Page number, padding, flags, number of pages.
@@ -71,17 +72,17 @@ class TreeReader:
         """Yield the leaves that cover a span, and one more on each side, where a cursor may also land."""
         if tree.root == NO_PAGE:
             return
-        page, low, high = self._descend(tree, first)
+        page, low, high = self.descend(tree, first)
         if low:
-            yield self._descend(tree, low, before=True)[0]
+            yield self.descend(tree, low, before=True)[0]
         yield page
         covered = False
         while high < KEYS_END and not covered:
             covered = high >= last
-            page, _, high = self._descend(tree, high)
+            page, _, high = self.descend(tree, high)
             yield page
 
-    def _descend(self, tree: Tree, key: bytes, before: bool = False) -> tuple[Page, bytes, bytes]:
+    def descend(self, tree: Tree, key: bytes, before: bool = False) -> tuple[Page, bytes, bytes]:
         """Return the leaf for a key, or for the keys just `before` it, with the bounds that its parents give it."""
         if not 0 < tree.depth <= DEPTH_MAX:
             raise CorruptPageError(f"the tree at page {tree.root} has the depth {tree.depth}")
@@ -126,13 +127,18 @@ class TreeReader:
 
     # -- salvaging ---------------------------------------------------------------------------------------------------
 
-    def salvage_rows(self, tree: Tree) -> Iterator[tuple[bytes, bytes] | None]:
-        """Yield every row that can be reached, unchecked, and None wherever rows may be missing."""
+    def salvage_rows(self, tree: Tree, first: bytes = b"", last: bytes = b"") -> Iterator[tuple[bytes, bytes] | None]:
+        """Yield every row that can be reached, unchecked, and None wherever rows may be missing.
+
+        Unless `last` is empty, only the pages and rows that claim to be in [first, last) are read.
+        """
         if tree.root == NO_PAGE:
             return iter(())
-        return self._salvage_subtree(tree.root, min(tree.depth, DEPTH_MAX), set())
+        return self._salvage_subtree(tree.root, min(tree.depth, DEPTH_MAX), set(), first, last)
 
-    def _salvage_subtree(self, page_number: int, depth: int, seen: set[int]) -> Iterator[tuple[bytes, bytes] | None]:
+    def _salvage_subtree(
+        self, page_number: int, depth: int, seen: set[int], first: bytes, last: bytes
+    ) -> Iterator[tuple[bytes, bytes] | None]:
         try:
             page = (
                 None
@@ -145,12 +151,13 @@ class TreeReader:
             yield None
             return
         seen.add(page_number)
-        for slot in range(len(page.keys)):
+        for slot, (key, following) in enumerate(pairwise([*page.keys, KEYS_END])):
             if page.defect:
                 yield None
             if depth > 1:
-                yield from self._salvage_subtree(_child_page(page, slot), depth - 1, seen)
-            else:
+                if not last or (first < following and (not slot or key < last)):
+                    yield from self._salvage_subtree(_child_page(page, slot), depth - 1, seen, first, last)
+            elif not last or first <= key < last:
                 yield self._unchecked_row(page, slot)
         if page.defect:
             yield None
@@ -183,6 +190,64 @@ class TreeReader:
 
     def _read_page(self, page_number: int, kind: int) -> Page:
         return parse_page(page_number, kind, self._read(page_number, self._page_bytes))
+
+
+class TreeCursor:
+    """The reading methods of an LMDB cursor, over checked pages. A move returns False if it finds no row."""
+
+    def __init__(self, reader: TreeReader, tree: Tree) -> None:
+        self._reader, self._tree = reader, tree
+        self._page: Page
+        self._low = self._high = b""  # The bounds of `_page`, once there is one.
+        self._slot = 0
+
+    def key(self) -> bytes:
+        """Return the key under the cursor."""
+        return self._page.keys[self._slot]
+
+    def value(self) -> bytes:
+        """Return the value under the cursor."""
+        return self._reader.value(self._page, self._slot)
+
+    def set_range(self, key: bytes) -> bool:
+        """Move to the first row at or after `key`."""
+        if self._tree.root == NO_PAGE:
+            return False
+        if not self._low <= key < self._high:
+            self._page, self._low, self._high = self._reader.descend(self._tree, key)
+        self._slot = bisect_left(self._page.keys, key) - 1
+        return self.next()
+
+    def last(self) -> bool:
+        """Move to the last row."""
+        self._slot, self._low = 0, KEYS_END
+        return self._tree.root != NO_PAGE and self.prev()
+
+    def next(self) -> bool:
+        """Move to the next row."""
+        self._slot += 1
+        while self._slot >= len(self._page.keys):
+            if self._high == KEYS_END:
+                return False
+            self._page, self._low, self._high = self._reader.descend(self._tree, self._high)
+            self._slot = 0
+        return True
+
+    def prev(self) -> bool:
+        """Move to the previous row."""
+        self._slot -= 1
+        while self._slot < 0:
+            if not self._low:
+                return False
+            self._page, self._low, self._high = self._reader.descend(self._tree, self._low, before=True)
+            self._slot = len(self._page.keys) - 1
+        return True
+
+    def iternext(self) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the keys and values from the cursor on."""
+        yield self.key(), self.value()
+        while self.next():
+            yield self.key(), self.value()
 
 
 def _child_page(page: Page, slot: int) -> int:

@@ -19,10 +19,12 @@ from argosy.node.storage.state.format import (
     DIGESTS_TREE,
     FORMAT_KEY,
     FORMAT_WITHOUT_DIGESTS,
+    LONG_KEYS_KEY,
     ROWS_TREE,
     STATE_FORMAT,
     unknown_format_error,
 )
+from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeySalvage
 from argosy.node.storage.state.verify import StateVerifier
 
 PROGRESS_ROWS = 1024
@@ -46,6 +48,11 @@ class Inspection:
     def has_digests(self) -> bool:
         """Whether the store has the current format."""
         return self.records[FORMAT_KEY] == STATE_FORMAT
+
+    @property
+    def has_long_keys(self) -> bool:
+        """Whether the trees may have long keys (node/storage/state/long_keys.py)."""
+        return LONG_KEYS_KEY in self.records
 
 
 @contextmanager
@@ -75,7 +82,7 @@ def inspect_state(path: Path, progress: ProgressCallback = lambda done, total: N
         except (CorruptPageError, OSError) as error:
             inspection.problem = str(error)
         if inspection.problem:
-            inspection.lost = _locate_loss(path, reader)
+            inspection.lost = _locate_loss(path, reader, inspection.has_long_keys)
     return inspection
 
 
@@ -99,6 +106,9 @@ def _check_rows(path: Path, fd: int, inspection: Inspection, progress: ProgressC
     count = 0
     with StateVerifier(path, fd) as verifier:
         reader = TreeReader(fd)
+        if inspection.has_long_keys:
+            leaves = reader.leaves(reader.tree(ROWS_TREE), b"", KEYS_END)
+            inspection.rows -= sum(len(key) == MARKER_BYTES for page in leaves for key in page.keys)
         rows = (
             verifier.rows(b"", KEYS_END)
             if inspection.has_digests
@@ -121,16 +131,27 @@ class SurvivingRows:
     keys of the rows that failed their checksums.
     """
 
-    def __init__(self, reader: TreeReader, name: bytes) -> None:
+    def __init__(self, reader: TreeReader, name: bytes, has_long_keys: bool) -> None:
         self._reader = reader
-        self._root = reader.trees.get(name)
+        self._root = root = reader.trees.get(name)
+        self._long_keys = LongKeySalvage(reader, root) if has_long_keys and root is not None else None
         self.gaps = SpanSet()
         self.rejected: list[bytes] = []
 
+    def is_count_right(self, rows: int) -> bool:
+        """Return whether the tree has as many entries as an iteration that found `rows` rows has passed."""
+        markers = 0 if self._long_keys is None else self._long_keys.markers
+        return self._root is not None and rows + markers == self._root.entries
+
+    def _candidates(self) -> Iterator[tuple[bytes, bytes] | None]:
+        if self._root is None:
+            return iter((None,))
+        return self._reader.salvage_rows(self._root) if self._long_keys is None else self._long_keys.rows()
+
     def rows(self) -> Iterator[tuple[bytes, bytes]]:
         """Yield the keys and stored values."""
-        after, missing = b"", self._root is None
-        for row in () if self._root is None else self._reader.salvage_rows(self._root):
+        after, missing = b"", False
+        for row in self._candidates():
             if row is None or row[0] < after:
                 missing = True
             elif crc32(row[1], crc32(row[0])) != CRC_RESIDUE:
@@ -145,20 +166,19 @@ class SurvivingRows:
             self.gaps.add(after, KEYS_END)
 
 
-def _locate_loss(path: Path, reader: TreeReader) -> SpanSet:
+def _locate_loss(path: Path, reader: TreeReader, has_long_keys: bool) -> SpanSet:
     """Compare the surviving rows with the surviving digests.
 
     A segment that matches its digest has lost nothing. In any other, the loss is narrowed down to the rejected rows if
     the digest confirms their keys, else to the gaps, else it is the whole segment.
     """
-    starts, expected = _surviving_digests(path, reader)
+    starts, expected = _surviving_digests(path, SurvivingRows(reader, DIGESTS_TREE, has_long_keys))
     computed = [EMPTY_DIGEST] * len(starts)
-    survivors = SurvivingRows(reader, ROWS_TREE)
+    survivors = SurvivingRows(reader, ROWS_TREE, has_long_keys)
     for row in survivors.rows():
         position = bisect_right(starts, row[0]) - 1
         computed[position] = computed[position].plus(compute_digest((row,), path))
-    count_matches = ROWS_TREE in reader.trees and sum(each.rows for each in computed) == reader.trees[ROWS_TREE].entries
-    unexplained = not count_matches and not survivors.gaps.spans()
+    unexplained = not survivors.is_count_right(sum(each.rows for each in computed)) and not survivors.gaps.spans()
     lost, rejected = SpanSet(), sorted(survivors.rejected)
     for start, end, recorded, actual in zip(starts, [*starts[1:], KEYS_END], expected, computed, strict=True):
         if recorded == actual:
@@ -176,9 +196,8 @@ def _locate_loss(path: Path, reader: TreeReader) -> SpanSet:
     return lost
 
 
-def _surviving_digests(path: Path, reader: TreeReader) -> tuple[list[bytes], list[Digest | None]]:
+def _surviving_digests(path: Path, survivors: SurvivingRows) -> tuple[list[bytes], list[Digest | None]]:
     """Return the start and digest of each segment. The digest is None where it, or the segment's end, is unknown."""
-    survivors = SurvivingRows(reader, DIGESTS_TREE)
     digests: dict[bytes, Digest | None] = {b"": None}
     for key, stored in survivors.rows():
         try:

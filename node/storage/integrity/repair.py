@@ -11,6 +11,7 @@ import logging
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -41,6 +42,7 @@ from argosy.node.storage.state.format import (
     encode_row,
     replica_state_key,
 )
+from argosy.node.storage.state.long_keys import LongKeyCursor
 from argosy.node.storage.state.store import CORRUPT_FILE_PATTERN, StateStore
 
 BYTES_PER_COMMIT = 32 << 20
@@ -149,21 +151,21 @@ def salvage(path: Path, inspection: Inspection, damage: DamagedReplicas, target:
 
     import shutil  # It loads the compression libraries, which an ordinary start does not need.
 
-    partial = target.with_name(f"{target.name}.partial")
+    unfinished = target.with_name(f"{target.name}.partial")
     try:
-        partial.mkdir(mode=0o700)
+        unfinished.mkdir(mode=0o700)
     except OSError as error:
-        raise DiskError(f"{partial} cannot be created: {error.strerror}") from error
+        raise DiskError(f"{unfinished} cannot be created: {error.strerror}") from error
     try:
-        shutil.copytree(path.parent, partial, ignore=excluded_files, dirs_exist_ok=True)
-        _copy_sound_rows(path, inspection, damage.replaceable, partial / path.name)
+        shutil.copytree(path.parent, unfinished, ignore=excluded_files, dirs_exist_ok=True)
+        _copy_sound_rows(path, inspection, damage.replaceable, unfinished / path.name)
         os.sync()
-        partial.rename(target)
+        unfinished.rename(target)
         sync_directory(target.parent)
     except (lmdb.Error, OSError) as error:
         raise DiskError(f"{target} could not be written: {describe_error(error)}") from error
     finally:
-        shutil.rmtree(partial, ignore_errors=True)
+        shutil.rmtree(unfinished, ignore_errors=True)
 
 
 @contextmanager
@@ -253,15 +255,17 @@ def _copy_sound_rows(path: Path, inspection: Inspection, quarantined: dict[int, 
             records[key] = encode_row(key, 0, value)
     size = map_size(path, STATE_MAP_DIVISOR)
     with open_data_file(path) as fd, open_environment(target, size, max_dbs=len(TREES)) as environment:
-        rows = (row for row in SurvivingRows(TreeReader(fd), ROWS_TREE).rows() if dropped.containing(row[0]) is None)
-        digests = [
-            encode_digest(*each) for each in split_into_segments(b"", _append_in_batches(environment, rows), path)
-        ]
-        for name, content in ((DIGESTS_TREE, digests), (METADATA_TREE, sorted(records.items()))):
-            _append(environment, name, content)
+        survivors = SurvivingRows(TreeReader(fd), ROWS_TREE, inspection.has_long_keys)
+        rows = (row for row in survivors.rows() if dropped.containing(row[0]) is None)
+        append = partial(_append, environment, inspection.has_long_keys)
+        segments = split_into_segments(b"", _append_in_batches(append, rows), path)
+        append(DIGESTS_TREE, [encode_digest(*each) for each in segments])
+        append(METADATA_TREE, sorted(records.items()))
 
 
-def _append_in_batches(environment: Any, rows: Iterable[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
+def _append_in_batches(
+    append: Callable[[bytes, list[tuple[bytes, bytes]]], None], rows: Iterable[tuple[bytes, bytes]]
+) -> Iterator[tuple[bytes, bytes]]:
     """Pass ascending rows through, and append them to the `rows` tree in transactions of bounded size."""
     batch: list[tuple[bytes, bytes]] = []
     size = 0
@@ -270,11 +274,14 @@ def _append_in_batches(environment: Any, rows: Iterable[tuple[bytes, bytes]]) ->
         batch.append(row)
         size += len(row[0]) + len(row[1])
         if size >= BYTES_PER_COMMIT:
-            _append(environment, ROWS_TREE, batch)
+            append(ROWS_TREE, batch)
             batch, size = [], 0
-    _append(environment, ROWS_TREE, batch)
+    append(ROWS_TREE, batch)
 
 
-def _append(environment: Any, name: bytes, rows: list[tuple[bytes, bytes]]) -> None:
+def _append(environment: Any, has_long_keys: bool, name: bytes, rows: list[tuple[bytes, bytes]]) -> None:
     with environment.begin(write=True, db=environment.open_db(name)) as transaction:
-        transaction.cursor().putmulti(rows, append=True)
+        if has_long_keys:
+            LongKeyCursor(transaction.cursor(), environment.path()).putmulti(rows)
+        else:
+            transaction.cursor().putmulti(rows, append=True)

@@ -12,6 +12,7 @@ kind and version).
 - `snapshot_export`: copies a span into chunks for a Raft snapshot.
 - `export_client`: the socket to the child process that does so for large spans.
 - `format`: the LMDB trees and the encoding of a row.
+- `long_keys`: stores the keys that are too long for LMDB, and presents them in order.
 - `digests`: the per-segment digests that reveal missing rows.
 - `verify`: checks stored rows against their checksums and digests.
 """

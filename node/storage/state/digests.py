@@ -11,16 +11,18 @@ Segments are independent of ranges, and each node has its own. Splitting or merg
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, islice
-from operator import itemgetter, lt
+from operator import add, itemgetter, lt
 from pathlib import Path
 from struct import Struct, unpack
 from typing import Any, Final, NamedTuple, cast
 from zlib import crc32
 
+from argosy.node.base.spans import shortest_separator
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
     CRC_RESIDUE,
+    LONG_KEYS_KEY,
     StateTrees,
     check_rows,
     checksum_error,
@@ -28,6 +30,7 @@ from argosy.node.storage.state.format import (
     decode_row,
     encode_row,
 )
+from argosy.node.storage.state.long_keys import MARKER_BYTES, NODES_START, LongKeyCursor
 
 # Verifying a segment of this size takes about a millisecond. A single row may be larger.
 SEGMENT_ROWS_MAX: Final = 256
@@ -35,7 +38,7 @@ SEGMENT_BYTES_MAX: Final = 256 << 10
 CLEAR_BATCH_ROWS: Final = 1024
 RUN_ROWS_MIN: Final = 128  # From this many new rows on, a segment is rebuilt instead of being adjusted row by row.
 KEY_PREFIX: Final = b"s"  # LMDB has no empty key, and the first segment starts at the empty key.
-START_BYTES_MAX: Final = 511 - len(KEY_PREFIX)
+SHORT_BYTES_MAX: Final = MARKER_BYTES - 1 - len(KEY_PREFIX)  # Such a key fits into LMDB, also as a segment's start.
 
 _DIGEST_STRUCT: Final = Struct(">QQQQ")
 _stored_checksum: Final = itemgetter(slice(-CHECKSUM_BYTES, None))
@@ -121,23 +124,41 @@ def split_into_segments(
     run: list[tuple[bytes, bytes]] = []
     size = 0
     for row in rows:
-        if (2 * len(run) >= SEGMENT_ROWS_MAX or 2 * size >= SEGMENT_BYTES_MAX) and len(row[0]) <= START_BYTES_MAX:
+        if 2 * len(run) >= SEGMENT_ROWS_MAX or 2 * size >= SEGMENT_BYTES_MAX:
             yield start, compute_digest(run, path)
-            start, run, size = row[0], [], 0
+            start, run, size = _segment_start(run[-1][0], row[0]), [], 0
         run.append(row)
-        size += len(row[1])
+        size += len(row[0]) + len(row[1])
     yield start, compute_digest(run, path)
+
+
+def _segment_start(previous: bytes, key: bytes) -> bytes:
+    return key if len(key) <= SHORT_BYTES_MAX else shortest_separator(previous, key)
 
 
 def _half_full_runs(keys: Sequence[bytes], rows: Sequence[bytes]) -> Iterator[slice]:
     """Divide ascending rows by the limits of `split_into_segments`."""
-    offsets, first = [0, *accumulate(map(len, rows))], 0
+    offsets, first = [0, *accumulate(map(add, map(len, keys), map(len, rows)))], 0
     while first < len(keys):
         last = min(first + SEGMENT_ROWS_MAX // 2, bisect_left(offsets, offsets[first] + SEGMENT_BYTES_MAX // 2, first))
-        while last < len(keys) and len(keys[last]) > START_BYTES_MAX:
-            last += 1
         yield slice(first, last)
         first = last
+
+
+def find_segment(cursor: Any, key: bytes, path: str | Path) -> DigestSegment:
+    """Return the segment that contains a key, given a cursor on the digests. Raises `CorruptionError`."""
+    end = KEYS_END
+    following = cursor.set_range(KEY_PREFIX + key)
+    if following and cursor.key() <= KEY_PREFIX + key:
+        following = cursor.next()
+    if following:
+        end, _ = decode_digest(cursor.key(), cursor.value(), path)
+    if not (cursor.prev() if following else cursor.last()):
+        raise corruption_error(path, f"no digest covers the key {key!r}")
+    start, digest = decode_digest(cursor.key(), cursor.value(), path)
+    if not start <= key < end:
+        raise corruption_error(path, f"the digests near the key {key!r} are out of order")
+    return DigestSegment(start, end, digest)
 
 
 class DigestingRowWriter:
@@ -145,11 +166,34 @@ class DigestingRowWriter:
 
     def __init__(self, trees: StateTrees, transaction: Any) -> None:
         self._path = trees.path
-        self._rows = transaction.cursor(db=trees.rows)
-        self._digests = transaction.cursor(db=trees.digests)
+        self._metadata = transaction.cursor(db=trees.metadata)
+        self._lmdb_cursors = transaction.cursor(db=trees.rows), transaction.cursor(db=trees.digests)
+        self._choose_cursors(self._metadata.set_key(LONG_KEYS_KEY))
 
-    def write(self, changes: Iterable[tuple[bytes, bytes | None]]) -> int:
+    def _choose_cursors(self, has_long_keys: bool) -> None:
+        self._has_long_keys = has_long_keys
+        cursors: list[Any] = [LongKeyCursor(each, self._path) if has_long_keys else each for each in self._lmdb_cursors]
+        self._rows, self._digests = cursors
+
+    def _prepare(self, keys: Iterable[bytes]) -> None:
+        """Record whether the store has long keys, or will have once `keys` are written. Otherwise LMDB is used bare."""
+        has_long_keys = max(map(len, keys), default=0) > SHORT_BYTES_MAX or (
+            self._has_long_keys and any(each.set_range(NODES_START) for each in self._lmdb_cursors)
+        )
+        if has_long_keys == self._has_long_keys:
+            return
+        self._choose_cursors(has_long_keys)
+        if has_long_keys:
+            self._metadata.put(LONG_KEYS_KEY, encode_row(LONG_KEYS_KEY, 0, b"\x01"))
+        else:
+            self._metadata.pop(LONG_KEYS_KEY)
+
+    def write(self, changes: Sequence[tuple[bytes, bytes | None]]) -> int:
         """Store rows, and delete those whose value is None. Keys must ascend. Returns the number of rows replaced."""
+        self._prepare([key for key, _ in changes])
+        return self._write_each(changes)
+
+    def _write_each(self, changes: Iterable[tuple[bytes, bytes | None]]) -> int:
         replace, pop, from_bytes = self._rows.replace, self._rows.pop, int.from_bytes
         segment: DigestSegment | None = None
         end = b""
@@ -158,7 +202,7 @@ class DigestingRowWriter:
             if key >= end:
                 if segment is not None:
                     self._update(segment, Digest(count, size, checksums, keys))
-                segment = self._find_segment(key)
+                segment = find_segment(self._digests, key, self._path)
                 _, end, (count, size, checksums, keys) = segment
             key_checksum = crc32(key)
             if stored is None:
@@ -184,17 +228,18 @@ class DigestingRowWriter:
 
     def write_columns(self, keys: Sequence[bytes], rows: Sequence[bytes | None]) -> None:
         """Do the same as `write`, but store a long run of rows within one segment in a single call of LMDB."""
+        self._prepare(keys)
         first = 0
         while first + RUN_ROWS_MIN <= len(keys):
-            segment = self._find_segment(keys[first])
+            segment = find_segment(self._digests, keys[first], self._path)
             last = max(bisect_left(keys, segment.end, first), first + RUN_ROWS_MIN)
             run_keys, run_rows = keys[first:last], rows[first:last]
             if run_keys[-1] < segment.end and None not in run_rows:
                 self._write_run(segment, run_keys, cast(Sequence[bytes], run_rows))
             else:
-                self.write(zip(run_keys, run_rows, strict=True))
+                self._write_each(zip(run_keys, run_rows, strict=True))
             first = last
-        self.write(zip(keys[first:], rows[first:], strict=True))
+        self._write_each(zip(keys[first:], rows[first:], strict=True))
 
     def _write_run(self, segment: DigestSegment, keys: Sequence[bytes], rows: Sequence[bytes]) -> None:
         """Store rows in one segment, and replace it by half-full ones. Its old rows are verified first."""
@@ -210,13 +255,13 @@ class DigestingRowWriter:
     def _divide(self, segment: DigestSegment, keys: Sequence[bytes], rows: Sequence[bytes]) -> None:
         """Replace a segment by half-full ones. It has these rows, whose checksums are known to be right."""
         for run in _half_full_runs(keys, rows):
-            start = keys[run.start] if run.start else segment.start
+            start = _segment_start(keys[run.start - 1], keys[run.start]) if run.start else segment.start
             self._digests.put(*encode_digest(start, digest_of_columns(keys[run], rows[run])))
 
     def verified_columns(self, first: bytes, last: bytes) -> Iterator[tuple[Sequence[bytes], Sequence[bytes]]]:
         """Yield the keys and the stored values with `first <= key < last`, one verified segment at a time."""
         while first < last:
-            segment = self._find_segment(first)
+            segment = find_segment(self._digests, first, self._path)
             keys, rows = self._verified_segment(segment)
             wanted = slice(bisect_left(keys, first), bisect_left(keys, last))
             yield keys[wanted], rows[wanted]
@@ -225,7 +270,7 @@ class DigestingRowWriter:
     def clear(self, first: bytes, last: bytes) -> None:
         """Delete every row with `first <= key < last`."""
         while self._rows.set_range(first):
-            keys = [key for key in islice(self._rows.iternext(values=False), CLEAR_BATCH_ROWS) if key < last]
+            keys = [key for key, _ in islice(self._rows.iternext(), CLEAR_BATCH_ROWS) if key < last]
             if self.write([(key, None) for key in keys]) != len(keys):
                 raise corruption_error(self._path, f"the rows from key {first!r} on are out of order")
             if len(keys) < CLEAR_BATCH_ROWS:
@@ -235,7 +280,7 @@ class DigestingRowWriter:
         """Return the digest of the rows with `first <= key < last`. Only the segments at the two ends are read."""
         total = EMPTY_DIGEST
         while first < last:
-            segment = self._find_segment(first)
+            segment = find_segment(self._digests, first, self._path)
             if first == segment.start and segment.end <= last:
                 total = total.plus(segment.digest)
             else:
@@ -243,21 +288,6 @@ class DigestingRowWriter:
                 total = total.plus(compute_digest([row for row in rows if first <= row[0] < last], self._path))
             first = segment.end
         return total
-
-    def _find_segment(self, key: bytes) -> DigestSegment:
-        """Find the segment that contains a key."""
-        cursor, end = self._digests, KEYS_END
-        following = cursor.set_range((KEY_PREFIX + key)[:511])
-        if following and cursor.key() <= KEY_PREFIX + key:
-            following = cursor.next()
-        if following:
-            end, _ = decode_digest(cursor.key(), cursor.value(), self._path)
-        if not (cursor.prev() if following else cursor.last()):
-            raise corruption_error(self._path, f"no digest covers the key {key!r}")
-        start, digest = decode_digest(cursor.key(), cursor.value(), self._path)
-        if not start <= key < end:
-            raise corruption_error(self._path, f"the digests near the key {key!r} are out of order")
-        return DigestSegment(start, end, digest)
 
     def _verified_segment(self, segment: DigestSegment) -> tuple[Sequence[bytes], Sequence[bytes]]:
         """Return the keys and the stored values of a segment, after checking them against its digest."""

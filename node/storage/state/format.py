@@ -17,6 +17,7 @@ FORMAT_WITHOUT_DIGESTS = b"argosy state 3"  # Used by data directory format 5.
 ROWS_TREE, METADATA_TREE, DIGESTS_TREE = b"rows", b"marks", b"digests"
 TREES = (ROWS_TREE, METADATA_TREE, DIGESTS_TREE)
 FORMAT_KEY = b"f"
+LONG_KEYS_KEY = b"l"  # Present while a tree may have long keys (node/storage/state/long_keys.py).
 CHECKSUM_BYTES = 4  # A stored row is the length of its key suffix (one byte), the value, and this checksum.
 CRC_RESIDUE = 0x2144DF1C  # The CRC-32 of any bytes followed by their own little-endian checksum.
 _CRC_RESTART = b"\x81\xd5\x9d\x4c"  # These bytes take a CRC-32 from CRC_RESIDUE back to its initial value.

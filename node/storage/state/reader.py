@@ -21,12 +21,14 @@ from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
     CRC_RESIDUE,
     LMDB_READ_ERRORS,
+    LONG_KEYS_KEY,
     StateTrees,
     check_rows,
     checksum_error,
     corruption_error,
     decode_row,
 )
+from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeyCursor
 from argosy.node.storage.state.memtable import FEW_ROWS, SUFFIX_END, MemtableStack
 from argosy.node.storage.state.verify import StateVerifier
 
@@ -36,6 +38,8 @@ LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only 
 LARGE_ROWS_MAX: Final = 4096
 SEEK_CACHE_MAX: Final = 32_768  # About 5 MiB with short keys.
 HEAD_CACHE_MAX: Final = 65_536
+LONG_KEYS_CACHED_MAX: Final = 1024  # A long key enters a cache only while that has fewer entries.
+ROWS_PER_MARKER: Final = 4  # In a bulk read, each marker of a long key counts as this many rows.
 CHUNK_ROWS_MAX: Final = 64  # rows that a bulk read takes before it checks its limit on bytes
 CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
 FULL_SPAN: Final = (b"", KEYS_END)
@@ -69,6 +73,7 @@ class StateReader(MemtableStack):
         self._failure = ""
         self._transaction: Any = None
         self._cursor: Any = None
+        self._has_long_keys = False  # as of the read transaction
         self._data_fd = -1  # The descriptor of the LMDB data file.
         self._verified = SpanSet()
         self._all_verified = False
@@ -84,8 +89,13 @@ class StateReader(MemtableStack):
             raise DiskError(self._failure)
         assert self._trees is not None, "the state store must be open"
         self._transaction = self._trees.environment.begin(db=self._trees.rows)
-        self._cursor = self._transaction.cursor()
+        self._has_long_keys = self._transaction.get(LONG_KEYS_KEY, db=self._trees.metadata) is not None
+        self._cursor = self._new_cursor()
         return self._cursor
+
+    def _new_cursor(self) -> Any:
+        cursor = self._transaction.cursor()
+        return LongKeyCursor(cursor, self._path) if self._has_long_keys else cursor
 
     def _end_read(self) -> None:
         if self._transaction is not None:
@@ -150,8 +160,10 @@ class StateReader(MemtableStack):
             cursor.first()
         if key is not None and key < target:
             raise corruption_error(self._path, f"the rows after the key {target!r} are out of order")
-        if key is not None and len(self._seek_cache) < SEEK_CACHE_MAX:
-            self._seek_cache[target] = key
+        if key is not None:
+            is_long = len(target) + len(key) > 2 * MARKER_BYTES
+            if len(self._seek_cache) < (LONG_KEYS_CACHED_MAX if is_long else SEEK_CACHE_MAX):
+                self._seek_cache[target] = key
         return key
 
     def _check_row(self, cursor: Any, key: bytes) -> None:
@@ -253,7 +265,7 @@ class StateReader(MemtableStack):
                 heads += _heads_among(group, keys, rows)
         if len(cache) > HEAD_CACHE_MAX:
             cache.clear()
-        if not is_empty:
+        if not is_empty and (len(cache) < LONG_KEYS_CACHED_MAX or max(map(len, prefixes)) < MARKER_BYTES):
             cache.update(zip(prefixes, heads, strict=True))
         return heads
 
@@ -325,7 +337,7 @@ class StateReader(MemtableStack):
         try:
             if self._transaction is None:
                 self._begin_read()
-            cursor = self._transaction.cursor()
+            cursor = self._new_cursor()
             keys: list[bytes] = []
             rows: list[bytes] = []
             items: Iterator[tuple[bytes, bytes]] = iter(()) if self._seek(cursor, first) is None else cursor.iternext()
@@ -337,6 +349,8 @@ class StateReader(MemtableStack):
                 keys += chunk_keys
                 rows += chunk_values
                 size += sum(map(len, chunk_values))
+                if self._has_long_keys:
+                    limit -= ROWS_PER_MARKER * sum([len(key) // MARKER_BYTES for key in chunk_keys])
                 if len(keys) > limit or size > bytes_max or keys[-1] >= last:
                     reached = min(keys[-1], last)
                     break
@@ -396,7 +410,7 @@ class StateReader(MemtableStack):
         try:
             if self._transaction is None:
                 self._begin_read()
-            cursor = self._transaction.cursor()
+            cursor = self._new_cursor()
             if self._seek(cursor, first) is not None:
                 bound = min(last, self._ensure_verified(first, first)[1])
                 for key, stored in cursor.iternext():
@@ -439,7 +453,7 @@ class StateReader(MemtableStack):
         try:
             if self._transaction is None:
                 self._begin_read()
-            cursor = self._transaction.cursor()
+            cursor = self._new_cursor()
             following = self._seek(cursor, last)
             if following is not None:
                 self._check_row(cursor, following)

@@ -41,7 +41,7 @@ from argosy.node.storage.state.writer_process import encode_chunk
 EXPORT_ATTEMPTS_MAX = 3  # The child may be killed when memory is short.
 DISK_FULL_STATUS = 3  # The exit status of a child that hit a full disk.
 CORRUPT_STATUS = 4
-JOB_BYTES_MAX = 4096
+JOB_BYTES_MAX = 32 << 10  # A job holds the two bounds of a span, each of up to 8 KiB when escaped.
 FOOTER_BYTES = 8  # The length and checksum of the footer, at the very end of the file.
 ROW_OVERHEAD_BYTES = 16
 INLINE_EXPORT_BYTES_MAX = 64 * 1024  # Exporting this much takes about 1 ms, and starting a child takes about 100 ms.

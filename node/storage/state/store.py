@@ -375,12 +375,12 @@ class StateStore(StateReader):
 
         A small span is exported immediately. Larger ones run in a child process, one at a time.
         """
-        if self._transaction is None:
-            self._begin_read()
         try:
+            if self._transaction is None:
+                self._begin_read()
             with StateVerifier(self._path, self._data_fd) as verifier:
                 result = export_inline(verifier, group_id, start, end)
-        except CorruptionError as error:
+        except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
         if result is not None:
             self._notify(SnapshotExported(export_id, *result))

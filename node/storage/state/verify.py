@@ -1,29 +1,30 @@
 """Verifies the stored rows of a running node against their checksums and digests, one segment at a time."""
 
 import errno
-from bisect import bisect_right
 from collections.abc import Iterator
+from functools import cached_property
+from itertools import takewhile
 from pathlib import Path
 
 from argosy.node.storage.disk.integrity import ID_KEY
-from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeReader
+from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeCursor, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError
 from argosy.node.storage.state.digests import (
-    KEY_PREFIX,
-    Digest,
     DigestSegment,
     check_digest,
     compute_digest,
-    decode_digest,
+    find_segment,
 )
 from argosy.node.storage.state.format import (
     DIGESTS_TREE,
     FORMAT_KEY,
+    LONG_KEYS_KEY,
     METADATA_TREE,
     ROWS_TREE,
     corruption_error,
     decode_row,
 )
+from argosy.node.storage.state.long_keys import LongKeyCursor
 
 
 class StateVerifier:
@@ -65,25 +66,37 @@ class StateVerifier:
             return decode_row(key, stored, self._path)
         return b""
 
+    @cached_property
+    def has_long_keys(self) -> bool:
+        """Whether the trees may have keys that only a `LongKeyCursor` can read."""
+        return bool(self.metadata_value(LONG_KEYS_KEY))
+
+    def _cursor(self, name: bytes) -> LongKeyCursor:
+        return LongKeyCursor(TreeCursor(self._reader, self._reader.tree(name)), self._path)
+
     def segments(self, key: bytes) -> Iterator[DigestSegment]:
         """Yield the segment that contains a key, and all that follow it."""
-        reader, target = self._reader, KEY_PREFIX + key
-        current: tuple[bytes, Digest] | None = None
-        for page in reader.leaves(reader.tree(DIGESTS_TREE), target, KEYS_END):
-            for slot in range(max(bisect_right(page.keys, target) - 1, 0), len(page.keys)):
-                start, digest = decode_digest(page.keys[slot], reader.value(page, slot), self._path)
-                if start > key:
-                    if current is None:
-                        raise CorruptPageError(f"no digest covers the key {key!r}")
-                    yield DigestSegment(current[0], start, current[1])
-                current = start, digest
-        if current is None:
-            raise CorruptPageError("the digests are missing")
-        yield DigestSegment(current[0], KEYS_END, current[1])
+        cursor = self._cursor(DIGESTS_TREE)
+        while key < KEYS_END:
+            segment = find_segment(cursor, key, self._path)
+            yield segment
+            key = segment.end
+
+    def _read_rows(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Return the rows of a span. The pages of the row on each side are checked too, since LMDB may land there."""
+        if not self.has_long_keys:
+            return self._reader.rows(self._reader.tree(ROWS_TREE), first, last)
+        cursor = self._cursor(ROWS_TREE)
+        if not cursor.set_range(first):
+            cursor.last()
+            return iter(())
+        cursor.prev()
+        cursor.set_range(first)
+        return takewhile(lambda row: row[0] < last, cursor.iternext())
 
     def verify_segment(self, segment: DigestSegment) -> list[tuple[bytes, bytes]]:
         """Check a segment, and return its keys and stored values."""
-        rows = list(self._reader.rows(self._reader.tree(ROWS_TREE), segment.start, segment.end))
+        rows = list(self._read_rows(segment.start, segment.end))
         check_digest(segment, compute_digest(rows, self._path), self._path)
         return rows
 

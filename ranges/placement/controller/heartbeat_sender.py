@@ -16,6 +16,7 @@ from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import VersionGate
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.placement.controller.load_meter import LoadMeter
 from argosy.ranges.placement.protocol.config import (
@@ -206,6 +207,11 @@ class _Reported(NamedTuple):
     work: tuple[int, int] = (0, 0)
 
 
+def _longest_bound(local: LocalReplica | None) -> bytes:
+    descriptors = () if local is None else (local.descriptor, local.split_sibling)
+    return max((each.longest_bound for each in descriptors if each is not None), key=len, default=b"")
+
+
 class HeartbeatSender:
     """The sender of one node's heartbeats. `busy_seconds` returns the total time for which the node has been busy.
 
@@ -251,7 +257,8 @@ class HeartbeatSender:
         self._sample()
         changes = self._collect_changes()
         while True:
-            batch = dict(list(changes.items())[:RANGES_PER_HEARTBEAT_MAX])
+            count = count_fitting(map(_longest_bound, changes.values()), RANGES_PER_HEARTBEAT_MAX)
+            batch = dict(list(changes.items())[:count])
             try:
                 reply = yield from self._call_pd(self._build_heartbeat(batch), NODE_HEARTBEAT_TIMEOUT_SECONDS)
             except ClusterTooOld:  # A node of the previous release does not know `gateway_problems`.

@@ -3,7 +3,7 @@
 from typing import ClassVar
 
 from argosy.node.base.codec import Message
-from argosy.node.base.permissions import Permission
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import HotSpot
@@ -91,6 +91,10 @@ class AdminSplit(PdService, Message, frozen=True, tag=Tag.ADMIN_SPLIT):
 
     key: bytes
     permission: ClassVar[Permission] = "admin"
+
+    def key_access(self) -> KeyAccess:
+        """Return the key, whose size the cluster version limits."""
+        return KeyAccess((self.key,))
 
 
 class MoveReplica(PdService, Message, frozen=True, tag=Tag.MOVE_REPLICA):

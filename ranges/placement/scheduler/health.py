@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Set
 from itertools import chain, islice
 
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.base.keys import key_weight
 from argosy.ranges.placement.metadata.format import NodeRecord, PendingMerge
 from argosy.ranges.placement.metadata.range_index import RangeIndex
 from argosy.ranges.placement.protocol.admin import (
@@ -22,6 +23,8 @@ from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.operators import SplitByLoad, SplitBySize
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import desired_voter_count, is_dead
+
+PAGE_WEIGHT_MAX = 4_096  # A page of ranges with the longest bounds has 125 of them, and about 1 MiB.
 
 
 def actual_placements(cluster_view: ClusterView) -> list[tuple[Placement, set[int]]]:
@@ -71,10 +74,12 @@ def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> Lis
 def list_ranges(cluster_view: ClusterView, range_index: RangeIndex, request: ListRanges) -> ListRangesResponse:
     """Return one page of ranges in key order."""
     ranges: list[RangeStatus] = []
+    weight = 0
     for entry in range_index.iter_from(request.key):
         descriptor = entry.descriptor
-        if len(ranges) == request.count:
+        if len(ranges) == request.count or weight >= PAGE_WEIGHT_MAX:
             return ListRangesResponse(tuple(ranges), descriptor.start)
+        weight += key_weight(descriptor.longest_bound)
         stats = cluster_view.stats(descriptor.group_id)
         hot_spot = cluster_view.load.hot_spot(descriptor.group_id)
         ranges.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load, stats.work, hot_spot))

@@ -1,6 +1,6 @@
 """Encodings that sort as their values do, for the keys of rows and index entries. Each is self-delimiting.
 
-Zero bytes count twice towards the key size (ranges/base/keys.py), so encoded text contains none.
+Zero bytes take two bytes in storage (ranges/base/keys.py), so encoded text contains none.
 """
 
 import struct

@@ -77,7 +77,7 @@ class LockRows:
                 mode = PREFIX_EXCLUSIVE if target.mode & EXCLUSIVE_MODES else PREFIX_SHARE
                 yield from locks.lock_table(transaction, target.table, mode, wait)
             else:
-                yield from locks.lock_current(transaction, target.table, keys, target.mode, wait)
+                yield from locks.lock_for_user(transaction, target.table, keys, target.mode, wait)
         return rows
 
     def _lock_free(self, target: _Target, rows: Rows, limit: int) -> Coro[Rows]:

@@ -11,13 +11,16 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import WORK_PER_STEP
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
 from argosy.sql.executor.references.actions import compile_action
 from argosy.sql.executor.references.links import Link, RowSink, Value, read_rows, scan_table, table_links
 from argosy.sql.executor.references.uniqueness import UniqueCheck, check_again, check_written
+from argosy.sql.executor.spill.changes import RowChanges
+from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.executor.write_buffer import RowChanges, WriteBuffer
+from argosy.sql.executor.write_buffer import WriteBuffer
 from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
 from argosy.sql.storage.index_entries import tuple_getter
 from argosy.sql.storage.key_encoding import encode_tuple
@@ -40,7 +43,7 @@ class Check(NamedTuple):
     """Values that must have a parent or no child. `from_parent` is true if they were removed from the parent."""
 
     link: Link
-    values: list[Value]
+    values: list[Value] | StoredRows
     from_parent: bool
 
 
@@ -66,22 +69,25 @@ class Enforcer:
         self._scans: dict[Link, int] = {}
         self._hashed: dict[Link, dict[Value, list[bytes]]] = {}
 
-    def follow(self, table: Table, changes: list[RowChanges]) -> Coro[None]:
-        """Run all actions that the flushed `changes` cause, and collect their checks. Raises 23503 for RESTRICT."""
-        queue, rounds = deque([(table, changes)]), 0
+    def follow(self, table: Table, written: WriteBuffer) -> Coro[None]:
+        """Run all actions that a flushed buffer causes, and collect their checks. Raises 23503 for RESTRICT."""
+        queue, rounds = deque([(table, written)]), 0
         while queue:
             rounds += 1
             if rounds > ACTION_ROUNDS_MAX:
                 raise SqlError("54001", "the actions of foreign keys cause each other without end")
-            table, changes = queue.popleft()
+            table, written = queue.popleft()
             links = yield from table_links(table, self._schema, self._state.transaction)
             for link in links.to_parents if not table.triggers_disabled else ():
-                self._add_check(link, link.values_to_check(_new_values(link, changes)), from_parent=False)
+                for changes in written.change_parts():
+                    self._add_check(link, link.values_to_check(_new_values(link, changes)), from_parent=False)
+                    if written.has_spilled:
+                        yield from self._state.workspace.pace(WORK_PER_STEP)
             for link in links.to_children if not table.triggers_disabled else ():
                 for deleted in (True, False):
                     with reading_after_locks(self._state.transaction):
-                        caused = yield from self._act(link, _removed_values(link, changes, deleted), deleted)
-                    if caused:
+                        caused = yield from self._act(link, written, deleted)
+                    if caused is not None:
                         queue.append((link.child, caused))
 
     def forget_rows(self, table: Table) -> None:
@@ -92,44 +98,64 @@ class Enforcer:
         """Run the immediate checks, and leave the deferred ones to the commit. Raises 23503."""
         immediate: list[Check] = []
         for check in self._checks:
-            (self._state.deferred_checks if is_deferred(check.link.key, self._state) else immediate).append(check)
+            waits = self._state.postpones_checks or is_deferred(check.link.key, self._state)
+            (self._state.deferred_checks if waits else immediate).append(check)
         yield from _run_checks(immediate, self._state)
 
     def _add_check(self, link: Link, values: list[Value], from_parent: bool) -> None:
         if values:
-            self._checks.append(Check(link, values, from_parent))
+            self._checks.append(Check(link, self._state.keep(values), from_parent))
 
-    def _act(self, link: Link, removed: dict[Value, Value | None], deleted: bool) -> Coro[list[RowChanges] | None]:
-        """Apply a link's action for the values that were removed from its parent. Returns the changes to the child."""
-        if not removed:
+    def _act(self, link: Link, written: WriteBuffer, deleted: bool) -> Coro[WriteBuffer | None]:
+        """Apply a link's action for the values that were removed from its parent. Returns the changes to the child.
+
+        Those are flushed together, so that no child is changed again for a value that it has just got.
+        """
+        state, buffer = self._state, None
+        for changes in written.change_parts():
+            if removed := _removed_values(link, changes, deleted):
+                buffer = buffer or WriteBuffer(link.child, log_changes=True)
+                yield from self._act_on(link, removed, deleted, buffer, written.has_spilled)
+            if written.has_spilled:
+                yield from state.workspace.pace(WORK_PER_STEP)
+        if buffer is None or not (buffer.changes or buffer.has_spilled):
             return None
-        action, transaction = link.key.on_delete if deleted else link.key.on_update, self._state.transaction
-        if self._state.is_read_committed:  # If the parent's lock is lost, a child can appear before the commit.
-            self._state.rechecks.append(Check(link, list(removed), from_parent=True))
-        if action == "restrict" and self._state.setting("defer_foreign_keys") == "off":
-            yield from _refuse_children(link, removed, transaction, from_parent=True)
-            return None
+        yield from buffer.flush(state.transaction, state)
+        yield from check_written(link.child, buffer, state)
+        if buffer.puts or buffer.has_spilled:
+            self.forget_rows(link.child)
+        return buffer
+
+    def _act_on(
+        self, link: Link, removed: dict[Value, Value | None], deleted: bool, buffer: WriteBuffer, is_part: bool
+    ) -> Coro[None]:
+        """Check the children of removed values, or add their changes to `buffer`."""
+        action, state = link.key.on_delete if deleted else link.key.on_update, self._state
+        if state.is_read_committed:  # If the parent's lock is lost, a child can appear before the commit.
+            state.rechecks.append(Check(link, state.keep(list(removed)), from_parent=True))
+        if action == "restrict" and state.setting("defer_foreign_keys") == "off":
+            yield from _refuse_children(link, removed, state.transaction, True, is_part)
+            return
         if action not in ("cascade", "set null"):  # A default can be the very value that was removed.
             self._add_check(link, list(removed), from_parent=True)
         if action in ("no action", "restrict"):
-            return None
-        write, buffer = compile_action(link, action, deleted), WriteBuffer(link.child, log_changes=True)
-        yield from self._read_children(link, removed, lambda rows: write(buffer, rows, removed, self._state))
-        if buffer.changes:
-            yield from buffer.flush(transaction)
-            yield from check_written(link.child, buffer, self._state)
-        if buffer.puts:
-            self.forget_rows(link.child)
-        return buffer.changes
+            return
+        write = compile_action(link, action, deleted)
 
-    def _read_children(self, link: Link, values: dict[Value, Value | None], sink: RowSink) -> Coro[None]:
+        def change(rows: Rows) -> None:
+            buffer.spill_if_full(state.transaction)
+            write(buffer, rows, removed, state)
+
+        yield from self._read_children(link, removed, change, is_part)
+
+    def _read_children(self, link: Link, values: dict[Value, Value | None], sink: RowSink, is_part: bool) -> Coro[None]:
         transaction = self._state.transaction
         if link.child_index is None and link not in self._hashed:
             self._scans[link] = self._scans.get(link, 0) + 1
             if self._scans[link] == SCANS_BEFORE_HASHING + 1:
                 yield from self._hash_children(link)
         if link not in self._hashed:
-            yield from link.read_children(values, transaction, sink)
+            yield from link.read_children(values, transaction, sink, is_part)
             return
         keys = [key for each in values for key in self._hashed[link].get(each, ())]
         if pairs := (yield from read_rows(keys, transaction)):
@@ -188,7 +214,7 @@ def _removed_values(link: Link, changes: Iterable[RowChanges], deleted: bool) ->
 
 
 def _refuse_children(
-    link: Link, values: Collection[Value], transaction: KvTransaction, from_parent: bool
+    link: Link, values: Collection[Value], transaction: KvTransaction, from_parent: bool, is_part: bool = False
 ) -> Coro[None]:
     """Raise 23503 if a child has one of `values`. READ COMMITTED first waits for a transaction that is deleting it."""
     child, key_values = link.child, tuple_getter(link.child.primary_key)
@@ -201,7 +227,7 @@ def _refuse_children(
     while True:
         try:
             with reading_after_locks(transaction):
-                return (yield from link.read_children(values, transaction, refuse))
+                return (yield from link.read_children(values, transaction, refuse, is_part))
         except SqlError:
             if not (found and from_parent and locks_writes(transaction, child)) or found[-1] in locked:
                 raise
@@ -210,6 +236,19 @@ def _refuse_children(
 
 
 def _run_checks(checks: Iterable[Check], state: TransactionState) -> Coro[None]:
+    """Run the checks, in groups that fit into memory."""
+    group, count, is_part = list[Check](), 0, False
+    for check in checks:
+        if group and count + len(check.values) > state.transaction.database.limits.keys:
+            yield from _run_group(group, state, True)
+            yield from state.workspace.pace(count)
+            group, count, is_part = [], 0, True
+        group.append(check)
+        count += len(check.values)
+    yield from _run_group(group, state, is_part)
+
+
+def _run_group(checks: list[Check], state: TransactionState, is_part: bool) -> Coro[None]:
     """Run the checks, with one batch of lookups for all those of the same kind."""
     transaction = state.transaction
     merged: dict[tuple[Link, bool], dict[Value, None]] = {}
@@ -221,7 +260,7 @@ def _run_checks(checks: Iterable[Check], state: TransactionState) -> Coro[None]:
         if state.is_read_committed and not lock:  # A load of unpublished storage may have too many parents to lock.
             state.kept_reads = ALL_KEYS
         if orphaned := (yield from link.without_parent(list(distinct), transaction, lock, known)):
-            yield from _refuse_children(link, orphaned, transaction, from_parent and bool(link.parent))
+            yield from _refuse_children(link, orphaned, transaction, from_parent and bool(link.parent), is_part)
 
 
 def _fetch_parents(

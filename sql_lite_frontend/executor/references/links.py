@@ -4,13 +4,16 @@ A *value* is the tuple of a foreign key's columns, in the order of its definitio
 in Python if they are equal in SQL, so values of both sides can share a set. They are converted only to encode a key.
 """
 
+from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import cached_property
+from operator import itemgetter
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.spans import Span
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import KEYS_MAX, LOOKUP_SPANS
@@ -208,6 +211,8 @@ class Link:
         if self.parent is None or self._parent_index is not None or not locks_writes(transaction, self.parent):
             return True
         held, scope = locks_of(inner), inner.range_key(self.parent.prefix)
+        if len(held.wanted) > inner.state.keys_max:  # `without_parent` may lock the table instead.
+            return True
         keys = map(inner.range_key, sorted(self.parent_keys(values).values()))
         wanted = [key for key in keys if key not in inner.state.writes and key not in held.wanted]
         return len((yield from held.acquire_free(wanted, KEY_SHARE, scope, len(wanted))).keys) == len(wanted)
@@ -215,14 +220,13 @@ class Link:
     def _lock_parents(self, keys: Iterable[bytes], transaction: KvTransaction) -> Coro[dict[bytes, bool]]:
         """Keep the parents that the transaction has not written. Returns for some of them whether they exist."""
         inner = published(transaction)
-        unwritten = sorted({key for key in keys if inner.range_key(key) not in inner.state.writes})
+        unwritten = _unwritten(keys, inner)
         if self.parent is None or not unwritten or not locks_writes(transaction, self.parent):
             return {}
         if self._parent_index is not None:  # FOR UPDATE locks only the row, and a writer locks that before its entries.
             entries = yield from read_rows(unwritten, transaction)
             rows = [self.parent.prefix + encode_tuple(each) for each in self._decode_parent_keys(entries, ())]
-            rows = sorted([key for key in rows if inner.range_key(key) not in inner.state.writes])
-            yield from lock_keys(transaction, self.parent, rows, KEY_SHARE)
+            yield from lock_keys(transaction, self.parent, _unwritten(rows, inner), KEY_SHARE)
         exists = (yield from lock_keys(transaction, self.parent, unwritten, KEY_SHARE)).exists
         return {key[1:]: each for key, each in exists.items()}
 
@@ -248,28 +252,55 @@ class Link:
     def _decode_child_keys(self) -> RowDecoder:
         return _primary_key_decoder(self.child, self.child_index)
 
-    def read_children(self, values: Collection[Value], transaction: KvTransaction, sink: RowSink) -> Coro[None]:
-        """Pass the children that have one of `values` to `sink`, in batches. Without an index, this reads all rows."""
+    def read_children(
+        self, values: Collection[Value], transaction: KvTransaction, sink: RowSink, is_part: bool = False
+    ) -> Coro[None]:
+        """Pass the children that have one of `values` to `sink`, in batches. Without an index, this reads all rows.
+
+        It does so for many values too, unless they are only one part of a large statement's.
+        """
         wanted, value_of, index = set(values), self.value_of, self.child_index
 
         def select(pairs: KeyValues) -> None:
             if rows := [row for row in self.decode_children(pairs, ()) if value_of(row) in wanted]:
                 sink(rows)
 
-        if index is None or len(wanted) > KEYS_MAX:
+        if index is None or (len(wanted) > KEYS_MAX and not is_part):
             yield from scan_table(self.child, transaction, select)
             return
         encode = _key_encoder(self.child, index, self.positions, self._is_mixed)
         spans = sorted({prefix_span(prefix) for each in wanted if (prefix := encode(each)) is not None})
         while spans:
-            batch, spans = spans[:LOOKUP_SPANS], spans[LOOKUP_SPANS:]
-            pages = yield from Gather(tuple(transaction.scan_page(start, end) for start, end in batch))
-            spans += [(page.resume_key, end) for page, (_, end) in zip(pages, batch, strict=True) if page.resume_key]
-            pairs = [pair for page in pages for pair in page.rows]
+            pairs, spans = yield from (_scan_across if len(wanted) > KEYS_MAX else _scan_each)(spans, transaction)
             if not index.is_primary:
                 keys = [self.child.prefix + encode_tuple(each) for each in self._decode_child_keys(pairs, ())]
                 pairs = yield from read_rows(keys, transaction)
             select(pairs)
+
+
+def _scan_each(spans: list[Span], transaction: KvTransaction) -> Coro[tuple[KeyValues, list[Span]]]:
+    """Read one page of each of the first spans. Returns the pairs, and the spans that remain."""
+    batch, spans = spans[:LOOKUP_SPANS], spans[LOOKUP_SPANS:]
+    pages = yield from Gather(tuple(transaction.scan_page(start, end) for start, end in batch))
+    spans += [(page.resume_key, end) for page, (_, end) in zip(pages, batch, strict=True) if page.resume_key]
+    return [pair for page in pages for pair in page.rows], spans
+
+
+def _scan_across(spans: list[Span], transaction: KvTransaction) -> Coro[tuple[KeyValues, list[Span]]]:
+    """Read one page across sorted and disjoint spans. Returns like `_scan_each`."""
+    page, end_of = (yield from transaction.scan_page(spans[0][0], spans[-1][1])), itemgetter(1)
+    pairs = [pair for pair in page.rows if spans[bisect_right(spans, pair[0], key=end_of)][0] <= pair[0]]
+    if page.resume_key is None or not (rest := spans[bisect_right(spans, page.resume_key, key=end_of) :]):
+        return pairs, []
+    rest[0] = max(rest[0][0], page.resume_key), rest[0][1]
+    return pairs, rest
+
+
+def _unwritten(keys: Iterable[bytes], transaction: KvTransaction) -> list[bytes]:
+    """Return, in order and once each, those keys for which the transaction has no write."""
+    by_range_key = {transaction.range_key(key): key for key in keys}
+    written = transaction.state.find_writes(by_range_key)
+    return sorted([key for range_key, key in by_range_key.items() if range_key not in written])
 
 
 def read_rows(keys: Sequence[bytes], transaction: KvTransaction) -> Coro[list[tuple[bytes, bytes]]]:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.limits import LOOKUP_SPANS
-from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
+from argosy.sql.executor.locks import is_escalated, lock_keys, locks_writes, reading_after_locks
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write_buffer import WriteBuffer, unique_violation
 from argosy.sql.storage.catalog import Index, Table, all_tables
@@ -52,11 +52,12 @@ def find_duplicates(
 
 def check_written(table: Table, buffer: WriteBuffer, state: TransactionState) -> Coro[None]:
     """Check the entries of a flushed buffer. Raises 23505, unless the constraint is deferred."""
-    for index, values in buffer.unchecked.items():
+    for index, values in buffer.unchecked_parts():
         if locks_writes(state.transaction, table):
             keys = sorted({stored_key(table.index_prefix(index) + each) for each in values})
             yield from lock_keys(state.transaction, table, keys, NO_KEY_UPDATE)
-            state.rechecks.append(UniqueCheck(table.id, index.id, values))
+            if not is_escalated(state.transaction, table):  # The commit would validate the reads themselves.
+                state.rechecks.append(UniqueCheck(table.id, index.id, values))
         with reading_after_locks(state.transaction):
             waiting = yield from _check(table, index, values, state, at_commit=False)
         state.deferred_checks.extend(waiting)

@@ -150,7 +150,7 @@ def _digest(algorithm: str, data: bytes) -> bytes:
 
 
 def _concatenate_bytes(left: bytes, right: bytes) -> bytes:
-    check_length((len(left) + len(right)) // 16)  # A row can hold more bytes than a function may build characters.
+    check_length(len(left) + len(right))
     return left + right
 
 

@@ -47,7 +47,7 @@ def test_embedded_get_usually_starts_no_coroutine(db, monkeypatch):
         gets += 1
     assert gets > len(started)
     with pytest.raises(argosy.BadInput, match="key too long"):
-        db.get(bytes(KEY_BYTES_MAX // 2 + 1))
+        db.get(bytes(KEY_BYTES_MAX + 1))
 
 
 def test_str_is_encoded_as_utf8(db):
@@ -71,8 +71,8 @@ def test_key_of_another_type_is_rejected(db, key):
 
 @pytest.mark.parametrize(
     ("key", "value"),
-    [(b"k" * 401, b""), (b"\0" * 201, b""), (b"k", b"v" * ((1 << 20) + 1))],
-    ids=["long key", "zero bytes count twice", "large value"],
+    [(b"k" * 4097, b""), (b"\0" * 4097, b""), (b"k", b"v" * ((16 << 20) + 1))],
+    ids=["long key", "long key of zero bytes", "large value"],
 )
 def test_oversized_key_or_value_reports_the_limit(db, key, value):
     with pytest.raises(argosy.BadInput, match="the limit is"):

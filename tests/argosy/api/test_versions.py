@@ -10,6 +10,7 @@ import argosy
 import argosy.testing
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.txn.client import range_delete
+from tests.txn.support.write_limit import limit_writes
 
 NODES = {1, 2, 3}
 
@@ -84,7 +85,7 @@ def test_delete_range(db, monkeypatch):
     with db.transaction() as tx:
         tx["own"] = ""
         with monkeypatch.context() as patch, pytest.raises(argosy.BadInput, match="too large"):
-            patch.setattr(range_delete, "TRANSACTION_KEYS_MAX", 2)
+            limit_writes(patch, db._core, 2)
             tx.delete_range(prefix="")
         assert (tx.count(), tx.delete_range("b"), db.count()) == (3, 2, 2)
     assert list(db.scan()) == [(b"a", b"")]

@@ -74,7 +74,7 @@ def test_unknown_command_is_a_usage_error():
         (("rules", "--dead-seconds", "1e30"), "not in the range"),
         (("rules", "--dead-seconds", "inf"), "not in the range"),
         (("rules", "--dead-seconds", "nan"), "nan is not a number"),
-        (("split", "x" * 401), "longer than the limit of 400 bytes"),
+        (("split", "x" * 4097), "longer than the limit of 4096 bytes"),
         (("merge", "0x1"), "not valid hexadecimal"),
         (("split", "\udcff"), "is not valid UTF-8; write its bytes in hexadecimal after 0x"),
     ],

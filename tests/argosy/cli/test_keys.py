@@ -165,7 +165,7 @@ def test_delete_beyond_one_transaction_needs_yes(db, monkeypatch, limit, value):
         (("put", "0xf", "v"), "KEY 0xf is not valid hexadecimal"),
         (("put", "k", "0x\x1b" + "z" * 999), "pass --text"),
         (("put", "\udcff", "v"), "KEY is not valid UTF-8"),
-        (("put", "k" * 401, "v"), "the limit is 400"),
+        (("put", "k" * 4097, "v"), "the limit is 4096"),
         (("put", "k", "-5"), "then --"),
         (("get", "k", "--limit", "1"), "add --prefix"),
         (("scan", "z", "a", "--reverse"), "lower key first"),

@@ -34,6 +34,13 @@ class EtcdCluster(EtcdGatewayCluster):
             response = connection.getresponse()
             return response.status, json.loads(response.read())
 
+    def get(self, slot, path):
+        """Return the status and the text of the answer."""
+        with closing(HTTPConnection("127.0.0.1", self.ports[slot], timeout=START_SECONDS_MAX)) as connection:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+
     def client_urls(self, slot):
         members = self.post(slot, "/v3/cluster/member/list", {})[1].get("members", [])
         return sorted(url for member in members for url in member.get("clientURLs", []))

@@ -55,7 +55,7 @@ async def check_aetcd(ports):
 
 def check_etcd3gw(ports):
     client = etcd3gw.client("127.0.0.1", ports[0])
-    assert client.status()["version"] == "3.5.0" and len(client.members()) == 3
+    assert client.status()["version"] == "3.5.13" and len(client.members()) == 3
     lease = client.lease(600)
     assert client.create("gw/a", "1", lease) and not client.create("gw/a", "2")
     assert client.replace("gw/a", "1", "3") and client.get("gw/a") == [b"3"]

@@ -70,7 +70,9 @@ def check_tokens(guest, data):
     assert failure(guest.call, "Authenticate", name="shop", password="two") == wrong
     assert failure(guest.call, "Authenticate", name="root") == wrong
     guest.metadata["token"] = token = guest.call("Authenticate", name="shop", password="one").token
-    assert guest.call("Range", key=b"shop/a").count == 1
+    assert guest.call("Range", key=b"shop/a").count == 1 and guest.call("AuthStatus").enabled
+    assert guest.call("Range", key=b"shop/", range_end=b"shop0", keys_only=True).count == 1
+    assert failure(guest.call, "Range", key=b"s", range_end=b"t", keys_only=True) == DENIED
     assert failure(guest.call, "Put", key=b"secret") == failure(guest.call, "Lock", name=b"secret") == DENIED
     watch = guest.open("Watch")
     watch.send(create_request={"key": b"secret"})

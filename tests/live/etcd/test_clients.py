@@ -65,7 +65,9 @@ def test_etcdctl_commands_work_against_three_nodes(etcd_cluster):
                 wait_for("the waiter", lambda name=command[1]: ctl.json("get", name, "--prefix")["count"] == 2)
                 holder.send_signal(signal.SIGINT)
                 assert lines(waiter, 1)[0] not in ("", held) and ctl("get", held) == ""
-    assert "Unimplemented" in ctl("user", "list", fails=True)
+    assert "`argosy auth`" in ctl("user", "list", fails=True)
+    assert "`argosy compact`" in ctl("defrag", fails=True)
+    assert "`argosy decommission`" in ctl("member", "remove", 3, fails=True)
 
 
 def test_libraries_and_protocol(etcd_cluster):
@@ -75,7 +77,14 @@ def test_libraries_and_protocol(etcd_cluster):
     subprocess.run(command, cwd=ROOT, env=environment, check=True, timeout=3 * START_SECONDS_MAX)
     check_json(etcd_cluster)
     with GrpcClient(ports[0]) as client, GrpcClient(ports[1]) as other:
-        for check in (check_bad_requests, check_watches, check_slow_watcher, check_locks):
+        for check in (
+            check_bad_requests,
+            check_watches,
+            check_future_watch,
+            check_long_range,
+            check_slow_watcher,
+            check_locks,
+        ):
             check(client, other)
     assert not [slot for slot in etcd_cluster.ports if "unexpected" in etcd_cluster.log(slot)]
     check_failures(etcd_cluster)
@@ -94,6 +103,10 @@ def check_json(cluster):
     assert cluster.post(1, "/v3/auth/user/list", {})[0] == 501
     assert cluster.post(1, "/v3/auth/authenticate", {})[1]["error"] == "etcdserver: authentication is not enabled"
     assert cluster.post(1, "/health", b"") == (200, {"health": "true", "reason": ""})
+    assert cluster.get(1, "/livez") == cluster.get(1, "/readyz/linearizable_read") == (200, "ok\n")
+    assert cluster.get(1, "/readyz?verbose") == (200, "[+]serializable_read ok\n[+]linearizable_read ok\nok\n")
+    assert cluster.post(1, "/v3/auth/status", {})[1].keys() == {"header", "authRevision"}
+    assert "`argosy backup`" in cluster.post(1, "/v3/maintenance/snapshot", {})[1]["error"]
     assert cluster.post(1, "/v3beta/kv/range", {"key": key, "unknown": 1})[1].keys() == {"header"}
     with closing(HTTPConnection("127.0.0.1", cluster.ports[1], timeout=START_SECONDS_MAX)) as connection:
         connection.request("POST", "/v3/watch", json.dumps({"create_request": {"key": key}}))
@@ -165,6 +178,29 @@ def check_watches(client, other):
     stream.reset()
 
 
+def check_future_watch(client, other):
+    """A stream reports no progress below the start of one of its watches."""
+    stream, start = client.open("Watch"), other.call("Status").header.revision + 10**6
+    for request in ({"create_request": {"key": b"w/a", "start_revision": start}}, {"progress_request": {}}):
+        stream.send(**request)
+    stream.send(cancel_request={"watch_id": 0})
+    assert [(each.created, each.canceled) for each in (stream.receive(), stream.receive())] == [(1, 0), (0, 1)]
+    stream.reset()
+
+
+def check_long_range(client, other):
+    """A response of several pages has the keys of one revision, however slowly its client reads."""
+    values = [bytes([number]) * 700_000 for number in range(4)]
+    for number, value in enumerate(values):
+        other.call("Put", key=b"long/%d" % number, value=value)
+    stream = client.start("Range", key=b"long/", range_end=b"long0", limit=3)
+    while not stream.input:
+        client.read()
+    assert other.call("DeleteRange", key=b"long/", range_end=b"long0").deleted == 4
+    response = stream.receive()
+    assert ([kv.value for kv in response.kvs], response.count, response.more) == (values[:3], 4, True)
+
+
 def check_slow_watcher(client, other):
     """A watch that is not read blocks nothing else on its connection, and loses nothing when it frees its buffers."""
     stream = client.open("Watch")
@@ -223,6 +259,9 @@ def check_failures(cluster):
         cluster.kill(2)
         cluster.kill(3)
         assert failure(stream.receive) == failure(client.call, "Range", key=b"a") == (14, "etcdserver: no leader")
+    assert cluster.get(1, "/readyz") == (503, "[+]serializable_read ok\n[-]linearizable_read failed: RAFT NO LEADER\n")
+    for path in ("/livez", "/readyz?exclude=linearizable_read", "/health?serializable=true"):
+        assert cluster.get(1, path)[0] == 200
     assert cluster.client_urls(1) == urls
     cluster.restart(2)
     cluster.restart(3, "--etcd-advertise=db3.example:2379")

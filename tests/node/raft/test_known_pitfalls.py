@@ -207,6 +207,16 @@ def test_in_flight_appends_are_limited_by_bytes() -> None:
         assert raft.status().progress[0].in_flight == in_flight
 
 
+def test_probe_leaves_out_a_large_entry() -> None:
+    """Each heartbeat reply repeats a probe, and an entry of 16 MiB may take longer than that to send."""
+    raft = make_leader(append_bytes_max=1000)
+    raft.step(m.Propose([b"x" * 1001]))
+    take_ready(raft)
+    probe = deliver(raft, 2, m.AppendReject(1, 2, EntryId(1, 1))).messages
+    assert [(target, each.prev.index, len(each.entries)) for target, each in probe] == [(2, 1, 0)]
+    assert [len(each.entries) for _, each in deliver(raft, 2, m.AppendReply(1, 1)).messages] == [1]
+
+
 def make_leader_with_lagging_follower() -> tuple[Raft, Ready]:
     """Return a leader that has compacted entries that replica 2 lacks, and its Ready after replica 2's rejection."""
     raft = make_leader()

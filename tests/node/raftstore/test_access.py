@@ -34,6 +34,7 @@ CLIENT_REQUESTS = {
         "ReadRequest",
         "ScanRequest",
         "CountRequest",
+        "ScanHeads",
         "FollowerQuery",
         "FollowerCount",
         "Put",
@@ -66,12 +67,14 @@ CLIENT_REQUESTS = {
     *("PollWatches", "FindLeader"),
     *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
     *("LockAndRead", "PinKey"),
+    *("BeginLargeTxn", "LargePrewrite", "HeartbeatTxn", "LargeRefresh", "CommitLargeTxn"),
     *("GetAccessRules", "SetAccessRules"),
     *("GetClusterVersion", "HoldUpgrade", "FinalizeUpgrade"),
     *("ExportVersions", "GetTimeline", "SetRestoreMarker"),
 }
 NODE_REQUESTS = {
     *("CheckpointLeases", "ResumeLeases", "TakeOverLocks"),
+    *("PushTxn", "AwaitLargeTxn", "FindIntents", "EndLargeTxn"),
     *(
         "JoinCluster",
         "NodeHeartbeat",

@@ -3,12 +3,14 @@
 from itertools import pairwise
 from random import Random
 
+import pytest
+
 from argosy.node.base.codec import UINT_MAX, decode
-from argosy.node.base.config import DIAL_SLOW_SECONDS
+from argosy.node.base.config import DIAL_SLOW_SECONDS, FRAME_BYTES_MAX, MESSAGE_BYTES_MAX
 from argosy.node.protocol.events import Effects, FrameKind
-from argosy.node.raftstore.outbox import REPLY_BYTES_MAX, Outbox
+from argosy.node.raftstore.outbox import REPLY_BYTES_MAX, UNFRAGMENTED_REPLY_BYTES_MAX, Outbox
 from argosy.node.raftstore.proxy import ProxyRequest
-from argosy.node.transport.frame import FrameDecoder, encode_frames
+from argosy.node.transport.frame import encode_payload
 from argosy.node.transport.redial import REDIAL_SECONDS
 from argosy.runtime.local_node import INCOMING_DIAL_WAIT_SECONDS
 
@@ -36,15 +38,24 @@ def test_one_frame_per_kind_and_connection():
     assert drain(outbox).sends == []
 
 
-def test_oversized_reply_refuses_only_its_own_request():
+@pytest.mark.parametrize(
+    ("unfragmented", "limit", "frame_limit", "advice"),
+    [
+        ((), REPLY_BYTES_MAX, MESSAGE_BYTES_MAX, "request less data at a time"),
+        ((7,), UNFRAGMENTED_REPLY_BYTES_MAX, FRAME_BYTES_MAX, "upgrade the client"),
+    ],
+)
+def test_oversized_reply_refuses_only_its_own_request(unfragmented, limit, frame_limit, advice):
     outbox = new_outbox()
-    for request_id, size in enumerate((1, REPLY_BYTES_MAX, REPLY_BYTES_MAX + 1)):
+    outbox.unfragmented.update(unfragmented)
+    for request_id, size in enumerate((1, limit, limit + 1)):
         outbox.send_reply(7, UINT_MAX - request_id, b"x" * size)
-    stream = b"".join(each for _, kind, rows in drain(outbox).sends for each in encode_frames(kind, rows))
-    frames = sorted((row for _, part in FrameDecoder().feed(stream) for row in part), reverse=True)
-    assert [request_id for request_id, _ in frames] == [UINT_MAX, UINT_MAX - 1, UINT_MAX - 2]
-    assert [len(body) for _, body in frames[:2]] == [1, REPLY_BYTES_MAX]
-    assert decode(frames[2][1]).reason.startswith(f"the reply has {REPLY_BYTES_MAX + 1} bytes")
+    sends = drain(outbox).sends
+    assert all(len(encode_payload(kind, rows)) < frame_limit for _, kind, rows in sends)
+    replies = sorted((row for _, _, rows in sends for row in rows), reverse=True)
+    assert [request_id for request_id, _ in replies] == [UINT_MAX, UINT_MAX - 1, UINT_MAX - 2]
+    assert [len(body) for _, body in replies[:2]] == [1, limit]
+    assert decode(replies[2][1]).reason == f"the reply has {limit + 1} bytes, and the limit is {limit}; {advice}"
 
 
 def test_request_waits_for_dial_but_raft_message_is_dropped():

@@ -2,9 +2,14 @@
 
 import socket
 import stat
+from datetime import datetime
 from pathlib import Path
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import rsa
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from argosy.node.base.errors import AddressError, Malformed, NodeError
 from argosy.node.protocol.events import Connected, Disconnected, Frame, FrameKind
@@ -203,6 +208,16 @@ def test_invalid_private_key_is_not_certified(certs: Path, tmp_path: Path) -> No
     (tmp_path / "node.key").write_text("nonsense")
     with pytest.raises(NodeError, match=r"cannot load the private key .*node\.key"):
         create_certificate(certs / "ours-authority", tmp_path)
+
+
+def test_authority_with_an_rsa_key_signs_certificates(tmp_path: Path) -> None:
+    key, name = rsa.generate_private_key(65537, 2048), x509.Name.from_rfc4514_string("CN=etcd-ca")
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, datetime(2020, 1, 1), datetime(2099, 1, 1))
+    authority = builder.sign(key, hashes.SHA256())
+    (tmp_path / "ca.crt").write_bytes(authority.public_bytes(Encoding.PEM))
+    (tmp_path / "ca.key").write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption()))
+    assert create_certificate(tmp_path, tmp_path / "node")
+    x509.load_pem_x509_certificate((tmp_path / "node" / "node.crt").read_bytes()).verify_directly_issued_by(authority)
 
 
 def test_directory_accepts_certificates_only_from_trusted_authorities(certs: Path, tmp_path: Path) -> None:

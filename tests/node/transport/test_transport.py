@@ -7,7 +7,7 @@ from itertools import product
 
 import pytest
 
-from argosy.node.base.config import FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT_SECONDS
+from argosy.node.base.config import HANDSHAKE_TIMEOUT_SECONDS, MESSAGE_BYTES_MAX
 from argosy.node.base.errors import AddressError
 from argosy.node.protocol.events import Connected, Disconnected, Frame, FrameKind, Hello, PeerRole, SendBacklog
 from argosy.node.transport import connection
@@ -326,7 +326,7 @@ def test_burst_after_idle_period_is_not_a_send_stall(network: LoopbackNetwork, m
 
 def test_oversized_reply_closes_only_the_connection(network: LoopbackNetwork) -> None:
     node, client, node_conn, client_conn = network.pair()
-    assert not node.transport.send(node_conn, FrameKind.REPLIES, ((1, b"x" * FRAME_BYTES_MAX),))
+    node.transport.send(node_conn, FrameKind.REPLIES, ((1, b"x" * MESSAGE_BYTES_MAX),))
     network.run_until(lambda: client.events_of(Disconnected))
     assert client.events[-1] == Disconnected(client_conn, 1)
 

@@ -41,8 +41,8 @@ def test_next_timestamp_returns_zero_when_logical_part_is_exhausted() -> None:
 def test_key_size_limit_applies_to_the_escaped_key() -> None:
     assert keys.is_valid_key(keys.USER_SPACE + b"k" * KEY_BYTES_MAX)
     assert not keys.is_valid_key(keys.USER_SPACE + b"k" * (KEY_BYTES_MAX + 1))
-    assert keys.is_valid_key(keys.USER_SPACE + b"\0" * (KEY_BYTES_MAX // 2))
-    assert not keys.is_valid_key(keys.USER_SPACE + b"\0" * (KEY_BYTES_MAX // 2 + 1))
+    assert keys.is_valid_key(keys.USER_SPACE + b"\0" * KEY_BYTES_MAX)
+    assert not keys.is_valid_key(keys.USER_SPACE + b"\0" * (KEY_BYTES_MAX + 1))
     assert not keys.is_valid_key(b"")
 
 

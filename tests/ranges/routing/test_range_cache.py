@@ -1,8 +1,10 @@
 """Tests of the range cache: descriptors, leader hints and addresses."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.routing.range_cache import RangeCache, key_before
 from tests.ranges.support.router_harness import make_range
@@ -116,3 +118,8 @@ def test_cached_descriptors_never_overlap_and_the_newer_one_wins(updates):
             assert current.epoch >= (range_version, configuration), "the cache is at least as new as the last update"
             if old is not None:
                 assert current.epoch >= old.epoch, "an older descriptor replaced a newer one"
+
+
+@pytest.mark.parametrize("stem", [b"\x10", b"\x10" + b"k" * (KEY_BYTES_MAX - 1)])
+def test_key_before_is_not_below_the_longest_split_key(stem):
+    assert (stem + b"a").ljust(KEY_BYTES_MAX + 1, b"\xff") <= key_before(stem + b"b") < stem + b"b"

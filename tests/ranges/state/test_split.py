@@ -104,7 +104,7 @@ def test_split_is_refused_during_a_membership_change() -> None:
 
 
 def test_split_with_an_invalid_key_or_group_id_is_refused() -> None:
-    for split_key, group in ((b"", 7), (b"\x10" + b"k" * 500, 7), (b"\x10m", 0)):
+    for split_key, group in ((b"", 7), (b"\x10" + b"k" * 5000, 7), (b"\x10m", 0)):
         with pytest.raises(ValueError):
             Split(split_key, group).check()
 

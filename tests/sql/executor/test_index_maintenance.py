@@ -6,6 +6,7 @@ import pytest
 
 from argosy.sql.base import limits
 from tests.sql.support.sync_session import expect_error
+from tests.txn.support.write_limit import limit_writes
 
 
 @pytest.fixture
@@ -139,7 +140,7 @@ def test_ddl_over_the_write_limit_leaves_catalog_unchanged(table, monkeypatch, t
     table("BEGIN")
     with monkeypatch.context() as patched:
         for limit in (1, 2, 3):
-            patched.setattr("argosy.txn.client.transaction.TRANSACTION_KEYS_MAX", limit)
+            limit_writes(patched, table.engine.database, limit)
             assert expect_error(table, text).state == "54000"
             assert not table.session.transaction.has_writes
     table("COMMIT")

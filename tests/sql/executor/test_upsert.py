@@ -149,7 +149,7 @@ def test_uniqueness_check_skips_keys_known_to_be_absent(table, monkeypatch):
     )
     assert upsert(table, "(4, 40, 'q', 0)", "DO NOTHING") == 1
     assert upsert(table, "(5, 50, 'q', 1)", "(k) DO NOTHING") == 1
-    assert key_counts == [0, 2]
+    assert key_counts == [2]
 
 
 def test_upsert_can_swap_unique_keys(table):

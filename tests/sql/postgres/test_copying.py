@@ -52,7 +52,8 @@ def test_bad_data_loads_nothing(pg, data, state, context):
 @pytest.mark.parametrize("opening", ["", "TRUNCATE t; "])
 def test_large_copy_uses_unpublished_storage(pg, run, monkeypatch, opening):
     monkeypatch.setattr(pg.engine, "load_limits", LoadLimits(spill_bytes=20_000, inline_bytes=100, delete_keys=200))
-    monkeypatch.setattr("argosy.sql.executor.write_buffer.TRANSACTION_KEYS_MAX", 2_500)
+    monkeypatch.setattr("argosy.txn.client.spill.writes.LARGE_TRANSACTION_KEYS_MAX", 2_500)
+    monkeypatch.setattr(pg.engine.database, "limits", pg.engine.database.limits._replace(keys=2_500))
     pg("CREATE TABLE t (k integer PRIMARY KEY, v text UNIQUE)")
     storage = pg.value("SELECT 't'::regclass::oid"), pg.engine.schemas.latest.version
     lines = [f"{each}\tv{each}\n".encode() for each in range(3_000)]

@@ -9,6 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.write import WriteExecutor
 from argosy.sql.session import executemany
 from argosy.sql.storage.catalog import Schema
+from tests.txn.support.write_limit import limit_writes
 
 
 @pytest.fixture
@@ -124,7 +125,7 @@ def test_executemany_is_atomic(table, in_transaction):
 
 
 def test_statement_over_the_write_limit_writes_nothing(table, monkeypatch):
-    monkeypatch.setattr("argosy.txn.client.transaction.TRANSACTION_KEYS_MAX", 5)
+    limit_writes(monkeypatch, table.engine.database, 5)
     table("BEGIN")
     table("INSERT INTO t (k) VALUES (1), (2)")
     assert error_state(table, "INSERT INTO t (k) VALUES (?)", [(k,) for k in range(3, 9)]) == "54000"

@@ -254,8 +254,8 @@ def test_unique_index_violation_rejects_only_that_row(shell, load):
 
 def test_oversized_key_rejects_only_that_row(shell, load):
     shell.rows("CREATE TABLE t (k TEXT PRIMARY KEY)")
-    stderr = load("f.csv", f"k\na\na\n{'x' * 500}\nb\n", "t")
-    assert sorted(rejected_lines(stderr)) == [3, 4] and "primary key exceeds the limit of 400 bytes" in stderr
+    stderr = load("f.csv", f"k\na\na\n{'x' * 5000}\nb\n", "t")
+    assert sorted(rejected_lines(stderr)) == [3, 4] and "exceeds the limit of 4096 bytes" in stderr
     assert shell.rows("SELECT k FROM t ORDER BY k") == [("a",), ("b",)]
 
 

@@ -33,8 +33,8 @@ def test_import_is_rejected_inside_a_transaction(shell, load):
 
 def test_oversized_field_and_unclosed_quote_are_rejected(shell, load):
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT)")
-    stderr = load("f.csv", f"k,v\n1,{'x' * (2 << 20)}\n2,b\n", "t")
-    assert rejected_lines(stderr) == [2] and "a field has more than 1,048,576 characters" in stderr
+    stderr = load("f.csv", f"k,v\n1,{'x' * (33 << 20)}\n2,b\n", "t")
+    assert rejected_lines(stderr) == [2] and "a field has more than 33,554,432 characters" in stderr
     stderr = load("f.csv", 'k,v\n3,"c\n4,d\n5,e\n', "t")
     assert "line 2 of" in stderr and "has an unclosed quote" in stderr and "QUOTE NONE" in stderr
     assert shell.rows("SELECT k FROM t") == [(2,)]

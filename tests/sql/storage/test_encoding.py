@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.ranges.base.config import LEGACY_KEY_BYTES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.expression.nodes import Field
@@ -90,7 +90,7 @@ def test_truncating_a_long_bound_widens_the_span(key, bound):
     assert widened[0] <= bound <= widened[1]
     for is_upper in (True, False):
         truncated = widened[is_upper]
-        assert len(truncated) + truncated.count(0) <= KEY_BYTES_MAX
+        assert len(truncated) + truncated.count(0) <= LEGACY_KEY_BYTES_MAX
 
 
 def test_table_spans_do_not_overlap():

@@ -22,7 +22,8 @@ CREATE = "CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER UNIQUE)"
 @pytest.fixture(autouse=True)
 def small_limits(run, monkeypatch):
     monkeypatch.setattr(run.engine, "load_limits", LoadLimits(5_000, 1_000, 10, 20))
-    monkeypatch.setattr("argosy.sql.executor.write_buffer.TRANSACTION_KEYS_MAX", 100)
+    monkeypatch.setattr("argosy.sql.executor.write_buffer.SpilledChanges", None)  # No statement may outgrow the memory.
+    monkeypatch.setattr(run.engine.database, "limits", run.engine.database.limits._replace(keys=100))
     for module in ("executor.bulk_insert", "session.executemany"):
         monkeypatch.setattr(f"argosy.sql.{module}.LOAD_BATCH_ROWS", 20)
     yield
@@ -113,7 +114,6 @@ def test_savepoints_agree_with_a_model(run, seed):
 def test_whole_table_statements_work_at_any_size(run):
     load(run)
     run("COMMIT")
-    assert expect_error(run, "DELETE FROM t RETURNING k").state == "54000"
     assert run("CREATE TABLE u AS SELECT * FROM t") == ROWS
     run("ALTER TABLE u ADD PRIMARY KEY (a), ALTER k TYPE TEXT, ADD UNIQUE (k)")
     assert run("SELECT a FROM u WHERE k = '7'") == [(-7,)]

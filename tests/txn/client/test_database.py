@@ -245,7 +245,7 @@ def test_next_operation_avoids_a_dead_leader():
     assert nodes[0] == 1 and nodes[2] == nodes[1] != 1
 
 
-@pytest.mark.parametrize("key", [b"x" * 401, b"\0" * 201, "text", 7])
+@pytest.mark.parametrize("key", [b"x" * 4097, b"\0" * 4097, "text", 7])
 def test_invalid_key_raises_bad_input(key):
     harness, database = scripted_database()
     for operation in (database.get, database.delete, lambda key: database.put(key, b"")):
@@ -256,8 +256,8 @@ def test_invalid_key_raises_bad_input(key):
 
 def test_invalid_value_is_rejected():
     _, database = scripted_database()
-    with pytest.raises(BadInput, match="1048576"):
-        database.put(b"k", b"x" * ((1 << 20) + 1))
+    with pytest.raises(BadInput, match="16777216"):
+        database.put(b"k", b"x" * ((16 << 20) + 1))
     with pytest.raises(TypeError):
         database.put(b"k", 7)
 
@@ -315,7 +315,7 @@ def test_bulk_load_writes_all_rows():
 def test_bulk_load_fails_on_an_invalid_row():
     cluster, database = make_cluster()
     with pytest.raises(BadInput):
-        cluster.wait_for(database.bulk_load([(b"a", b"v"), (b"x" * 500, b"v")]))
+        cluster.wait_for(database.bulk_load([(b"a", b"v"), (b"x" * 5000, b"v")]))
 
 
 def test_snapshot_reads_the_past_and_rejects_the_future():

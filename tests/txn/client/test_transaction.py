@@ -19,6 +19,7 @@ from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.write import OnePhaseCommit
 from tests.ranges.support.router_harness import RouterHarness, make_range, scripted_responder
 from tests.txn.support.in_memory_cluster import InMemoryCluster
+from tests.txn.support.write_limit import limit_writes
 
 START_TS = 30 << 16
 
@@ -255,25 +256,16 @@ def test_ended_transaction_rejects_all_operations():
 
 
 def test_limit_errors_state_the_limit(monkeypatch):
-    monkeypatch.setattr(transaction_module, "TRANSACTION_KEYS_MAX", 2)
-    monkeypatch.setattr(transaction_module, "TRANSACTION_BYTES_MAX", 10)
     _, transaction = begin()
+    limit_writes(monkeypatch, transaction.database, 2)
     transaction.put(b"a", b"1")
     transaction.put(b"b", b"1")
-    transaction.put(b"b", b"22")
-    with pytest.raises(BadInput, match="at most 2 keys"):
+    with pytest.raises(BadInput, match="at most 2 keys and 16 GiB"):
         transaction.put(b"c", b"")
-    with pytest.raises(BadInput, match="at most 10 bytes"):
-        transaction.put(b"a", b"123456")
-    transaction.put(b"a", b"1234")
-    transaction.delete(b"a")
-    transaction.put(b"a", b"1234")
     for limit in (0, -1, 1.5, "1"):
         with pytest.raises(BadInput, match="limit"):
             RouterHarness(scripted_responder()).run(transaction.scan_page(limit=limit))
-    monkeypatch.setattr(transaction_module, "WRITE_SET_KEY_BYTES_MAX", 3)
-    with pytest.raises(BadInput, match=r"keys .* at most 3 bytes"):
-        RouterHarness(scripted_responder()).run(transaction.commit())
+    transaction.rollback()
 
 
 class IntLike(int):

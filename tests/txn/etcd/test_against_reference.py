@@ -12,8 +12,8 @@ from argosy.txn.etcd.watch import EtcdWatch
 from argosy.txn.evaluation import read as read_evaluation
 from tests.txn.etcd.reference import ReferenceEtcd
 
-KEYS = [b"\0", b"a", b"a\0", b"ab", b"b", b"c", b"d", b"m", b"x", b"x" * 400, b"\xff"]
-BOUNDS = [*KEYS, b"x" * 500]
+KEYS = [b"\0", b"a", b"a\0", b"ab", b"b", b"c", b"d", b"m", b"x", b"x" * 4096, b"\xff"]
+BOUNDS = [*KEYS, b"x" * 5000]
 VALUES = [b"", b"1", b"2", b"\0" * 40]
 LEASES = [7, -7]
 RESULTS = [m.EQUAL, m.GREATER, m.LESS, m.NOT_EQUAL]

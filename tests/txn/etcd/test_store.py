@@ -123,7 +123,7 @@ def branch(*operations):
         (branch(m.PutRequest(b"k", b"v", ignore_value=True)), "value is provided"),
         (branch(m.PutRequest(b"k", lease=1, ignore_lease=True)), "lease is provided"),
         (branch(m.PutRequest(b"k", bytes(ETCD_VALUE_BYTES_MAX + 1))), "request is too large"),
-        (branch(m.PutRequest(bytes(201))), "key too long"),
+        (branch(m.PutRequest(bytes(4097))), "key too long"),
         (branch(*[EVERYTHING] * 129), "too many operations"),
         (branch(*[EVERYTHING] * 99, branch(*[EVERYTHING] * 29)), "too many operations"),
         (branch(m.PutRequest(b"k"), branch(m.PutRequest(b"k"))), "duplicate key"),
@@ -142,7 +142,7 @@ def test_only_invalid_transactions_are_refused(request_, text):
 def test_size_limits(run, store, monkeypatch):
     monkeypatch.setattr(selection, "RESPONSE_BYTES_MAX", 5 << 20)
     for key in b"defghi":
-        run(store.put(m.PutRequest(bytes([key]), bytes(ETCD_VALUE_BYTES_MAX))))
+        run(store.put(m.PutRequest(bytes([key]), bytes((1 << 20) - 32))))
     with pytest.raises(errors.ResponseTooLarge):
         run(store.delete_range(m.DeleteRangeRequest(b"a", b"z", prev_kv=True)))
     assert len(run(store.range(m.RangeRequest(b"a", b"z", keys_only=True))).kvs) == 6

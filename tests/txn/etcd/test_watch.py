@@ -51,6 +51,7 @@ def test_future_revision_holds_back_events_and_progress(run, store, start, put):
     first = run(store.revision()) + 1000
     watch = start(start_revision=first, progress_notify=True)
     put(b"a")
+    run(watch.request_progress(run(store.revision())))
     assert run(watch.next_response(3.0)) is None
     run(store.database.router.get_timestamps(1000))
     put(b"b")

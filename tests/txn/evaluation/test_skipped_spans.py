@@ -10,7 +10,7 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.state import span_cache
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.txn.evaluation import read, values
-from argosy.txn.evaluation.values import scan_values
+from argosy.txn.evaluation.values import count_span, scan_values
 from argosy.txn.requests.read import ScanRequest
 from tests.ranges.support.fakes import standalone_range
 
@@ -74,6 +74,25 @@ def count(machine, first, last, read_ts, limit):
     return total, visited
 
 
+def count_whole_spans(machine, first, last, read_ts):
+    """Return the number of values or the intent in the way, and the number of steps."""
+    total = steps = 0
+    while first is not None:
+        found, page = count_span(machine, first, last, read_ts)
+        first, total, steps = page.resume_key, total + found, steps + 1
+        if page.intent is not None:
+            return page.intent, steps
+    return total, steps
+
+
+def test_count_of_large_values_is_bounded_by_their_bytes_and_remembered():
+    machine = standalone_range(FIRST, LAST)
+    machine.mvcc.put_versions([(key(number), bytes(1 << 20)) for number in range(24)], 1, TXN)
+    assert [count_whole_spans(machine, FIRST, LAST, ts) for ts in (2, 3)] == [(24, 3), (24, 1)]
+    machine.mvcc.put_versions([(key(12), None)], 4, TXN)
+    assert [count_whole_spans(machine, FIRST, LAST, ts) for ts in (3, 5, 6)] == [(24, 2), (23, 2), (23, 1)]
+
+
 @pytest.mark.parametrize("seed", range(6))
 def test_counts_agree_with_scans_that_skip_nothing(monkeypatch, seed):
     for module in (read, values):
@@ -87,6 +106,7 @@ def test_counts_agree_with_scans_that_skip_nothing(monkeypatch, seed):
         plain.mvcc.forget_spans()
         expected = scan(plain, read_ts, first=first, last=last)
         assert count(machine, first, last, read_ts, rng.choice((2, 3)))[0] == (expected.intent or len(expected.rows))
+        assert count_whole_spans(machine, first, last, read_ts)[0] == (expected.intent or len(expected.rows))
 
 
 def test_count_visits_only_the_pages_that_were_written_since_the_last_one():

@@ -1,7 +1,7 @@
 """The bulk scan of values agrees with the general scan, over rows on disk and in the memtable."""
 
 import argosy
-from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.txn.evaluation import read as read_module
 from argosy.txn.evaluation import stored
 from argosy.txn.evaluation import values as values_module
@@ -52,10 +52,11 @@ def test_bulk_scan_returns_the_values_of_a_scan(tmp_path, monkeypatch):
                     position, values = scan.resume_key, values + scan.values
                 expected = scan_span(machine, FIRST, LAST, read_ts, 0, 0, True).rows[::-1]
                 assert values == [value for _, value in expected]
-                position, rows = FIRST, []
+                position, rows, versions = FIRST, [], []
                 while position is not None:
-                    page = scan_span(machine, position, LAST, read_ts, limit, bytes_max, False)
+                    page = scan_span(machine, position, LAST, read_ts, limit, bytes_max, False, versions)
                     assert len(page.rows) <= limit and sum(len(b"".join(each)) for each in page.rows[:-1]) < bytes_max
                     position, rows = page.resume_key, rows + page.rows
                 assert rows == expected
+                assert versions == [machine.mvcc.get_versioned(encode_key(key), read_ts)[1] for key, _ in rows]
     assert set(outcomes) == {True, False}

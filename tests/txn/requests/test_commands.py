@@ -319,7 +319,7 @@ INVALID: list[tuple[Callable[..., Any], tuple[Any, ...]]] = [
     (Put, (TXN_1, 1, b"", None)),
     (Put, (TXN_1, 1, "k", None)),
     (Put, (TXN_1, 1, USER_SPACE + b"k" * (KEY_BYTES_MAX + 1), None)),
-    (Put, (TXN_1, 1, USER_SPACE + b"\0" * KEY_BYTES_MAX, None)),
+    (Put, (TXN_1, 1, USER_SPACE + b"\0" * (KEY_BYTES_MAX + 1), None)),
     (Put, (TXN_1, 1, KEY, b"v" * (VALUE_BYTES_MAX + 1))),
     (Put, (TXN_1, 1, KEY, 5)),
     (OnePhaseCommit, (TXN_1, 1, 1, 1, (), (), ())),

@@ -49,7 +49,7 @@ def test_count_below_the_safe_point_is_refused():
     "change",
     [
         {"end": key("a")},
-        {"end": key("z" * 999)},
+        {"end": key("z" * 9999)},
         {"read_ts": -1},
         {"excluded": (b"",)},
         {"excluded": (key("b"),) * (COUNT_EXCLUDED_KEYS_MAX + 1)},

@@ -184,7 +184,7 @@ VALID = ChangesRequest(1, 1, b"\x10a", b"\x10c", b"\x10b", 0, 0, 0, False)
         [VALID.replace(group_id=0)],
         [VALID.replace(first=b"\x10c")],
         [VALID.replace(start=b"")],
-        [VALID.replace(end=b"\x10" + b"z" * 500)],
+        [VALID.replace(end=b"\x10" + b"z" * 5000)],
         [VALID.replace(target=1 << 63)],
         [VALID] * (POLL_ADDS_MAX + 1),
     ],

@@ -33,7 +33,6 @@ from argosy.txn.protocol.config import (
     COMMIT_SECONDS_MAX,
     OPERATION_TIMEOUT_SECONDS,
     REFRESH_SPAN_KEYS_MAX,
-    SPANS_MAX,
     TXN_LIVENESS_SECONDS,
 )
 from argosy.txn.protocol.errors import (
@@ -160,6 +159,10 @@ class TxnCommitter:
         self._avoided_until: dict[int, float] = {}  # when each avoided node may coordinate again
         self.in_flight = 0  # the number of commits in progress
 
+    def next_txn_id(self) -> bytes:
+        """Return the id for a commit that the caller drives itself."""
+        return self._txn_ids.next()
+
     def commit(self, commit_set: CommitSet, timeout: float) -> Coro[int]:
         """Commit and return the commit timestamp. Raises Aborted, OutcomeUnknown or Unavailable."""
         deadline = self._router.now() + timeout
@@ -208,7 +211,7 @@ class TxnCommitter:
         txn = CommitState(txn_id, commit_set.start_ts, 0, deadline, (), (), reads, commit_set.spans, False)
         reply = yield from TxnCoordinator(self._router, self._resolver).validate_reads(txn, commit_set.min_commit_ts)
         if type(reply) in (ReadConflict, StartTsTooOld, Locked):
-            raise _abort_error(reply)
+            raise abort_error(reply)
         if type(reply) is not Done:
             raise read_error(SendResult(reply))
 
@@ -241,7 +244,7 @@ class TxnCommitter:
                 case Committed(commit_ts):
                     return txn_id, commit_ts
                 case TxnAborted():
-                    raise _abort_error(reply)
+                    raise abort_error(reply)
                 case TimestampPushed():
                     contended = True
                     # Without a fresh timestamp, retrying with the old one is slower but still safe (rule C1).
@@ -257,7 +260,7 @@ class TxnCommitter:
                     commit_ts = (yield from self.rollback_key(first, txn_id, start_ts)) if result.ambiguous else 0
                     if commit_ts:
                         return txn_id, commit_ts
-                    raise _abort_error(reply)
+                    raise abort_error(reply)
                 case _ if reply is MOVED:
                     if result.ambiguous:
                         query = self._query_after_range_change(commit_set, txn_id, result.range_version, deadline)
@@ -378,7 +381,7 @@ class TxnCommitter:
         reply = yield Send(node, 0, 0, GetConflictKey(txn_id), RPC_TIMEOUT_SECONDS)
         if type(reply) is not ConflictKeyResponse or reply.key is None:
             return fallback
-        return _blocked_error(reply.key)
+        return blocked_error(reply.key)
 
     def _choose_coordinator(self, descriptor: RangeDescriptor) -> int:
         """Return the leader of the primary's range, or another node with a replica if the leader is being avoided."""
@@ -401,9 +404,9 @@ class TxnCommitter:
     ) -> Coro[int]:
         """Return the commit_ts or raise the right error, after a reply other than Committed or after no reply."""
         if type(reply) is TxnAborted and commit_set.find_conflict:
-            raise (yield from self._explain_abort(node, txn_id, _abort_error(reply)))
+            raise (yield from self._explain_abort(node, txn_id, abort_error(reply)))
         if type(reply) in (ReadConflict, TxnAborted, StartTsTooOld):
-            raise _abort_error(reply)
+            raise abort_error(reply)
         if type(reply) is DiskFull:
             raise Unavailable(f"{reply.reason}; nothing was written")
         if type(reply) in REJECTIONS:
@@ -466,22 +469,6 @@ def split_into_chunks(commit_set: CommitSet) -> list[ChunkData]:
     return [(tuple(reads), tuple(spans), tuple(writes)) for reads, spans, writes in chunks]
 
 
-def coalesce_spans(spans: Sequence[Span], limit: int = SPANS_MAX) -> tuple[Span, ...]:
-    """Return sorted, disjoint spans that cover `spans`, widened if necessary so that there are at most `limit`.
-
-    Widening a read set is safe. It can only cause additional conflicts.
-    """
-    merged: list[Span] = []
-    for start, end in sorted(spans):
-        if merged and start <= merged[-1][1]:
-            merged[-1] = (merged[-1][0], max(merged[-1][1], end))
-        else:
-            merged.append((start, end))
-    while len(merged) > limit:
-        merged = [(merged[index][0], merged[min(index + 1, len(merged) - 1)][1]) for index in range(0, len(merged), 2)]
-    return tuple(merged)
-
-
 def is_last_chance(intent: Intent, seconds_left: float) -> bool:
     """Return whether a write must give up at a lock. An attempt that its deadline cuts off has an unknown outcome."""
     return is_lock(intent) and seconds_left < RPC_TIMEOUT_SECONDS
@@ -497,19 +484,21 @@ def conflict_error(range_key: bytes) -> Aborted:
     )
 
 
-def _blocked_error(range_key: bytes) -> Aborted:
+def blocked_error(range_key: bytes) -> Aborted:
+    """Return the error for a key that another transaction was writing or had locked."""
     key = range_key[1:]
     error = Aborted(f"transaction aborted: another transaction was writing key {key!r}; retry the transaction", key)
     error.is_blocked = True
     return error
 
 
-def _abort_error(reply: Any) -> Aborted:
+def abort_error(reply: Any) -> Aborted:
+    """Return the error for a reply that has ended a transaction."""
     match reply:
         case ReadConflict(key):
             return conflict_error(key)
         case Locked(intent) if is_lock(intent):
-            return _blocked_error(intent.key)
+            return blocked_error(intent.key)
         case StartTsTooOld():
             return Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
     return Aborted(

@@ -8,10 +8,11 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from argosy.node.base.codec import encode
-from argosy.node.base.config import DIAL_SLOW_SECONDS, PD_GROUP_ID
+from argosy.node.base.config import DIAL_SLOW_SECONDS, LARGE_MESSAGE_BYTES, PD_GROUP_ID
 from argosy.node.base.coroutine import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
 from argosy.node.base.errors import Malformed
 from argosy.node.base.pauses import PauseMeter
+from argosy.node.protocol.access import ActAs
 from argosy.node.protocol.events import (
     HEARTBEAT,
     REPLIES,
@@ -27,11 +28,14 @@ from argosy.node.protocol.events import (
     SendBacklog,
 )
 from argosy.node.protocol.messages import OVERLOADED, Busy, NotLeader
+from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION, decode_request
 from argosy.node.raftstore.inbox import decode_replies
-from argosy.node.raftstore.proxy import RequestRow, wrap_for_proxy
+from argosy.node.raftstore.proxy import ProxyRequest, RequestRow, wrap_for_proxy
 from argosy.node.transport.frame import decode_payload
 from argosy.node.transport.heartbeat import HEARTBEAT_INTERVAL_SECONDS, RECEIVING, FailureDetector
 from argosy.node.transport.redial import REDIAL_SECONDS, RedialBackoff
+from argosy.ranges.base.config import LEGACY_KEY_BYTES_MAX
+from argosy.ranges.base.sizes import oversized_in_request, too_old
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, TimestampsResponse
@@ -91,6 +95,7 @@ class Client:
         self._seed_dials = 0  # the number of dials to seeds in progress
         self._connection_by_node: dict[int, int] = {}
         self._node_by_connection: dict[int, int] = {}
+        self._old_connections: set[int] = set()  # to nodes of a release with the earlier size limits
         self._outgoing: dict[int, list[RequestRow]] = {}
         self._awaiting_connection: dict[int, list[RequestRow]] = {}
         self._next_dial_at: dict[int, float] = {}
@@ -167,7 +172,7 @@ class Client:
                 assert kind is Disconnected, f"unexpected event for a client: {event!r}"
                 self._on_disconnected(event)
         self._run_timers(now, effects)
-        while self._starting or self._unsent or self._timestamp_waiters:
+        while self._starting or self._unsent or self._timestamp_waiters or self._refuse_oversized():
             starting, self._starting = self._starting, []
             for coroutine, done in starting:
                 coroutines.start(coroutine, done)
@@ -199,6 +204,20 @@ class Client:
             self._pd_refresh_at = now + PD_REFRESH_SECONDS
             self._starting.append((self.router.refresh_pd_nodes(), None))
 
+    def _refuse_oversized(self) -> bool:
+        """Answer the outgoing requests that their nodes are too old for. Returns whether there were any."""
+        if not self._old_connections:
+            return False
+        refused: dict[int, str] = {}
+        for conn_id in self._old_connections.intersection(self._outgoing):
+            rows = self._outgoing.pop(conn_id)
+            refused.update({row[0]: part for row in rows if (part := _oversized_in_body(row[3]))})
+            if kept := [row for row in rows if row[0] not in refused]:
+                self._outgoing[conn_id] = kept
+        for request_id in sorted(refused):
+            self._on_reply(request_id, too_old(refused[request_id]))
+        return bool(refused)
+
     def _send_outgoing(self, now: float, effects: Effects) -> None:
         for conn_id, rows in self._outgoing.items():
             if len(rows) == 1:
@@ -228,7 +247,8 @@ class Client:
 
     def _monitor(self, conn_id: int) -> None:
         """Keep monitoring a connection while replies are outstanding, because some requests take seconds."""
-        if self._windows.has_in_flight(self._node_by_connection.get(conn_id, -1)):
+        node = self._node_by_connection.get(conn_id)
+        if node is not None and self._windows.has_in_flight(node):
             self._detector.watch(conn_id, self.coroutines.now)
 
     def _on_transfer(self, event: PartialFrame | SendBacklog) -> None:
@@ -291,6 +311,8 @@ class Client:
         self._disconnected.discard(hello.node)
         self._dial_slow_at.pop(hello.node, None)
         self._node_by_connection[conn_id] = hello.node
+        if event.wire_version < FRAGMENTS_WIRE_VERSION:
+            self._old_connections.add(conn_id)
         self._seed_dials = 0
         if self._via_relay:
             self._relay_node = hello.node
@@ -309,6 +331,7 @@ class Client:
         self._dial_slow_at.pop(node, None)
         self._detector.clear(event.conn_id)
         self._pauses.pop(event.conn_id, None)
+        self._old_connections.discard(event.conn_id)
         if event.conn_id == -1:
             if node == SEED_NODE:
                 self._seed_dials = max(0, self._seed_dials - 1)
@@ -372,7 +395,8 @@ class Client:
 
     def _send_request(self, node: int, row: RequestRow) -> None:
         if len(row[3]) >= LARGE_TRANSFER_BYTES:
-            self.coroutines.record_transfer(node, len(row[3]))
+            # A large write also takes time to reach the followers.
+            self.coroutines.record_transfer(node, len(row[3]) * (1 if len(row[3]) < LARGE_MESSAGE_BYTES else 2))
         if self._via_relay and node != LOCAL_NODE:
             if node != self._relay_node:
                 row = wrap_for_proxy(node, row, (LOCAL_NODE,))[1]
@@ -447,6 +471,16 @@ class Client:
             if node != SEED_NODE and node not in self._disconnected:
                 self._dial_slow_at[node] = now + DIAL_SLOW_SECONDS
             effects.dials.append((node, address))
+
+
+def _oversized_in_body(body: bytes) -> str:
+    """Return the part of an encoded request, or of the one that it wraps, that exceeds the earlier size limits."""
+    if 2 * len(body) <= LEGACY_KEY_BYTES_MAX:
+        return ""
+    message = decode_request(body)
+    if type(message) is ProxyRequest or type(message) is ActAs:
+        return _oversized_in_body(message.body)
+    return oversized_in_request(message)
 
 
 def _add_frames(effects: Effects, conn_id: int, rows: list[RequestRow]) -> None:

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from math import inf
 from typing import Final
 
+from argosy.node.base.config import LARGE_MESSAGE_BYTES
 from argosy.node.base.coroutine import BUSY_SECONDS_MAX, CoroutineRunner
 from argosy.node.protocol.messages import OVERLOADED
 from argosy.node.raftstore.proxy import RequestRow
@@ -39,8 +40,9 @@ QueuedRequest = tuple[RequestRow, float]
 class _Window:
     """The send window and queue for one node."""
 
-    def __init__(self, node: int) -> None:
+    def __init__(self, node: int, key: int) -> None:
         self.node = node
+        self.key = key  # the node, or its complement for the window of large requests
         self.limit = WINDOW_REQUESTS_MAX
         self.count = 0  # requests in flight
         self.size = 0  # their bytes
@@ -67,6 +69,7 @@ class SendWindows:
     1. A request is either in flight or queued. It returns to the queue only after `OVERLOADED`, which guarantees that
        the node did nothing, so it is still executed at most once.
     2. The timeout of a request starts when it leaves the queue.
+    3. Large requests have a window of their own, so that small ones do not queue behind them.
     """
 
     def __init__(
@@ -77,7 +80,7 @@ class SendWindows:
         self._rng = rng
         self._windows: dict[int, _Window] = {}
         self._in_flight: dict[int, tuple[_Window, RequestRow, float]] = {}
-        self.backlogged: dict[int, _Window] = {}  # the windows whose queue is not empty, by node
+        self.backlogged: dict[int, _Window] = {}  # the windows whose queue is not empty, by key
 
     @property
     def wake_at(self) -> float:
@@ -89,14 +92,15 @@ class SendWindows:
 
     def has_in_flight(self, node: int) -> bool:
         """Return whether a request to this node is in flight."""
-        window = self._windows.get(node)
-        return window is not None and window.count > 0
+        window, large = self._windows.get(node), self._windows.get(~node)
+        return (window is not None and window.count > 0) or (large is not None and large.count > 0)
 
     def submit(self, node: int, row: RequestRow) -> None:
         """Send a request, or queue it."""
-        window = self._windows.get(node)
+        key = node if len(row[3]) < LARGE_MESSAGE_BYTES else ~node
+        window = self._windows.get(key)
         if window is None:
-            window = self._windows[node] = _Window(node)
+            window = self._windows[key] = _Window(node, key)
         if window.count < window.limit and window.size < WINDOW_BYTES_MAX and not window.queue:
             # This is `has_room` and `_transmit`, written out because every request passes here.
             self._in_flight[row[0]] = window, row, self._coroutines.now
@@ -149,7 +153,7 @@ class SendWindows:
                     coroutines.start_timeout(row[0], now)
                     self._transmit(window, row, submitted_at)
             if not queue:
-                del self.backlogged[window.node]
+                del self.backlogged[window.key]
         for request_id in unsent:
             coroutines.on_reply(request_id, OVERLOADED)
 
@@ -159,7 +163,7 @@ class SendWindows:
             insort(queue, (row, submitted_at))
         else:
             queue.append((row, submitted_at))
-        self.backlogged[window.node] = window
+        self.backlogged[window.key] = window
         self._coroutines.start_timeout(row[0], submitted_at + QUEUE_TIMEOUT_SECONDS)
 
     def _transmit(self, window: _Window, row: RequestRow, submitted_at: float) -> None:

@@ -60,11 +60,15 @@ class HeldLocks:
     2. A locked key has not changed since its `_valid_from`, unless the lock was lost or is only KEY_SHARE.
     3. `_scopes` holds the modes that the attempt has under each prefix that a caller has named as a scope.
     4. `latest_ts` is at or above every write of a key before it was locked.
+    5. `escalated` maps each prefix whose lock stands in for locks of keys to the prefix of the reads that it protects.
+       `key_counts` holds how many locks were granted in each scope.
     """
 
     def __init__(self, locker: Locker, state: TxnState) -> None:
         self.wanted: dict[bytes, int] = {}
         self.latest_ts = 0
+        self.escalated: dict[bytes, bytes] = {}
+        self.key_counts: dict[bytes, int] = {}
         self.is_committing = False
         self.is_firm = locker.is_firm  # whether the locks keep other writers out
         self._locker, self._state, self._router = locker, state, locker.database.router
@@ -212,6 +216,7 @@ class HeldLocks:
                 self._valid_from[key] = reply.read_ts if found & CHANGED or is_first else message.since_ts
             self._held[key], self._scopes[scope] = held | modes, self._scopes.get(scope, 0) | modes
             granted.append(key)
+        self.key_counts[scope] = self.key_counts.get(scope, 0) + len(granted)
         if is_first:
             self._state.accept_read_ts(reply.read_ts)
         if result is not None:
@@ -298,7 +303,8 @@ class HeldLocks:
 
     def protected_prefixes(self) -> tuple[bytes, ...]:
         """Return the prefixes under which the attempt keeps other writers out."""
-        return tuple([key for key in self._prefixes if conflicts(self.wanted.get(key, 0)) & EXCLUSIVE_MODES])
+        locked = [key for key in self._prefixes if conflicts(self.wanted.get(key, 0)) & EXCLUSIVE_MODES]
+        return tuple([self.escalated.get(key, key) for key in locked])
 
     def validate(self) -> Coro[None]:
         """Check at the attempt's snapshot that the locks have protected their keys, and add those to its read set."""
@@ -312,8 +318,9 @@ class HeldLocks:
 
     def write_marks(self, transaction: KvTransaction) -> Coro[None]:
         """Write each exclusively locked key that has no write yet, with the value that it has (rule N8)."""
-        writes = self._state.writes
-        unwritten = [key for key, modes in self.wanted.items() if modes & EXCLUSIVE_MODES and key not in writes]
+        exclusive = [key for key, modes in self.wanted.items() if modes & EXCLUSIVE_MODES]
+        written = self._state.find_writes(exclusive)
+        unwritten = [key for key in exclusive if key not in written]
         for space in sorted({key[:1] for key in unwritten} - {USER_SPACE}):
             view, keys = transaction.in_keyspace(space), [key[1:] for key in unwritten if key[:1] == space]
             view.write_many(dict(zip(keys, (yield from view.get_many(keys)), strict=True)))

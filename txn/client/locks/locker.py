@@ -28,8 +28,9 @@ class Locker:
        keep other writers out. Any other gives up after `patience` seconds and goes on without the lock, and its locks
        delay other writers only briefly.
     2. `attempts` holds the attempts that may still have locks in the cluster.
-    3. `on_commit_wait` is called with True before a commit waits for a lock, and with False when it goes on. Nothing is
-       written in between, so the commit may be closed then, and the first call may raise an ArgosyError to end it.
+    3. `on_commit_wait` is called with True before a commit waits for a lock or writes a large transaction's intents,
+       and with False when it goes on. Nothing is committed in between, so the commit may be closed then, and either
+       call may raise an ArgosyError to end it.
     """
 
     def __init__(self, database: "KvDatabase", is_firm: bool, process_id: int = 0) -> None:

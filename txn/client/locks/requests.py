@@ -9,6 +9,7 @@ from typing import Final
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.base.errors import RequestRejected
 from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.locks.locker import Locker
@@ -38,7 +39,7 @@ MOVES_MAX: Final = 8  # After so many changes of ranges in a row, a renewal or a
 def first_batch(router: Router, keys: Sequence[bytes], first: int, timeout: float) -> Coro[tuple[bytes, ...]]:
     """Return the longest run of `keys` from the position `first` that one request can take. Raises Unavailable."""
     descriptor = yield from find_range(router, keys[first], timeout)
-    last, limit = first + 1, min(len(keys), first + CHECK_KEYS_MAX)
+    last, limit = first + 1, first + count_fitting(keys[first : first + CHECK_KEYS_MAX], CHECK_KEYS_MAX)
     while last < limit and descriptor.start <= keys[last] < descriptor.end:
         last += 1
     return tuple(keys[first:last])

@@ -10,7 +10,7 @@ A scan's *position* is the key at which its next page begins: the start of the r
 from typing import Any, Final
 
 from argosy.node.base.coroutine import Coro, Send, Signal, Sleep, Spawn, Wait
-from argosy.ranges.base.config import SCAN_ROWS_MAX
+from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.routing.range_cache import key_before
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
@@ -19,7 +19,7 @@ from argosy.txn.protocol.replies import ScanResponse, VersionedResponse
 from argosy.txn.requests.read import ScanRequest
 from argosy.txn.requests.versioned import VersionedRead
 
-PAGES_AHEAD_MAX: Final = 24  # A page holds about 1 MiB at most.
+PAGES_AHEAD_MAX: Final = 24  # A page holds about 1 MiB. A larger row counts as several pages.
 NEAR_PAGES: Final = 2  # The next pages are fetched even if later ranges have used up the allowance.
 REQUESTS_MAX: Final = 4  # in flight, each to another range
 # A sync client reads replies only during its calls, and the application may take long over one page.
@@ -61,6 +61,7 @@ class ReadAhead:
         self._pages: dict[bytes, _Page] = {}
         self._position: bytes | None = None
         self._taken = self._allowance = self._in_flight = 0
+        self._pages_max = PAGES_AHEAD_MAX
 
     def take(self, position: bytes) -> Coro[Any]:
         """Return the reply for the page at `position`, or None if the caller must fetch it."""
@@ -104,7 +105,8 @@ class ReadAhead:
         position, distance = self._position, 0
         while position is not None and position in self._pages:
             position, distance = self._pages[position].next_position, distance + 1
-        has_room = len(self._pages) < self._allowance or distance < min(NEAR_PAGES, self._allowance)
+        allowance = min(self._allowance, self._pages_max)
+        has_room = len(self._pages) < allowance or distance < min(NEAR_PAGES, allowance)
         return position if has_room else None
 
     def _next_range(self, descriptor: RangeDescriptor) -> bytes | None:
@@ -131,5 +133,7 @@ class ReadAhead:
         response = reply.response if type(reply) is VersionedResponse else reply
         if type(response) is ScanResponse:
             page.reply, page.next_position = reply, response.resume_key
+            if response.rows and (size := len(response.rows[-1][1])) > SCAN_BYTES_MAX:
+                self._pages_max = min(self._pages_max, PAGES_AHEAD_MAX * SCAN_BYTES_MAX // size)
         page.arrived.set()
         yield from self._request_pages()

@@ -70,7 +70,7 @@ class ReplicaSelector:
 
     def _wrap(self, message: Any) -> FollowerQuery:
         """Return the form of a query that a follower accepts."""
-        if type(message) is VersionedRead:
+        if isinstance(message, VersionedRead):  # For `ScanHeads`, a follower sends whole values and no sizes.
             return FollowerVersionedRead(message.query, self._stale_read)
         if type(message) is CountRequest:
             return FollowerCount(message, self._stale_read)

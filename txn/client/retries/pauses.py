@@ -9,7 +9,7 @@ from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.base.errors import RequestRejected
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
-from argosy.txn.client.commit.committer import coalesce_spans
+from argosy.txn.client.spill.spans import coalesce_spans
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.evaluation.pauses import PAUSE_SECONDS_MAX
 from argosy.txn.requests.etcd import PauseWrites

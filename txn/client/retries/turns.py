@@ -7,11 +7,11 @@ from functools import partial
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Send
-from argosy.node.base.errors import PermissionDenied
+from argosy.node.base.errors import RequestRejected
 from argosy.ranges.base.keys import SPACE_NAMES, is_valid_key
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
-from argosy.txn.client.commit.committer import coalesce_spans
 from argosy.txn.client.retries.hints import ContentionHints
+from argosy.txn.client.spill.spans import coalesce_spans
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.messages import (
     POLL_SECONDS,
@@ -70,7 +70,7 @@ class Turns:
         self._protect = self._protect or queue_key in self._joined
         kept = [each for each in self._keys if each in state.writes or each in state.reads]
         # A second failure suggests several contended keys, which would otherwise each take a failure to find.
-        is_small = len(state.writes) <= TURN_KEYS_MAX
+        is_small = not state.is_large and len(state.writes) <= TURN_KEYS_MAX
         updated = [each for each in state.writes if each in state.reads] if failures > 1 and is_small else []
         self._set_keys([queue_key, *kept, *self._hinted_keys(state), *updated])
         return self._has_all_turns
@@ -139,7 +139,7 @@ class Turns:
             self._joined.append(key)
         try:
             result = yield from router.call(key, message, FIND_QUEUE_SECONDS, rpc_timeout=POLL_TIMEOUT_SECONDS)
-        except PermissionDenied:  # A protected turn needs write access, which the transaction itself may not need.
+        except RequestRejected:  # A turn can need write access or a cluster version that the transaction does not.
             return None
         if type(result.reply) is not TurnResponse:
             return None

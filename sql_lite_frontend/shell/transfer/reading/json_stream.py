@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from decimal import Decimal, InvalidOperation
 from typing import TextIO
 
+from argosy.sql.base.limits import RECORD_CHARS_MAX
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
 from argosy.sql.shell.console.errors import ShellError
@@ -14,7 +15,7 @@ from argosy.sql.shell.transfer.batch import show
 from argosy.sql.shell.transfer.columns.numbers import REAL_DIGITS
 
 BLOCK_CHARACTERS = 1 << 18
-VALUE_CHARACTERS_MAX = 16 << 20  # Far above the size limit of a row.
+VALUE_CHARACTERS_MAX = RECORD_CHARS_MAX
 TOKEN_CHARACTERS_MAX = 16  # A syntax error this close to the end of the buffer may be a token that was cut off.
 # Comments and Markdown fences are not JSON, but people add them.
 COMMENT_PREFIXES = ("//", "```")

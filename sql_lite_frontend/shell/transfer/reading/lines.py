@@ -4,12 +4,13 @@ import io
 from collections.abc import Callable
 from typing import TextIO
 
+from argosy.sql.base.limits import RECORD_CHARS_MAX
 from argosy.sql.shell.console.errors import ShellError
 
 BATCH_ROWS = 4_000  # Each batch is written in one transaction.
 BATCH_CHARACTERS = 8 << 20
 BLOCK_CHARACTERS = 1 << 16
-LINE_CHARACTERS_MAX = 16 << 20  # Far above the size limit of a row.
+LINE_CHARACTERS_MAX = RECORD_CHARS_MAX
 
 
 class LineReader:

@@ -17,8 +17,9 @@ from argosy.sql.shell.transfer.batch import EMPTY_TEXT, QUOTED_NULL
 from argosy.sql.shell.transfer.reading.lines import split_lines
 
 FIELDS_MAX = 4 * COLUMNS_MAX  # Spreadsheets add empty columns, which are not imported.
+FIELD_CHARS_MAX = 2 * VALUE_BYTES_MAX  # A BLOB is exported in hexadecimal.
 UNCLOSED = "unexpected end of data"  # The message of the `csv` module for a quote that is still open at the end.
-TOO_LONG = f"a field has more than {VALUE_BYTES_MAX:,} characters"
+TOO_LONG = f"a field has more than {FIELD_CHARS_MAX:,} characters"
 
 
 class Record(NamedTuple):
@@ -51,7 +52,7 @@ class Dialect:
 
     def columns(self, lines: list[str], width: int) -> Sequence[Sequence[str]] | None:
         """Return the columns if every line is a record of `width` fields, and otherwise None. This is the fast path."""
-        plain = not (self.trim or self.escape) and max(map(len, lines)) <= VALUE_BYTES_MAX
+        plain = not (self.trim or self.escape) and max(map(len, lines)) <= FIELD_CHARS_MAX
         if plain and (fields := self._split_simple(lines, width)):
             return [fields[position::width] for position in range(width)]
         try:
@@ -101,7 +102,7 @@ class Dialect:
                 return records
 
     def _reader(self, lines: list[str]) -> Any:
-        csv.field_size_limit(VALUE_BYTES_MAX)
+        csv.field_size_limit(FIELD_CHARS_MAX)
         if not self.quote:
             return csv.reader(lines, delimiter=self.delimiter, quoting=csv.QUOTE_NONE, quotechar=None)
         return csv.reader(lines, delimiter=self.delimiter, quotechar=self.quote, strict=True)

@@ -66,7 +66,7 @@ def test_batch_holds_a_transaction_with_previous_values_and_resumes(db):
 
 
 def test_longest_key_and_largest_values(db):
-    key, values = b"k" * 400, [bytes([number]) * (1 << 20) for number in range(3)]
+    key, values = b"k" * 4096, [bytes([number]) * (1 << 20) for number in range(3)]
     with db.watch(key, previous=True) as watch:
         for value in values:
             db.put(key, value)
@@ -79,7 +79,7 @@ def test_longest_key_and_largest_values(db):
         {},
         {"key": "a", "prefix": "a"},
         {"key": 5},
-        {"key": b"k" * 400 + b"\x00"},
+        {"key": b"k" * 4096 + b"\x00"},
         {"start": "b", "end": "a"},
         {"key": "a", "after": -1},
         {"key": "a", "after": 1 << 62},

@@ -3,7 +3,8 @@
 import pytest
 
 import argosy
-from argosy.api.mapping import asynchronous, rows
+from argosy.api.mapping import asynchronous
+from tests.txn.support.write_limit import limit_writes
 
 
 @pytest.fixture
@@ -50,9 +51,9 @@ async def test_methods_on_a_transaction_and_a_snapshot(db):
 async def test_clear_beyond_the_transaction_limit(db, monkeypatch):
     users = db.mapping("users")
     await users.update(dict.fromkeys(range(9)))
-    monkeypatch.setattr(rows, "TRANSACTION_KEYS_MAX", 5)
+    limit_writes(monkeypatch, db._core, 5)
     monkeypatch.setattr(asynchronous, "CLEAR_BATCH_KEYS", 3)
-    with pytest.raises(argosy.BadInput, match="atomic=False"):
+    with pytest.raises(argosy.BadInput, match="too large"):
         await users.clear()
     assert await users.count() == 9
     await users.clear(atomic=False)

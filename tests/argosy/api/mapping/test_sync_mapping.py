@@ -16,6 +16,7 @@ import pytest
 import argosy
 from argosy.api.mapping import rows, sync
 from argosy.node.base import codec, interrupts
+from tests.txn.support.write_limit import limit_writes
 
 
 @pytest.fixture(scope="module")
@@ -117,17 +118,17 @@ def test_concurrent_calls_are_atomic(users):
 def test_failed_update_writes_nothing(mapping, monkeypatch):
     with pytest.raises(argosy.BadInput, match="key 'b'"):
         mapping.update(a=1, b=object())
-    monkeypatch.setattr(rows, "TRANSACTION_KEYS_MAX", 5)
+    monkeypatch.setattr(rows, "LARGE_TRANSACTION_KEYS_MAX", 5)
     with pytest.raises(argosy.BadInput, match="update too large"):
         mapping.update((number, 0) for number in range(10**12))
     assert not mapping
 
 
-def test_clear_beyond_the_transaction_limit(users, monkeypatch):
+def test_clear_beyond_the_transaction_limit(db, users, monkeypatch):
     users.update(dict.fromkeys(range(9)))
-    monkeypatch.setattr(rows, "TRANSACTION_KEYS_MAX", 5)
+    limit_writes(monkeypatch, db._core, 5)
     monkeypatch.setattr(sync, "CLEAR_BATCH_KEYS", 3)
-    with pytest.raises(argosy.BadInput, match="atomic=False"):
+    with pytest.raises(argosy.BadInput, match="too large"):
         users.clear()
     assert len(users) == 9
     users.clear(atomic=False)
@@ -135,10 +136,10 @@ def test_clear_beyond_the_transaction_limit(users, monkeypatch):
 
 
 def test_long_key_is_refused(users):
-    users["k" * 388] = 1
-    assert list(users) == ["k" * 388]
+    users["k" * 4086] = 1
+    assert list(users) == ["k" * 4086]
     with pytest.raises(argosy.BadInput, match="of mapping 'users' is too long"):
-        users["k" * 389] = 1
+        users["k" * 4087] = 1
 
 
 def test_default_codec_keeps_common_types(users):
@@ -155,7 +156,7 @@ def unstorable_values():
         deep = [deep]
     for _ in range(50):
         wide = [wide] * 1000
-    return [object(), cycle, deep, wide, re.compile("a"), 2**40_000, "x" * (1 << 20), datetime(2020, 1, 2), "\ud800"]
+    return [object(), cycle, deep, wide, re.compile("a"), 2**40_000, "x" * (16 << 20), datetime(2020, 1, 2), "\ud800"]
 
 
 @pytest.mark.parametrize("name", ["cbor", "json"])

@@ -57,7 +57,7 @@ def test_invalid_binary_value_is_refused(name, data, state):
         binary_decoder(named_type(name).info)(bytes.fromhex(data))
 
 
-@pytest.mark.parametrize(("size", "memory_until", "state"), [(33 << 20, 1 << 30, "54000"), (1 << 20, 1 << 19, "53200")])
+@pytest.mark.parametrize(("size", "memory_until", "state"), [(41 << 20, 1 << 30, "54000"), (1 << 20, 1 << 19, "53200")])
 def test_refused_message_is_skipped_without_being_held(size, memory_until, state):
     queue, stream = framing.MessageQueue(), wire.message("B", bytes(size)) + wire.SYNC
     for start in range(0, len(stream), 1 << 16):

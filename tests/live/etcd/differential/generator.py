@@ -3,9 +3,9 @@
 from base64 import b64encode
 
 # etcd sorts up to 12 keys by insertion, which leaves ties in key order as the gateway does.
-KEYS = [b"\0", b"a", b"a\0", b"ab", b"b", b"c", b"d", b"m", b"x", b"x" * 400, b"\xff", b"\xff\xff"]
+KEYS = [b"\0", b"a", b"a\0", b"ab", b"b", b"c", b"d", b"m", b"x", b"x" * 4096, b"\xff", b"\xff\xff"]
 SPLIT_KEYS = [b"a\0", b"c", b"x"]
-BOUNDS = [*KEYS, b"aa", b"e", b"x" * 500]
+BOUNDS = [*KEYS, b"aa", b"e", b"x" * 5000]
 VALUES = [b"", b"1", b"2", b"10", b"\0" * 40]
 LEASES = [7, -7, 2**63 - 1]
 FUTURE = 2**47

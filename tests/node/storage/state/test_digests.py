@@ -113,7 +113,7 @@ def test_a_row_that_moved_into_a_span_is_not_cleared_with_it(store):
 @pytest.mark.parametrize("value_bytes", [10, 3000])
 def test_long_runs_rebuild_their_segments(tmp_path, value_bytes):
     store, value = Store(tmp_path), b"v" * value_bytes
-    longest = key(700).ljust(511, b"x")  # It is too long to start a segment.
+    longest = key(700).ljust(511, b"x")  # It is the shortest key that LMDB cannot hold as it is.
     for changes in (
         {key(number): b"old" for number in range(0, 2000, 50)},
         {key(number): value for number in range(573, 1500)} | {longest: value},

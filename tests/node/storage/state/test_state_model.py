@@ -17,7 +17,9 @@ from argosy.node.storage.state import memtable, reader
 from argosy.node.storage.state import store as state_module
 from argosy.node.storage.state.store import StateStore
 
-GROUPS = {1: [b"%c\0\1" % letter for letter in b"abcd"], 2: [b"%c\0\1" % letter for letter in b"efgh"]}
+# The second group has long keys: one whose rows lie on both sides of LMDB's limit, and two that share many chunks.
+STEMS = {1: [b"a", b"b", b"c", b"d"], 2: [b"e", b"f" * 507, b"g" * 3000 + b"1", b"g" * 3000 + b"2" * 5000]}
+GROUPS = {group: [stem + b"\0\1" for stem in stems] for group, stems in STEMS.items()}
 SPANS = {1: (b"a", b"e"), 2: (b"e", b"i")}
 SUFFIXES = [b"\1", b"\3aa", b"\3ab", b"\3b", b"\3c", b"\3d"]
 VALUES = [b"", b"x", b"y", None]
@@ -125,6 +127,7 @@ class StateStoreMachine(RuleBasedStateMachine):
     @invariant()
     def matches_model(self) -> None:
         self.state.check_invariants()
+        assert self.state.verify(b"", b"\xff", 1000)[0] >= b"\xff"
         model = sorted([*self.rows[1].items(), *self.rows[2].items()])
         assert list(self.state.scan(b"", b"\xff")) == [(*key, value) for key, value in model]
 

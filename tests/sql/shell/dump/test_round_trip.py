@@ -160,15 +160,16 @@ def test_extreme_values_load_back_from_a_printable_dump(shell, kind, values):
     assert assert_round_trip(shell).replace("\n", "").isprintable()
 
 
-def test_row_of_the_maximum_size_loads_back_despite_its_checks(shell):
-    size = 2**20 - 2 - 1 - 4  # The row header, the key and the value's offset take the rest.
+@pytest.mark.parametrize("row_bytes", [2**20, pytest.param(2**24, marks=pytest.mark.long)])
+def test_row_of_the_maximum_size_loads_back_despite_its_checks(shell, row_bytes):
+    size = row_bytes - 2 - 1 - 4  # The row header, the key and the value's offset take the rest.
     write(shell, f"CREATE TABLE t (k BOOLEAN PRIMARY KEY, v BLOB NOT NULL CHECK (length(v) = {size}))")
     write(shell, "CREATE TABLE argosy_dump_long_row (k DATE PRIMARY KEY, n NUMERIC, z REAL, v TEXT)")
-    write(shell, "INSERT INTO t VALUES (TRUE, ?)", (bytes(range(251)) * 5000)[:size])
+    write(shell, "INSERT INTO t VALUES (TRUE, ?)", (bytes(range(251)) * (size // 250))[:size])
     text = "".join(f"{number}\U000e0001\U000e0001\U000e0001'" for number in range(20_000))
     write(shell, "INSERT INTO argosy_dump_long_row VALUES (?, ?, ?, ?)", date.max, Decimal("0.10"), -0.0, text)
     with pytest.raises(SqlError, match="54000"):
-        write(shell, "UPDATE argosy_dump_long_row SET v = ?", "x" * 2**20)
+        write(shell, "UPDATE argosy_dump_long_row SET v = ?", "x" * 2**24)
     assert assert_round_trip(shell).count('DROP TABLE "argosy_dump_long_row1"') == 2
 
 

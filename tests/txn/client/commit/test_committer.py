@@ -12,9 +12,9 @@ from argosy.txn.client.commit.committer import (
     CommitSet,
     TxnCommitter,
     TxnIdGenerator,
-    coalesce_spans,
     split_into_chunks,
 )
+from argosy.txn.client.spill.spans import coalesce_spans
 from argosy.txn.protocol.commit_request import (
     CHUNK_BYTES_MAX,
     CHUNKS_MAX,

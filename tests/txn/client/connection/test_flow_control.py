@@ -66,6 +66,13 @@ def test_large_requests_are_limited_by_bytes_and_framed_separately() -> None:
     assert [len(rows) for _, _, rows in caller.step().sends] == [1] * (WINDOW_BYTES_MAX // MIB)
 
 
+def test_small_requests_do_not_queue_behind_the_largest_values() -> None:
+    caller = Caller()
+    assert caller.submit(2, Put(bytes(16), 0, b"\x10k", bytes(WINDOW_BYTES_MAX))) == [1]
+    assert caller.submit(2) == [3, 4]
+    assert caller.answer([1], []) == [2]
+
+
 def test_burst_against_a_slow_node_needs_few_retransmissions() -> None:
     caller = Caller()
     pending, transmissions = caller.submit(1000), 0

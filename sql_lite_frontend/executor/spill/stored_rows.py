@@ -1,0 +1,25 @@
+"""The rows that a large transaction must keep until its statement ends, or until its commit."""
+
+from collections.abc import Iterator
+
+from argosy.sql.base.rows import Row, Rows
+from argosy.sql.executor.spill.codec import BlockCodec
+from argosy.txn.client.spill.runs import RunFile
+
+
+class StoredRows:
+    """Rows of equal width in a temporary file, which are read back at once. Both steps raise Unavailable."""
+
+    __slots__ = ("_codec", "_count", "_file", "_first", "_last")
+
+    def __init__(self, file: RunFile, rows: Rows) -> None:
+        self._file, self._codec, self._count = file, BlockCodec(), len(rows)
+        data = self._codec.encode(rows)
+        self._first = file.append(data)
+        self._last = self._first + len(data)
+
+    def __len__(self) -> int:
+        return self._count
+
+    def __iter__(self) -> Iterator[Row]:
+        return iter(self._codec.decode(self._file.read(self._first, self._last)))

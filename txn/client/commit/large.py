@@ -1,0 +1,274 @@
+"""The commit of a large transaction, which its client drives (rules B1, B2, B5 and B6).
+
+Only the owner can commit it. Until the owner has asked for that, every failure is therefore a definite abort, and the
+coroutine may be closed. The primary's leader resolves the intents in either case.
+"""
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from argosy.node.base.codec import Message
+from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.node.protocol.disk_messages import DiskFull
+from argosy.node.protocol.messages import Done
+from argosy.ranges.base.config import SIZES_VERSION
+from argosy.ranges.base.keys import ETCD_SPACE, MAX_KEY, MIN_KEY
+from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
+from argosy.ranges.routing.router import SendResult
+from argosy.txn.client.cluster_version import fetch_cluster_version
+from argosy.txn.client.commit.committer import (
+    CommitSet,
+    TxnCommitter,
+    abort_error,
+    blocked_error,
+    denial_error,
+    write_error,
+)
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.spill.spans import Span, coalesce_spans
+from argosy.txn.client.spill.writes import SpilledWrites
+from argosy.txn.coordinator.commit_state import CommitState, PrewriteItems
+from argosy.txn.coordinator.coordinator import TxnCoordinator
+from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.protocol.config import (
+    HEARTBEAT_SECONDS,
+    REFRESH_SPAN_KEYS_MAX,
+    SEAL_SECONDS_MAX,
+    TRANSACTION_BYTES_MAX,
+    TRANSACTION_KEYS_MAX,
+    WRITE_SET_KEY_BYTES_MAX,
+    WRITE_SPANS_MAX,
+)
+from argosy.txn.protocol.errors import (
+    NO_TIMESTAMP_MESSAGE,
+    Aborted,
+    ArgosyError,
+    BadInput,
+    OutcomeUnknown,
+    RequestRejected,
+    Unavailable,
+)
+from argosy.txn.protocol.replies import (
+    IntentMissing,
+    Locked,
+    ReadConflict,
+    StartTsTooOld,
+    TimestampPushed,
+    TxnAborted,
+    TxnRecordResponse,
+    TxnStatusResponse,
+)
+from argosy.txn.protocol.ticket import Ticket
+from argosy.txn.requests.large import BeginLargeTxn, CommitLargeTxn, HeartbeatTxn
+from argosy.txn.requests.resolve import PutTxnRecord
+
+FIRST_SEAL_SECONDS: Final = 0.5
+COMMIT_ATTEMPTS: Final = 8
+STEP_TIMEOUTS: Final = 3  # Each step may take this many of the database's timeouts, because a failure loses much work.
+_ORDINARY_LIMITS: Final = (
+    f"at most {TRANSACTION_KEYS_MAX} keys, {WRITE_SET_KEY_BYTES_MAX >> 20} MiB of keys, and "
+    f"{TRANSACTION_BYTES_MAX >> 20} MiB of keys and values"
+)
+
+
+def require_large_transactions(database: KvDatabase) -> Coro[None]:
+    """Raise BadInput unless the cluster's version has large transactions. Raises Unavailable."""
+    context = database.context
+    if context.cluster_version < SIZES_VERSION:
+        context.cluster_version = yield from fetch_cluster_version(database)
+    if context.cluster_version < SIZES_VERSION:
+        raise BadInput(
+            f"transaction too large: below cluster version {SIZES_VERSION} it can write {_ORDINARY_LIMITS}; finalize "
+            "the upgrade, or split the work into several transactions"
+        )
+
+
+class LargeCommit:
+    """One commit of `writes`, with the read set of `commit_set`.
+
+    1. `on_cancellable` is called with True when the commit begins, and with False before it may take effect. It may
+       raise an ArgosyError to end the commit.
+    2. `_may_commit` is set once a committed record was requested. Only the stored record then tells the outcome.
+    3. `_failure` is a heartbeat's reply that has shown that the transaction cannot commit.
+    4. `_is_decided` means that a transaction record is known to exist.
+    """
+
+    def __init__(
+        self,
+        database: KvDatabase,
+        committer: TxnCommitter,
+        commit_set: CommitSet,
+        writes: SpilledWrites,
+        on_cancellable: Callable[[bool], None] | None,
+    ) -> None:
+        self._database, self._router, self._committer = database, database.router, committer
+        self._set, self._writes = commit_set, writes
+        self._on_cancellable = on_cancellable or (lambda _: None)
+        self._coordinator = TxnCoordinator(self._router, IntentResolver(self._router))
+        self._timeout = STEP_TIMEOUTS * database.timeout
+        self._txn_id, self._start_ts = committer.next_txn_id(), commit_set.start_ts
+        self._primary = writes.first_key(MIN_KEY, MAX_KEY) or b""
+        self._unwritten_reads = set(commit_set.reads)
+        self._failure: Message | None = None
+        self._may_commit = self._is_decided = self._has_ended = False
+
+    def run(self) -> Coro[int]:
+        """Commit and return the commit timestamp. Raises Aborted, OutcomeUnknown, Unavailable or BadInput."""
+        self._on_cancellable(True)
+        if self._writes.first_key(ETCD_SPACE, MAX_KEY) is not None:
+            raise BadInput(f"transaction too large: one that changes etcd's keys can write {_ORDINARY_LIMITS}")
+        yield from require_large_transactions(self._database)
+        spans = yield from self._write_spans()
+        self._database.context.keep_running()
+        yield Spawn(self._keep_alive())
+        try:
+            yield from self._expect(Done, BeginLargeTxn(self._primary, self._txn_id, self._start_ts, spans))
+            yield from self._heartbeat(0.0)
+            lowest_ts = yield from self._prewrite_all()
+            return (yield from self._refresh_and_commit(lowest_ts))
+        except ArgosyError as error:
+            return (yield from self._give_up(error))
+        finally:
+            self._has_ended = True
+            self._committer.in_flight -= self._may_commit
+
+    # -- Prewrites ---------------------------------------------------------------------------------------------------
+
+    def _write_spans(self) -> Coro[tuple[Span, ...]]:
+        """Return spans that cover the writes: at first one for each range, from its first written key to its last."""
+        router, spans = self._router, list[Span]()
+        key: bytes | None = self._primary
+        while key is not None:
+            descriptor = router.range_cache.find(key) or (yield from router.locate(key, self._timeout))
+            if descriptor is None:
+                raise write_error(SendResult(), False, None)
+            spans.append((key, (self._writes.first_key(key, descriptor.end, reverse=True) or key) + b"\x00"))
+            key = self._writes.first_key(descriptor.end, MAX_KEY)
+            yield Sleep(0.0)
+        return coalesce_spans(spans, WRITE_SPANS_MAX)
+
+    def _prewrite_all(self) -> Coro[int]:
+        """Write all intents, and return the highest of their timestamps."""
+        lowest_ts = min_commit_ts = yield from self._fresh_timestamp()
+        for items in self._batches():
+            txn = self._state(items, frozenset(), ())
+            txn.min_commit_ts = min_commit_ts
+            yield from self._coordinator.prewrite(txn)
+            if (failure := txn.failure or self._failure) is not None:
+                raise _error_of(failure)
+            lowest_ts = max(lowest_ts, *txn.key_commit_ts.values())
+        return lowest_ts
+
+    def _batches(self) -> Iterator[PrewriteItems]:
+        """Yield the writes in key order, each with whether the transaction has read its key."""
+        spans, batch_keys = self._set.spans, self._database.limits.batch_keys
+        for changes, first, last in self._writes.pages(MIN_KEY, MAX_KEY):
+            keys, read = sorted(changes), self._unwritten_reads.intersection(changes)
+            self._unwritten_reads -= read
+            for start, end in spans[max(bisect_left(spans, (first,)) - 1, 0) : bisect_left(spans, (last,))]:
+                read.update(keys[bisect_left(keys, start) : bisect_left(keys, end)])
+            for index in range(0, len(keys), batch_keys):
+                yield tuple([(key, changes[key], key in read) for key in keys[index : index + batch_keys]])
+
+    def _state(self, items: PrewriteItems, reads: frozenset[bytes], spans: tuple[Span, ...]) -> CommitState:
+        keys, deadline = tuple([item[0] for item in items]), self._router.now() + self._timeout
+        txn = CommitState(self._txn_id, self._start_ts, self._set.priority, deadline, keys, items, reads, spans, False)
+        txn.large_primary = self._primary
+        return txn
+
+    # -- Commit point ------------------------------------------------------------------------------------------------
+
+    def _refresh_and_commit(self, lowest_ts: int) -> Coro[int]:
+        """Hold readers back, refresh the reads at a fresh timestamp, and commit there (rule B5)."""
+        if self._set.scanned_rows > REFRESH_SPAN_KEYS_MAX:  # The ranges remember this pass, so the next one is short.
+            yield from self._refresh((yield from self._fresh_timestamp()), frozenset())
+        for attempt in range(COMMIT_ATTEMPTS):
+            yield from self._heartbeat(min(FIRST_SEAL_SECONDS * 2**attempt, SEAL_SECONDS_MAX))
+            commit_ts = yield from self._fresh_timestamp()
+            if commit_ts < lowest_ts:  # A client has forged a future timestamp.
+                break
+            yield from self._refresh(commit_ts, frozenset(self._unwritten_reads))
+            if not self._may_commit:
+                self._on_cancellable(False)
+                self._may_commit, self._committer.in_flight = True, self._committer.in_flight + 1
+            message = CommitLargeTxn(self._primary, self._txn_id, self._start_ts, commit_ts)
+            result = yield from self._router.call(self._primary, message, self._timeout)
+            if type(result.reply) is TxnRecordResponse:
+                return self._outcome(result.reply, _error_of(TxnAborted()))
+            if type(result.reply) is not TimestampPushed:
+                raise _error_of(result.reply)
+            yield Sleep(FIRST_SEAL_SECONDS * self._router.rng())  # The readers that have waited go first.
+        raise Aborted("transaction aborted because readers kept overtaking its commit; retry the transaction")
+
+    def _refresh(self, read_ts: int, reads: frozenset[bytes]) -> Coro[None]:
+        reply = yield from self._coordinator.validate_reads(self._state((), reads, self._set.spans), read_ts)
+        if type(reply) is not Done:
+            raise _error_of(reply)
+
+    def _give_up(self, error: ArgosyError) -> Coro[int]:
+        """Write an aborted record and raise `error`. If an earlier attempt has committed, return its timestamp."""
+        reply = None if self._is_decided else (yield from self._abort())
+        if type(reply) is TxnRecordResponse:
+            return self._outcome(reply, error)
+        if self._is_decided or not self._may_commit:
+            raise error
+        unknown = denial_error(error, True) if isinstance(error, RequestRejected) else None
+        unknown = unknown or write_error(SendResult(ambiguous=1), False, None)
+        assert isinstance(unknown, OutcomeUnknown), "a write with an unanswered attempt has an unknown outcome"
+        unknown.ticket = Ticket(self._router.cluster, self._txn_id, self._primary, self._start_ts).pack()
+        raise unknown
+
+    def _outcome(self, record: TxnRecordResponse, error: Exception) -> int:
+        """Return the timestamp in the transaction record, or raise `error` if that says aborted."""
+        self._is_decided = True
+        if not record.commit_ts:
+            raise error
+        self._router.observe_timestamp(record.commit_ts)
+        return record.commit_ts
+
+    def _abort(self) -> Coro[object]:
+        message = PutTxnRecord(self._primary, self._txn_id, self._start_ts, 0, False)
+        try:
+            reply: object = (yield from self._router.call(self._primary, message, RPC_TIMEOUT_SECONDS_MAX)).reply
+        except RequestRejected:
+            return None
+        return reply
+
+    # -- Requests ----------------------------------------------------------------------------------------------------
+
+    def _keep_alive(self) -> Coro[None]:
+        """Send heartbeats until the commit ends, and abort the transaction if its coroutine was closed (rule B6)."""
+        heartbeat = HeartbeatTxn(self._primary, self._txn_id, self._start_ts, 0.0)
+        while not self._has_ended:
+            yield Sleep(HEARTBEAT_SECONDS)
+            if not self._has_ended:
+                reply = (yield from self._router.call(self._primary, heartbeat, RPC_TIMEOUT_SECONDS_MAX)).reply
+                if type(reply) is StartTsTooOld or (type(reply) is TxnStatusResponse and reply.commit_ts == 0):
+                    self._failure = reply if type(reply) is StartTsTooOld else TxnAborted()
+        if not self._is_decided:
+            yield from self._abort()
+
+    def _heartbeat(self, seal_seconds: float) -> Coro[None]:
+        return self._expect(TxnStatusResponse, HeartbeatTxn(self._primary, self._txn_id, self._start_ts, seal_seconds))
+
+    def _expect(self, kind: type[Message], message: Message) -> Coro[None]:
+        """Send a request to the primary, and raise an error unless the reply is of this kind."""
+        result = yield from self._router.call(self._primary, message, self._timeout)
+        if type(result.reply) is not kind:
+            raise _error_of(result.reply, result.reason)
+
+    def _fresh_timestamp(self) -> Coro[int]:
+        timestamp = yield from self._router.get_timestamps(1, self._timeout)
+        if timestamp is None:
+            raise Unavailable(NO_TIMESTAMP_MESSAGE)
+        return timestamp
+
+
+def _error_of(reply: object, reason: str = "") -> Exception:
+    """Return the error for a reply that prevents the commit, or for a missing one."""
+    if type(reply) is Locked:
+        return blocked_error(reply.intent.key)
+    if type(reply) in (ReadConflict, StartTsTooOld, TxnAborted, IntentMissing):
+        return abort_error(reply)
+    return write_error(SendResult(reply if type(reply) is DiskFull else None, reason=reason), False, None)

@@ -1,0 +1,6 @@
+"""The part of a large transaction that does not fit into the client's memory.
+
+- `runs`: sorted runs of writes in a temporary file, and their merged view.
+- `writes`: the write buffer that continues in such runs, and its savepoints.
+- `spans`: the spans that stand in for many keys.
+"""

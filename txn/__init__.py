@@ -19,6 +19,7 @@ X, U, Q and M), and argues their correctness.
 - `leases`: leases with a time to live, and the keys that are deleted with them.
 - `recipes`: locks, elections, semaphores, barriers, queues and the service registry.
 - `etcd`: the keys, revisions, watches, leases and locks of etcd's API.
+- `activity`: the requests that list and stop the sessions of gateways, and read their statistics.
 - `access`: the enforcement of roles, changes to users, and passwords.
 - `gc`: garbage collection of old versions and of dropped tables.
 """

@@ -10,6 +10,7 @@ Each command family is one module, which holds its click declarations and its im
     leases.py        leases: lists, shows and revokes leases with a time to live
     locks.py         lock and elect: hold a lock or a leadership while a command runs
     services.py      services: lists the registered instances of services
+    activity.py      activity: shows and stops PostgreSQL sessions, and shows their statements
     status.py        status and nodes
     ranges.py        ranges, rules, split, merge and move
     decommission.py  drain, undrain, decommission and recommission
@@ -58,6 +59,7 @@ COMMANDS = {
         "elect": "Campaign in an election, or show its leader.",
     },
     "argosy.cli.services": {"services": "List the registered instances of services."},
+    "argosy.cli.activity": {"activity": "Show or stop SQL sessions, and show the costliest statements."},
     "argosy.cli.status": {
         "status": "Show whether the cluster is healthy.",
         "nodes": "List the nodes.",

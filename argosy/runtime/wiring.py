@@ -35,6 +35,7 @@ from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
+from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
@@ -147,6 +148,7 @@ def _store_hooks(
     versions: VersionGate,
 ) -> StoreHooks:
     """Return the hooks of a store. `store` returns that store, which is built after them."""
+    services = {**services, **GatewayRelay(store, router.range_cache).services()}
     hooks = StoreHooks(
         make_machine, services, router.get_timestamps, lambda: _local_timestamp(store(), router), router.range_cache
     )

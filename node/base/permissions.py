@@ -8,8 +8,9 @@ from typing import Final, Literal, NamedTuple
 # - "admin": an admin. The request is written to the audit log as `str(request)`, with `str(reply)`.
 # - "inspect": an admin. The request changes nothing, and is not logged.
 # - "keys": a user whose roles cover the result of the request's `key_access`.
+# - "own": an admin, or the user whose number is in the request's field `user`.
 # - "user": any user. The request neither reads nor writes keys.
-Permission = Literal["node", "admin", "inspect", "keys", "user"]
+Permission = Literal["node", "admin", "inspect", "keys", "own", "user"]
 
 # The peers that need no role. No user can have these names.
 NODE_CERTIFICATE: Final = "(node certificate)"

@@ -334,6 +334,27 @@ class Tag:
     DEADLOCKED: Final = 585
     LOCK_AND_READ: Final = 586
     LOCKED_AND_READ: Final = 587
+    LIST_LOCK_WAITS: Final = 717
+    LOCK_WAIT_LIST: Final = 718
+
+    # txn/activity/messages.py
+    LIST_MEMBERS: Final = 700
+    MEMBER_LIST: Final = 701
+    LIST_SESSIONS: Final = 702
+    SESSION_INFO: Final = 703
+    SESSION_LIST: Final = 704
+    SIGNAL_SESSION: Final = 705
+    SIGNAL_OWN_SESSION: Final = 706
+    SESSION_SIGNALLED: Final = 707
+    LIST_STATEMENTS: Final = 708
+    STATEMENT_INFO: Final = 709
+    STATEMENT_LIST: Final = 710
+    RESET_STATEMENTS: Final = 711
+    GET_GATEWAY_METRICS: Final = 712
+    GATEWAY_METRICS: Final = 713
+    POLL_QUESTION: Final = 714
+    QUESTION_ASKED: Final = 715
+    ANSWER_QUESTION: Final = 716
 
     # txn/requests/pin.py
     PIN_KEY: Final = 588

@@ -76,6 +76,11 @@ def to_timestamptz(value: date) -> datetime:
     return to_timestamp(value).replace(tzinfo=UTC)
 
 
+def epoch_to_timestamptz(seconds: float) -> datetime:
+    """Convert seconds since the Unix epoch to a TIMESTAMPTZ."""
+    return datetime.fromtimestamp(seconds, UTC)
+
+
 def find_zone(name: str) -> tzinfo:
     """Return the time zone for an abbreviation, an offset east of UTC, or a name such as Europe/Paris. Raises 22023."""
     if (hours := ZONE_ABBREVIATIONS.get(name.upper())) is not None:

@@ -62,7 +62,7 @@ class AdvisoryLocks:
             if len(self.holds) >= ADVISORY_LOCKS_MAX:
                 raise SqlError("53200", f"a session can hold at most {ADVISORY_LOCKS_MAX} advisory locks")
             hold = self.holds[key, is_shared] = _Hold(self._new_contender(key, is_shared))
-            if not (yield from _wait_for(hold.contender, (timeout or None) if wait else 0)):
+            if not (yield from _wait_for(hold.contender, self._locker, (timeout or None) if wait else 0)):
                 del self.holds[key, is_shared]
                 if wait:
                     raise SqlError("55P03", "canceling statement due to lock timeout")
@@ -79,13 +79,17 @@ class AdvisoryLocks:
         sharing, wait_id = Sharing(is_shared, locker.party), locker.next_number()
 
         def find_deadlock(values: list[bytes]) -> Coro[None]:
-            blockers = tuple([party for each in values if len(party := Sharing.decode(each).party) == PARTY_BYTES])
+            blockers = _parties(values)
             with suppress(ClusterTooOld):
                 if blockers and (cycle := (yield from locker.find_deadlock(wait_id, blockers))):
                     raise deadlock_error(f"advisory lock {numbers}", cycle)
 
+        def note_blockers(values: list[bytes]) -> None:
+            locker.blocked = "advisory", _parties(values)
+
         contender = Contender(locker.database, LOCK, self._prefix + numbers, value=sharing.encode())
         contender.waits_for, contender.on_wait = sharing.is_excluded_by, find_deadlock
+        contender.on_blocked = note_blockers
         return contender
 
     def unlock(self, key: Key, is_shared: bool) -> Coro[bool]:
@@ -140,10 +144,18 @@ def lock_lost(error: LockLost | LeaseExpired) -> SqlError:
     return SqlError("55P03", message, hint="unlock it and lock it again").for_postgres(detail=str(error))
 
 
-def _wait_for(contender: Contender, timeout: float | None) -> Coro[bool]:
+def _parties(values: list[bytes]) -> tuple[bytes, ...]:
+    return tuple([party for each in values if len(party := Sharing.decode(each).party) == PARTY_BYTES])
+
+
+def _wait_for(contender: Contender, locker: Locker, timeout: float | None) -> Coro[bool]:
+    started_at = locker.database.context.clock()
     try:
         return (yield from contender.acquire(timeout))
     except LeaseExpired as error:
         raise lock_lost(error) from None
     except PermissionDenied as error:
         raise SqlError("42501", str(error)) from None
+    finally:
+        if locker.blocked is not None:
+            locker.end_wait(started_at)

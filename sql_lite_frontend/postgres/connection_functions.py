@@ -1,4 +1,4 @@
-"""The SQL functions that use a connection's settings, take its advisory locks, or sleep.
+"""The SQL functions that use a connection's settings, take its advisory locks, signal other sessions, or sleep.
 
 A function cannot wait, so it asks for its statement to start again after a request
 (sql_lite_frontend/executor/generation/session_functions.py).
@@ -10,10 +10,12 @@ from functools import partial
 from typing import TYPE_CHECKING, NoReturn
 
 from argosy.node.base.coroutine import Coro, Signal, Wait
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.settings import seconds_of
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.postgres.advisory import Key
+from argosy.sql.postgres.signals import SIGNALS, SIGNALS_MAX
 
 if TYPE_CHECKING:
     from argosy.sql.postgres.state import PostgresState
@@ -26,7 +28,8 @@ _SESSION_LOCKS = ("pg_advisory_lock", "pg_try_advisory_lock", "pg_advisory_lock_
 class PostgresCalls:
     """The calls of one statement, over all its attempts.
 
-    1. `_results` holds the outcomes of its operations on locks, by function and key. An attempt replays them, so that
+    1. `_results` holds the outcomes of its operations on locks and of its signals, by function and arguments.
+       An attempt replays them, so that
        each happens once. After a conflict, an attempt reads other rows, and may no longer ask for all of them.
     2. A sleep only adds to `_owed`, which is slept before the next operation on a lock or at the end of the statement.
        `_slept` is the part that earlier attempts have done.
@@ -34,9 +37,10 @@ class PostgresCalls:
 
     def __init__(self, session: "PostgresState") -> None:
         self._session = session
-        self._results: dict[tuple[str, Key], list[bool]] = {}
+        self._results: dict[tuple[str, Key], list[Value]] = {}
         self._replayed: dict[tuple[str, Key], int] = {}
         self._owed = self._slept = 0.0
+        self.is_sleeping = False
 
     def start_statement(self) -> None:
         """Forget the previous statement."""
@@ -56,7 +60,11 @@ class PostgresCalls:
 
     def _sleep(self) -> Coro[None]:
         if (seconds := min(self._owed, SLEEP_SECONDS_MAX) - self._slept) > 0:
-            yield from Wait(Signal(), seconds)  # Unlike a Sleep, this frees its timer when it is cancelled.
+            self.is_sleeping = True
+            try:
+                yield from Wait(Signal(), seconds)  # Unlike a Sleep, this frees its timer when it is cancelled.
+            finally:
+                self.is_sleeping = False
             self._slept += seconds
 
     def call(self, name: str, arguments: Row, state: TransactionState, wait: Callable[..., NoReturn]) -> Value:
@@ -69,13 +77,22 @@ class PostgresCalls:
             case "pg_sleep" | "pg_sleep_for", (time,):
                 self._owed += max(0.0, time.total_seconds() if isinstance(time, timedelta) else time)
                 return VOID
-        if "advisory" not in name:
+        if "advisory" not in name and name not in SIGNALS:
             return NotImplemented
         results, position = self._results.get((name, arguments), ()), self._replayed.get((name, arguments), 0)
         if position == len(results):
-            wait(partial(self._use_lock, name, arguments, state))
+            wait(partial(self._signal if name in SIGNALS else self._use_lock, name, arguments, state))
         self._replayed[name, arguments] = position + 1
-        return results[position] if "try" in name or name.removesuffix("_shared").endswith("unlock") else VOID
+        has_result = name in SIGNALS or "try" in name or name.removesuffix("_shared").endswith("unlock")
+        return results[position] if has_result else VOID
+
+    def _signal(self, name: str, arguments: Key, state: TransactionState) -> Coro[None]:
+        if sum(len(results) for (each, _), results in self._results.items() if each in SIGNALS) >= SIGNALS_MAX:
+            message = f"a statement can signal at most {SIGNALS_MAX} sessions, and this one has done so"
+            raise SqlError("54000", message, hint="run it again for the others")
+        yield from self._sleep()
+        result = yield from SIGNALS[name](state, *arguments)
+        self._results.setdefault((name, arguments), []).append(result)
 
     def _use_lock(self, name: str, key: Key, state: TransactionState) -> Coro[None]:
         yield from self._sleep()

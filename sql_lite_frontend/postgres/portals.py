@@ -27,6 +27,7 @@ class Portal:
     `cursor` is None until it starts. `count` is the number of rows that it wrote or skipped, or -1. A portal that
     `holds` outlasts its transaction if that commits, and is then `is_kept`. `savepoints` counts those that it was
     created under, and `epoch` is that of its `NamedObjects` when it started. `formats` has the protocol's codes.
+    `seconds` is the time that its finished executions have taken.
     """
 
     def __init__(self, prepared: Prepared, values: Row = ()) -> None:
@@ -36,6 +37,7 @@ class Portal:
         self.cursor: Cursor | None = None
         self.copy: CopyIn | CopyOut | None = None
         self.count = -1
+        self.seconds = 0.0
         self.savepoints = self.epoch = 0
         self.binary = self.holds = self.is_kept = False
         self.formats: tuple[int, ...] | None = None
@@ -53,6 +55,7 @@ class Portal:
     def reset(self) -> None:
         """Return to the state before the start."""
         self.cursor, self.copy, self.count, self.command = None, None, -1, self.prepared.tag
+        self.seconds = 0.0
 
     def tag(self, rows_sent: int) -> str:
         """Return the command tag, given the number of rows that the client got for its last request."""

@@ -22,7 +22,7 @@ from argosy.sql.postgres.copying import CopyIn
 from argosy.sql.postgres.engine import PostgresEngine, RunElsewhere
 from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.portals import NamedObjects, Portal
-from argosy.sql.postgres.settings.definitions import REPORTED, display_name
+from argosy.sql.postgres.settings.definitions import REPORTED, Tracking, display_name, tracking_of
 from argosy.sql.postgres.settings.formats import TextStyle
 from argosy.sql.postgres.state import PostgresState
 from argosy.sql.postgres.statements import Prepared, undescribed
@@ -57,7 +57,7 @@ class PostgresSession:
         backend = backend or Backend()
         self._engine, self._objects = engine, NamedObjects()
         self._state = state = PostgresState(engine, user, backend.is_admin, options, backend_pid, login)
-        state.backend = replace(
+        self.backend = state.backend = replace(
             backend,
             user=user,
             database=database,
@@ -70,13 +70,14 @@ class PostgresSession:
         )
         self._transactions = Transactions(engine, state)
         self._commands = Commands(engine, self._transactions, state, self._objects)
-        self.notices = state.notices
+        self.notices, self.locker, self.usage = state.notices, state.locker, self._transactions.usage
         self._tree_memory = engine.workspace.reserve()
         self._start: Start | None = None
         self._drawn = state.drawn_values()
         self._reported: dict[str, str] = {}
         self._reported_from: object = None
         self._style, self._style_from = state.text_style(None), self._settings_in_effect()
+        self._tracking, self._tracking_from = tracking_of(state.setting), self._style_from
 
     # -- Statements and portals --------------------------------------------------------------------------------------
 
@@ -203,6 +204,16 @@ class PostgresSession:
         return "E" if transactions.in_error else "T" if transactions.explicit else "I"
 
     @property
+    def is_in_transaction(self) -> bool:
+        """Whether a transaction block is open, explicit or not."""
+        return self._transactions.explicit or self._transactions.state is not None
+
+    @property
+    def is_sleeping(self) -> bool:
+        """Whether the running statement is in `pg_sleep`."""
+        return self._state.own_calls.is_sleeping
+
+    @property
     def needs_sync(self) -> bool:
         """Whether `sync` has anything to do."""
         transactions = self._transactions
@@ -315,6 +326,19 @@ class PostgresSession:
     def text_decoder(self, info: TypeInfo) -> Reader:
         """Return the function that reads a value under the present settings."""
         return text_decoder(info, self.zone)
+
+    @property
+    def application_name(self) -> str:
+        """The name that the client has given itself."""
+        return self._setting("application_name")
+
+    @property
+    def tracking(self) -> Tracking:
+        """The settings of the statistics and of the log of slow statements."""
+        if (in_effect := self._settings_in_effect()) != self._tracking_from:
+            self._tracking = tracking_of(self._setting)
+        self._tracking_from = in_effect
+        return self._tracking
 
     @property
     def statement_timeout(self) -> float:

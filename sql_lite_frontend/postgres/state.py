@@ -10,9 +10,11 @@ from argosy.sql.postgres.advisory import AdvisoryLocks
 from argosy.sql.postgres.connection_functions import PostgresCalls
 from argosy.sql.postgres.errors import Notice
 from argosy.sql.postgres.settings.definitions import (
+    ADMIN_ONLY,
     DEFAULTS,
     MESSAGE_LEVELS,
     READ_ONLY,
+    admin_only_warning,
     display_name,
     require_settable,
     standard_value,
@@ -63,7 +65,15 @@ class PostgresState(SessionState):
         self.notices: list[Notice] = []
         self.reset_values = self.settings
         self.saved_bytes = 0
-        for name, value in (*login.database_settings, *startup_settings(options)):
+        self._is_admin = True  # The settings of the database apply to every user.
+        for name, value in login.database_settings:
+            try:
+                self.set_config(name, value, False, None)
+            except SqlError:
+                if name not in ADMIN_ONLY:  # Earlier releases have stored any value for these.
+                    raise
+        self._is_admin = is_admin
+        for name, value in startup_settings(options):
             self.set_config(name, value, False, None)
         self.reset_values = self.settings
 
@@ -87,6 +97,9 @@ class PostgresState(SessionState):
         """Check a value and assign it, or reset the setting for None. Returns the standard spelling of the value."""
         name = name.lower()
         require_settable(name)
+        if name in ADMIN_ONLY and not self._is_admin:
+            self.warn(admin_only_warning(name))
+            return (state or self).setting(name)
         if value is None:
             value = self.reset_values.get(f"default_{name}" if name == "transaction_isolation" else name, "")
         else:

@@ -1,6 +1,7 @@
 """PostgreSQL's transaction blocks on top of a `Session`: the failed state, interruption, and retries."""
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
 from argosy.node.base.coroutine import Coro
@@ -34,6 +35,14 @@ class Start(NamedTuple):
     savepoints: tuple[tuple[str, Modes], ...]
 
 
+@dataclass(slots=True)
+class Usage:
+    """The number of transaction blocks that a session has opened, explicit or not, and of attempts that it repeated."""
+
+    transactions: int = 0
+    retries: int = 0
+
+
 class Transactions(Session):
     """The transactions of one PostgreSQL connection.
 
@@ -57,6 +66,7 @@ class Transactions(Session):
         self.explicit = self.in_error = self.committing = False
         self.session_state.locker.on_commit_wait = self._on_commit_wait
         self.is_fresh = True
+        self.usage = Usage()
         self.interruption: SqlError | None = None
         self._retries: RetryLoop | None = None
         self._conflict: tuple[KvTransaction, Aborted] | None = None
@@ -159,7 +169,12 @@ class Transactions(Session):
             raise
 
     def _run_with_retries(self, attempt: Callable[[KvTransaction], Coro[T]]) -> Coro[T]:
+        is_retry = False
+
         def run_attempt(transaction: KvTransaction) -> Coro[T]:
+            nonlocal is_retry
+            self.usage.retries += is_retry
+            is_retry = True
             self.committing = False
             self.check_interruption()
             result = yield from attempt(transaction)
@@ -209,6 +224,7 @@ class Transactions(Session):
         if self.state is None:
             self.begin()
             self._settings.saved_bytes = 0
+            self.usage.transactions += 1
 
     def set_modes(self, read_only: bool | None, isolation: str) -> None:
         """Apply an access mode and an isolation level, if they are given. Raises 25001 if it is too late for one."""
@@ -330,6 +346,7 @@ class Transactions(Session):
                 return False
         self._restart(start)
         self.is_fresh = True
+        self.usage.retries += not new_deadline  # The client's own retries are calls.
         return True
 
     def _restart(self, start: Start | None) -> None:

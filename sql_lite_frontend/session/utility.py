@@ -7,6 +7,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.session_functions import SessionCalls
@@ -22,7 +23,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
-from argosy.sql.parser.schema.enums_and_extensions import TypeChange
+from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, TypeChange
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.planned import parameter_types, prepare_statement
@@ -81,7 +82,8 @@ def execute_utility(
         context.rules.needs_postgres_version or isinstance(parsed.statement, TypeChange) or creates_non_finite(parsed)
     )
     if is_new or needs_postgres_version(parsed.statement):
-        yield from require_postgres_version(engine)
+        since = EXTENSIONS[parsed.statement.name].since if isinstance(parsed.statement, CreateExtension) else 0
+        yield from require_postgres_version(engine, since)
     if context.rules.ignores_case:
         text = yield from respelled_text(context, parsed.statement, parsed.text)
         parsed = parsed if text == parsed.text else engine.parse(text)

@@ -22,10 +22,11 @@ def creates_non_finite(parsed: CachedStatement) -> bool:
     return any(each.name == _NON_FINITE for each in find_nodes(parsed.statement, ast.Call))
 
 
-def require_postgres_version(engine: EngineResources) -> Coro[None]:
-    """Raise 0A000 unless the cluster has reached the version."""
-    if engine.cluster_version < POSTGRES_VERSION:
+def require_postgres_version(engine: EngineResources, since: int = 0) -> Coro[None]:
+    """Raise 0A000 unless the cluster has reached version 2, and also `since`."""
+    version = max(POSTGRES_VERSION, since)
+    if engine.cluster_version < version:
         engine.cluster_version = yield from fetch_cluster_version(engine.database)
-    if engine.cluster_version < POSTGRES_VERSION:
-        message = f"this statement needs cluster version {POSTGRES_VERSION}, and it is {engine.cluster_version}"
+    if engine.cluster_version < version:
+        message = f"this statement needs cluster version {version}, and it is {engine.cluster_version}"
         raise SqlError("0A000", message, hint="finish the upgrade of all nodes; see `argosy upgrade status`")

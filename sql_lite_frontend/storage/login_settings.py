@@ -1,5 +1,6 @@
 """The stored settings that a PostgreSQL connection reads when it logs in."""
 
+from collections.abc import Container
 from typing import NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
@@ -30,12 +31,15 @@ def read_login_settings(transaction: KvTransaction) -> Coro[LoginSettings]:
     return LoginSettings(switch == POSTGRES_DEFAULTS_ON, pairs)
 
 
-def change_database_setting(transaction: KvTransaction, database_id: int, name: str, value: str | None) -> Coro[None]:
-    """Set one of a database's settings. None resets it, or all of them if `name` is empty. Raises 54000."""
+def change_database_setting(
+    transaction: KvTransaction, database_id: int, name: str, value: str | None, kept: Container[str]
+) -> Coro[None]:
+    """Set one of a database's settings. None resets it, or all but those in `kept` if `name` is empty. Raises 54000."""
     view = transaction.in_keyspace(SQL_SPACE)
     key = (catalog_prefix(database_id) if database_id else b"") + DATABASE_SETTINGS_KEY
     stored = yield from view.get(key)
-    settings = [each for each in (() if stored is None else decode_plain(stored)) if name and each[0] != name]
+    earlier = () if stored is None else decode_plain(stored)
+    settings = [each for each in earlier if (each[0] != name if name else each[0] in kept)]
     settings += [] if value is None else [(name, value)]
     if len(settings) > DATABASE_SETTINGS_MAX:
         raise SqlError("54000", f"a database can have at most {DATABASE_SETTINGS_MAX} settings")

@@ -20,6 +20,7 @@ from argosy.sql.system.objects import (
     CatalogObjects,
     Relation,
 )
+from argosy.txn.activity.messages import SessionInfo, StatementList
 
 
 @dataclass(eq=False, slots=True)
@@ -109,6 +110,14 @@ class SystemContext(ABC):
     @abstractmethod
     def locks(self) -> list[ShownLock]:
         """Return the locks that are held or awaited in the cluster."""
+
+    @abstractmethod
+    def sessions(self) -> Mapping[int, SessionInfo]:
+        """Return the sessions of the cluster that the user may see, by process id."""
+
+    @abstractmethod
+    def statements(self) -> StatementList:
+        """Return the statistics of the cluster's statements."""
 
     @abstractmethod
     def setting(self, name: str) -> str:

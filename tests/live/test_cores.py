@@ -106,6 +106,11 @@ def check_sql_workers(url):
                 wait_for("the wait", lambda: holder.execute(query).fetchall())  # noqa: B023
                 waiter.cancel_safe()
                 assert isinstance(waiting.exception(START_SECONDS_MAX), psycopg.errors.QueryCanceled)
+                waiting = pool.submit(waiter.execute, "SELECT pg_advisory_lock(7)")
+                blocked = "FROM pg_stat_activity WHERE pg_backend_pid() = ANY (pg_blocking_pids(pid))"
+                query = f"SELECT pg_cancel_backend(pid) {blocked}"
+                assert wait_for("the wait", lambda: holder.execute(query).fetchall()) == [(True,)]  # noqa: B023
+                assert isinstance(waiting.exception(START_SECONDS_MAX), psycopg.errors.QueryCanceled)
             finally:
                 holder.execute("SELECT pg_advisory_unlock(7)")
             for each in extra:
@@ -117,7 +122,7 @@ def check_metrics(port):
     assert page.count("# TYPE argosy_replicas ") == 1
     families = {family.name: family.samples for family in text_string_to_metric_families(page)}
     assert {each.labels["store"]: each.value for each in families["argosy_node_id"]} == {"1": 1, "2": 2}
-    for name in ("argosy_replicas", "argosy_disk_free_bytes", "process_resident_memory_bytes"):
+    for name in ("argosy_replicas", "argosy_disk_free_bytes", "process_resident_memory_bytes", "argosy_sql_logins"):
         assert {each.labels["store"] for each in families[name] if each.value} == {"1", "2"}
 
 

@@ -13,13 +13,14 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.access import SetAccessRules
 from argosy.txn.access.follower import RulesFollower
 from argosy.txn.access.rights import Rights
+from argosy.txn.activity.messages import MemberList
 from argosy.txn.leases.requests import GrantLease
 from argosy.txn.protocol.commit_request import ConflictKeyResponse
 from argosy.txn.protocol.replies import Locked, TxnStatusResponse
 from argosy.txn.watch.messages import ChangesResponse, PollResponse
 
 WAIT_SECONDS: Final = 0.5  # how long a request waits for current rules; below the timeout of one attempt
-_FILTERED_REPLIES: Final = frozenset((Locked, TxnStatusResponse, ConflictKeyResponse, PollResponse))
+_FILTERED_REPLIES: Final = frozenset((Locked, TxnStatusResponse, ConflictKeyResponse, PollResponse, MemberList))
 
 
 class NodeAuthority:
@@ -85,6 +86,9 @@ class UserCaller:
             return self._deny_unknown()
         if rights.is_admin or permission == "user":
             return None
+        if permission == "own":
+            is_own = message.user == rights.number
+            return None if is_own else self._deny(f"send {type(message).__name__} for other users")
         access = message.key_access() if permission == "keys" else None
         if access is None:
             return self._deny(f"send {type(message).__name__}, which needs the admin role")
@@ -103,7 +107,8 @@ class UserCaller:
         """Remove from a reply what the user may not know.
 
         That is every key outside its roles, and the ids of other transactions. An id lets its holder decide the
-        transaction's outcome, also for keys that it may not write.
+        transaction's outcome, also for keys that it may not write. A MemberList gains the user's number, which the
+        user needs to ask for its own sessions.
         """
         kind = type(reply)
         if kind not in _FILTERED_REPLIES or not self._authority.follower.rules.enabled:
@@ -118,6 +123,8 @@ class UserCaller:
         if kind is PollResponse:
             answers = [(request_id, self._filter_changes(rights, answer)) for request_id, answer in reply.answers]
             return reply.replace(answers=tuple(answers))
+        if kind is MemberList:
+            return reply.replace(user=rights.number)
         if kind is Locked:
             return Locked(_anonymous(reply.intent))
         if kind is ConflictKeyResponse:

@@ -52,7 +52,7 @@ class Rights:
     """The keys that one user may read and write. Writing includes reading. This does not apply to an admin."""
 
     def __init__(self, user: User) -> None:
-        self.is_admin = user.is_admin
+        self.is_admin, self.number = user.is_admin, user.number
         writable = [span for grant in user.grants if grant.role == "write" for span in _spans_of(grant)]
         self.first_lease_id = user.number << LEASE_OWNER_SHIFT if writable else 0
         if writable:

@@ -14,5 +14,6 @@
 - `retries`: the retry loop of aborted transactions, and its turns on contended keys.
 - `reads`: snapshot timestamps, follower reads, and scans that read ahead.
 - `cluster_version`: the query for the cluster version, which gates new stored bytes.
+- `interception`: wraps a coroutine to see or replace all its requests.
 - `connection`: the I/O-free connection to a cluster.
 """

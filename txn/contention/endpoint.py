@@ -9,6 +9,7 @@ from argosy.node.raftstore.store import Store
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
 from argosy.txn.contention.lock_messages import (
     ListLocks,
+    ListLockWaits,
     LockAndRead,
     LockKeys,
     RenewLocks,
@@ -48,7 +49,7 @@ class LockEndpoint(LeaderObserver):
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """Return the handlers that the node registers, by message class."""
         for_locks = (LockKeys, LockAndRead, UnlockKeys, RenewLocks, TakeOverLocks, ListLocks, ReportWait)
-        return dict.fromkeys((AwaitTurn, EndTurn, GetContendedKeys, *for_locks), self)
+        return dict.fromkeys((AwaitTurn, EndTurn, GetContendedKeys, ListLockWaits, *for_locks), self)
 
     def __call__(self, request: Request) -> Coro[Any]:
         """Serve a request."""

@@ -1,4 +1,4 @@
-"""The passing of locks to a range's new leader (rule N5), and the list of a node's locks."""
+"""The passing of locks to a range's new leader (rule N5), and the lists of a node's locks and waits."""
 
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -8,6 +8,7 @@ from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.ranges.base.keys import count_fitting, key_weight
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.contention.lock_messages import (
+    BLOCKERS_MAX,
     LISTED_LOCKS_MAX,
     LOCK_SECONDS,
     HeldLock,
@@ -15,8 +16,11 @@ from argosy.txn.contention.lock_messages import (
     ListLocks,
     LocksHandedOver,
     LocksListed,
+    LockWaitList,
     TakeOverLocks,
+    lock_kind,
     party_of,
+    process_id_of,
 )
 from argosy.txn.contention.lock_table import LockTable
 from argosy.txn.contention.modes import PREFIX_MODES, TURN
@@ -74,3 +78,16 @@ def list_locks(table: LockTable, message: ListLocks) -> LocksListed:
 
     locks = tuple(islice((each for each in rows() if each.modes != TURN), LISTED_LOCKS_MAX))
     return LocksListed(locks[: count_fitting((each.key for each in locks), LISTED_LOCKS_MAX)])
+
+
+def list_waits(table: LockTable) -> LockWaitList:
+    """Return the waits of PostgreSQL sessions."""
+
+    def waits() -> Iterator[tuple[int, str, tuple[int, ...]]]:
+        for owner in table.owners.values():
+            for each in owner.waiters:
+                if each.modes != TURN and (process_id := process_id_of(owner.id)):
+                    blockers = islice(table.blockers(owner, each.key, each.modes, each.inside), BLOCKERS_MAX)
+                    yield process_id, lock_kind(each.modes), tuple({process_id_of(it.id): None for it in blockers})
+
+    return LockWaitList(tuple(islice(waits(), LISTED_LOCKS_MAX)))

@@ -7,6 +7,7 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import OPERATIONS_VERSION
 from argosy.ranges.base.keys import is_valid_bound
 from argosy.txn.contention.messages import POLL_SECONDS
 from argosy.txn.contention.modes import KEY_MODES, PREFIX_MODES
@@ -25,6 +26,16 @@ def party_of(owner_id: bytes) -> bytes:
     """Return the public name of an owner's session: its process id and a digest. The id itself would release locks."""
     digest = blake2b(owner_id[:SESSION_BYTES], digest_size=PARTY_BYTES - PROCESS_ID_BYTES).digest()
     return owner_id[:PROCESS_ID_BYTES] + digest
+
+
+def process_id_of(party: bytes) -> int:
+    """Return the process id of a party or an owner, which is 0 unless it is a PostgreSQL connection."""
+    return int.from_bytes(party[:PROCESS_ID_BYTES], "big")
+
+
+def lock_kind(modes: int) -> str:
+    """Return PostgreSQL's name for what a lock with these modes covers."""
+    return "relation" if modes & PREFIX_MODES else "tuple"
 
 
 def prefix_span_end(prefix: bytes) -> bytes:
@@ -227,6 +238,20 @@ class LocksListed(Message, frozen=True, tag=Tag.LOCKS_LISTED):
 
     locks: tuple[ListedLock, ...]
     since: ClassVar[int] = LOCKS_VERSION
+
+
+class ListLockWaits(ServiceRequest, Message, frozen=True, tag=Tag.LIST_LOCK_WAITS):
+    """A query for the PostgreSQL sessions that wait for a lock on the receiving node. The reply is LockWaitList."""
+
+    permission: ClassVar[Permission] = "user"
+    since: ClassVar[int] = OPERATIONS_VERSION
+
+
+class LockWaitList(Message, frozen=True, tag=Tag.LOCK_WAIT_LIST):
+    """The process id of each waiter, the `lock_kind` of its lock, and the process ids of its blockers."""
+
+    waits: tuple[tuple[int, str, tuple[int, ...]], ...]
+    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class ReportWait(ServiceRequest, Message, frozen=True, tag=Tag.REPORT_WAIT):

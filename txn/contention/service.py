@@ -19,6 +19,7 @@ from argosy.txn.contention.lock_messages import (
     Deadlocked,
     KeysLocked,
     ListLocks,
+    ListLockWaits,
     LockAndRead,
     LockBlocked,
     LockedAndRead,
@@ -102,6 +103,8 @@ class LockService:
             return self._report_wait(request, message)
         if isinstance(message, ListLocks):
             return handover.list_locks(table, message)
+        if isinstance(message, ListLockWaits):
+            return handover.list_waits(table)
         assert isinstance(message, GetContendedKeys), f"unexpected request for the lock service: {message!r}"
         lengths = {each.key: len(table.queues[each.key].waiters) for each in self.waiting if not each.signal.is_set}
         return ContendedKeysResponse(self.ranking.top(message.limit, now, lengths))

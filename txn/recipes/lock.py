@@ -44,6 +44,10 @@ class Sharing(NamedTuple):
         return not (self.is_shared and other.is_shared) and not (self.party and self.party == other.party)
 
 
+def _values(view: SpanView, keys: list[bytes]) -> list[bytes]:
+    return [view.rows[key][0][ENTRY_HEADER.size :] for key in keys]
+
+
 class Contender:
     """One attempt to acquire one of `permits` places, and the time for which the place is then held.
 
@@ -52,6 +56,7 @@ class Contender:
 
     Before `acquire`, a caller may replace `waits_for`, which tells from its value whether an older entry counts. It may
     also set `on_wait`, which gets the values of all such entries twice a second, and can end the wait by raising.
+    `on_blocked` gets those values before each part of the wait.
     """
 
     def __init__(
@@ -68,6 +73,7 @@ class Contender:
         self.token = 0
         self.waits_for: Callable[[bytes], bool] = lambda value: True
         self.on_wait: Callable[[list[bytes]], Coro[None]] | None = None
+        self.on_blocked: Callable[[list[bytes]], None] | None = None
         self._router = database.router
         self._permits = permits
         self._value = check_entry_value(value, "a candidate's value is")
@@ -133,6 +139,8 @@ class Contender:
         while len(ahead) >= self._permits:
             if deadline.passed:
                 return
+            if self.on_blocked is not None:
+                self.on_blocked(_values(view, ahead))
             # Only its predecessor concerns the waiter for a lock, so a release wakes one waiter.
             predecessor = ahead[-1] if self._permits == 1 else None
             wait = (
@@ -142,7 +150,7 @@ class Contender:
             )
             changed = yield from view.follow(wait, predecessor)
             if self.on_wait is not None and not changed:
-                yield from self.on_wait([view.rows[key][0][ENTRY_HEADER.size :] for key in self._keys_ahead(view)])
+                yield from self.on_wait(_values(view, self._keys_ahead(view)))
             ahead = self._keys_ahead(view)
             if self.entry.lease_remaining() <= 0 or (changed and predecessor is not None and ahead):
                 yield from view.narrow([*ahead, self.entry.key], deadline)

@@ -7,6 +7,7 @@
 - `channel`: a client's socket with optional TLS, for the protocols that avoid tasks.
 - `server`: an HTTP server with limits and TLS.
 - `asgi`: simple requests and responses, and an application that routes them.
+- `questions`: answers the requests for a gateway's sessions and metrics, which its node passes on.
 - `workers`: the files that the SQL workers of a machine share.
 - `shared`: a query whose result many requests share.
 """

@@ -10,6 +10,7 @@
 - `watches`: the Watch stream.
 - `cluster`: the members with their URLs, the status, and health.
 - `health`: `/health`, `/livez` and `/readyz`.
+- `meter`: the counts and latencies of calls.
 - `accounts`: certificates, passwords and tokens.
 - `convert`: between protobuf messages and the structs of `txn/etcd/model.py`.
 - `schema`: the protobuf messages.

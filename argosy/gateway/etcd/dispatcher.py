@@ -22,6 +22,7 @@ from argosy.gateway.etcd.context import (
     take_request,
 )
 from argosy.gateway.etcd.long_ranges import is_long_range
+from argosy.gateway.etcd.meter import UNKNOWN_METHOD, CallMeter
 from argosy.gateway.etcd.methods import GRPC_METHODS, JSON_METHODS, LONG_RANGE, Method, unimplemented_text
 from argosy.gateway.etcd.streams import NO_LEADER
 from argosy.gateway.etcd.unary import reads_many_keys
@@ -32,6 +33,7 @@ from argosy.gateway.rpc.json_calls import JsonCall
 from argosy.gateway.rpc.status import Code, RpcError
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
+from argosy.txn.activity.messages import GatewayMetrics
 from argosy.txn.protocol.errors import ArgosyError
 
 CALLS_MAX: Final = 20_000  # applies to the open calls, and separately to those whose work has not ended
@@ -46,7 +48,9 @@ class Dispatcher:
 
     def __init__(self, services: Services, nursery: trio.Nursery) -> None:
         self._services, self._nursery = services, nursery
+        self.meter = CallMeter()
         self._budget = BufferBudget()
+        self._starts: dict[Call, tuple[str, float | None]] = {}  # the arguments for the meter
         self._calls: dict[Call, CallContext | None] = {}
         self._running = self._running_bytes = self._large_reads = 0
         self._waiting_reads: deque[tuple[Call, Coro[Any]]] = deque()
@@ -59,7 +63,15 @@ class Dispatcher:
         """Start a JSON call. `path` has no query."""
         self._open(JsonCall(exchange, peer, self._budget), JSON_METHODS.get(path))
 
+    def metrics(self) -> GatewayMetrics:
+        """Return the values for /metrics."""
+        buffered = self._budget.total + self._running_bytes + self._services.held_bytes
+        gauges = {"etcd_open_calls": len(self._calls), "etcd_watches": self._services.watches}
+        return self.meter.metrics(gauges | {"etcd_memory_bytes": buffered})
+
     def _open(self, call: Call, method: Method | None) -> None:
+        is_timed = method is not None and not method.many_responses
+        self._starts[call] = UNKNOWN_METHOD if method is None else method.path, self.meter.now() if is_timed else None
         headers = call.exchange.headers
         try:
             if method is None:
@@ -77,8 +89,8 @@ class Dispatcher:
             else:
                 call.on_change = partial(self._on_input, method)
         except Exception as error:
-            self._calls.pop(call, None)
             call.finish(_status_of(error))
+            self._on_change(call)
 
     def _on_input(self, method: Method, call: Call) -> None:
         """Start a call once its only request has arrived."""
@@ -95,6 +107,8 @@ class Dispatcher:
 
     def _on_change(self, call: Call) -> None:
         context = self._calls.pop(call, None) if call.is_finished else self._calls.get(call)
+        if call.is_finished and (start := self._starts.pop(call, None)) is not None:
+            self.meter.record(start[0], call.code, start[1])
         if context is not None:
             context.on_change()
 

@@ -9,6 +9,7 @@ import trio
 from argosy.gateway.base.certificate import ServerCertificate
 from argosy.gateway.base.containment import contained, restarting
 from argosy.gateway.base.context import Gateway
+from argosy.gateway.base.questions import answer_questions
 from argosy.gateway.etcd.accounts import Accounts
 from argosy.gateway.etcd.cluster import VERSION, Cluster
 from argosy.gateway.etcd.context import Services
@@ -81,6 +82,14 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
     certificate = None if config.tls_dir is None else ServerCertificate(config.tls_dir, ALPN_PROTOCOLS, clients=True)
     async with trio.open_nursery() as nursery:
         routes = _Routes(services, nursery)
-        for task in (services.cluster.publish, services.cluster.monitor_leader, routes.dispatcher.sweep):
+        report_metrics = partial(answer_questions, gateway, "etcd", lambda _: routes.dispatcher.metrics())
+        for task in (
+            services.cluster.publish,
+            services.cluster.monitor_leader,
+            routes.dispatcher.sweep,
+            report_metrics,
+        ):
             nursery.start_soon(restarting, gateway.log, task)
-        await serve_rpc(listener, gateway.connection, certificate, routes.on_request)
+        await serve_rpc(
+            listener, gateway.connection, certificate, routes.on_request, routes.dispatcher.meter.count_connections
+        )

@@ -17,13 +17,18 @@ from argosy.gateway.base.asgi import Request, Response
 from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.shared import SharedQuery
+from argosy.gateway.http.gateway_metrics import GATEWAY_METRICS
 from argosy.node.base.errors import NodeError
+from argosy.node.protocol.messages import Refused
 from argosy.node.storage.disk.data_dir import store_directories, stored_identity
 from argosy.node.transport.certificates import read_certificates
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
+from argosy.runtime.monitoring.activity import PROTOCOLS
 from argosy.runtime.monitoring.messages import BUCKET_SECONDS, Buckets, GetNodeMetrics, NodeMetricsResponse
+from argosy.txn.activity.messages import GatewayMetrics, GatewayName, GetGatewayMetrics
 
 ALERT_RULES: Final = Path(__file__).with_name("alerts.yml")
+DASHBOARD: Final = Path(__file__).with_name("grafana.json")
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 SCRAPE_TIMEOUT_SECONDS: Final = 3.0
 MACHINE_TIMEOUT_SECONDS: Final = 1.0
@@ -103,7 +108,10 @@ class MetricsPage:
             self._gateway.database.router.range_cache.update_addresses(addresses)
         async with trio.open_nursery() as nursery:
             for number, store in self._stores.items():
-                nursery.start_soon(self._scrape_store, store, by_store.setdefault(number, []))
+                families = by_store.setdefault(number, [])
+                nursery.start_soon(self._scrape_store, store, families)
+                for protocol in PROTOCOLS:
+                    nursery.start_soon(self._scrape_gateway, store.node, protocol, families)
         registry = CollectorRegistry()
         registry.register(_Families(_merged(by_store)))
         return generate_latest(registry)
@@ -116,6 +124,41 @@ class MetricsPage:
         families += ProcessCollector(pid=lambda: store.pid, registry=CollectorRegistry()).collect()
         if is_up:
             families += node_families(reply)
+
+    async def _scrape_gateway(self, node: int, protocol: GatewayName, families: list[Metric]) -> None:
+        reply = await self._gateway.ask_node(node, GetGatewayMetrics(protocol), SCRAPE_TIMEOUT_SECONDS)
+        if isinstance(reply, GatewayMetrics | Refused):
+            text = "Whether the gateway for a protocol has answered this scrape."
+            up = GaugeMetricFamily("argosy_gateway_up", text, labels=["protocol"])
+            up.add_metric([protocol], isinstance(reply, GatewayMetrics))
+            families.append(up)
+        if isinstance(reply, GatewayMetrics):
+            families += (*_gateway_families(reply), *_process_families(protocol, reply.os_pid))
+
+
+def _gateway_families(reply: GatewayMetrics) -> Iterator[Metric]:
+    """Yield a family for each sample in a gateway's reply. `_merged` joins those of one name."""
+    for name, values, value in reply.samples:
+        kind, text, labels = GATEWAY_METRICS[name]
+        family = (CounterMetricFamily if kind == "counter" else GaugeMetricFamily)(
+            f"argosy_{name}", text, labels=labels
+        )
+        family.add_metric(values, value)
+        yield family
+    for name, values, buckets in reply.histograms:
+        histogram = HistogramMetricFamily(
+            f"argosy_{name}", GATEWAY_METRICS[name].text, labels=GATEWAY_METRICS[name].labels
+        )
+        _add_buckets(histogram, list(values), buckets)
+        yield histogram
+
+
+def _process_families(protocol: str, pid: int) -> Iterator[Metric]:
+    """Yield the memory and the CPU time of a gateway's process."""
+    for family in ProcessCollector("argosy_gateway", lambda: pid, registry=CollectorRegistry()).collect():
+        if family.name.endswith(("resident_memory_bytes", "cpu_seconds")):
+            family.samples = [each._replace(labels={"protocol": protocol}) for each in family.samples]
+            yield family
 
 
 def _merged(by_store: dict[int, list[Metric]]) -> list[Metric]:

@@ -1,4 +1,4 @@
-"""The routes of `argosy start --http`. Only the console shows keys, so only the console needs a login."""
+"""The routes of `argosy start --http`. Only the console shows keys and statements, so only it needs a login."""
 
 import socket
 from contextlib import suppress
@@ -12,10 +12,11 @@ from argosy.gateway.base.asgi import Handler, route
 from argosy.gateway.base.containment import restarting
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.server import serve_application
+from argosy.gateway.http.console.activity import activity_query
 from argosy.gateway.http.console.feed import ConsoleFeed
 from argosy.gateway.http.console.pages import console_handlers, static_file
 from argosy.gateway.http.health import HealthCheck
-from argosy.gateway.http.metrics import ALERT_RULES, MetricsPage
+from argosy.gateway.http.metrics import ALERT_RULES, DASHBOARD, MetricsPage
 from argosy.node.transport.address import is_loopback
 from argosy.txn.protocol.errors import Unavailable
 
@@ -23,12 +24,14 @@ from argosy.txn.protocol.errors import Unavailable
 async def serve(gateway: Gateway, listener: socket.socket) -> None:
     """Serve until cancelled."""
     config, logins, feed = gateway.config, Logins(gateway), ConsoleFeed(gateway)
+    console = console_handlers(feed, activity_query(gateway))
     handlers: dict[str, Handler] = {
         "/health/live": HealthCheck(gateway, readiness=False),
         "/health/ready": HealthCheck(gateway, readiness=True),
         "/metrics": MetricsPage(gateway),
         "/alerts.yml": static_file(ALERT_RULES),
-        **{path: require_login(logins, handler) for path, handler in console_handlers(feed).items()},
+        "/grafana.json": static_file(DASHBOARD),
+        **{path: require_login(logins, handler) for path, handler in console.items()},
     }
     is_private = config.tls_dir is None and not config.insecure and is_loopback(listener.getsockname()[0])
     local_names = {host.lower() for host in config.hosts} if is_private else None

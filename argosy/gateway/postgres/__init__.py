@@ -13,6 +13,7 @@ The drivers, under trio:
 The logic, without I/O:
 
 - `backend`: the state of a connection. It answers messages, and repeats them after a conflict.
+- `activity`: the sessions' states, the statistics of their statements, and the log of slow ones.
 - `databases`: the database and the stored settings that a login gets.
 - `formats`: the parameters and rows of a statement, as text or binary.
 - `scram`: the server's side of SCRAM-SHA-256.

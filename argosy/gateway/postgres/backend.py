@@ -12,6 +12,7 @@ from typing import Any, Final, Protocol
 from argosy.gateway.postgres import backend_messages as out
 from argosy.gateway.postgres import framing
 from argosy.gateway.postgres import frontend_messages as frontend
+from argosy.gateway.postgres.activity.tracker import Tracker
 from argosy.gateway.postgres.formats import CopyOutput, Formats, RowFormat, expand_codes
 from argosy.gateway.postgres.framing import Message, MessageQueue
 from argosy.node.base.coroutine import Coro, Sleep
@@ -61,10 +62,11 @@ class Backend:
     3. Once `is_closed` is set, the driver ends the connection.
     """
 
-    def __init__(self, session: PostgresSession, link: Link) -> None:
+    def __init__(self, session: PostgresSession, link: Link, tracker: Tracker) -> None:
         self.input = MessageQueue()
         self.is_ready = self.is_closed = False
         self._session, self._link, self._formats = session, link, Formats(session)
+        self._tracker = tracker
         self._output = bytearray()
         self._must_flush = False
         self._steps: deque[Message] = deque()  # They come before `input`.
@@ -102,6 +104,7 @@ class Backend:
     def farewell(self, error: SqlError) -> bytearray:
         """Close the backend, and return the last messages, which tell the client why."""
         self.is_closed = True
+        self._tracker.fail(error)
         return self._take_output() + out.error_response(error, "FATAL", self._formats.encoding)
 
     @property
@@ -175,6 +178,7 @@ class Backend:
             raise body
         if kind in _WORKING and session.mark():
             self._replay, self._replay_position, self._replay_bytes = [], len(self._output), 0
+            self._tracker.mark()
         if self._replay is not None and kind != framing.QUERY:
             self._replay.append(step)
             self._replay_bytes += len(body[0].text if kind == _STATEMENT else body)
@@ -217,6 +221,7 @@ class Backend:
             self._output += out.parameter_status(changed, formats.encoding)
         self._output += out.READY_FOR_QUERY[session.status]
         self._must_flush = self.is_ready = True
+        self._tracker.idle()
 
     def _recover(self, raised: Exception) -> Coro[None]:
         """Repeat the transaction after a conflict if that is possible, and otherwise report the error."""
@@ -226,6 +231,7 @@ class Backend:
                 del self._output[self._replay_position :]
                 self._steps.extendleft(reversed(replay))
                 self._replay, self._replay_bytes = [], 0
+                self._tracker.repeat()
                 return
         except Exception as later:
             error = self._to_sql_error(later)
@@ -247,6 +253,7 @@ class Backend:
     def _report(self, error: SqlError) -> None:
         """Send an error, and skip the rest of the Query, or everything before the next Sync."""
         kind, steps = self._running, self._steps
+        self._tracker.fail(error)
         self._session.fail()
         self._write_notices()
         self._output += out.error_response(error, encoding=self._formats.encoding)
@@ -270,6 +277,7 @@ class Backend:
 
     def _query(self, body: bytes) -> Coro[None]:
         text = self._text(frontend.read_string(body))
+        self._tracker.begin(text)
         if len(text) > LONG_TEXT_CHARS:
             yield from self._session.parse_ahead(text, self._link.run_in_thread)
         statements = self._session.parse(text)
@@ -303,6 +311,7 @@ class Backend:
     def _parse(self, body: bytes) -> Coro[None]:
         name, data, type_oids = frontend.read_parse(body)
         text = self._text(data)
+        self._tracker.begin(text)
         if len(text) > LONG_TEXT_CHARS:
             yield from self._session.parse_ahead(text, self._link.run_in_thread)
         yield from self._session.prepare(self._text(name), text, type_oids)
@@ -331,7 +340,9 @@ class Backend:
         name, limit = frontend.read_execute(body)
         following = self._steps or self.input.messages
         is_last = bool(following) and following[0][0] == framing.SYNC
-        return self._run_portal(self._session.portal(self._text(name)), limit, is_last, is_simple=False)
+        portal = self._session.portal(self._text(name))
+        self._tracker.begin(portal.prepared.parsed.text)
+        return self._run_portal(portal, limit, is_last, is_simple=False)
 
     def _close(self, body: bytes) -> None:
         is_portal, name = frontend.read_target(body)
@@ -352,6 +363,7 @@ class Backend:
             self._output += out.EMPTY_QUERY
             return
         session = self._session
+        self._tracker.start(portal)
         # A write must not commit by itself if its result may turn out to have no form in the client's encoding.
         may_fail_later = self._formats.encoding.codec != UTF8.codec and portal.command in _DATA_COMMANDS
         rows = yield from session.execute(portal, limit, is_last and not may_fail_later)
@@ -371,6 +383,7 @@ class Backend:
             self._output += copy_output.end()
         if not portal.done:
             self._output += out.PORTAL_SUSPENDED
+            self._tracker.finish(portal, count)
             return
         if is_simple and is_last and session.needs_sync:  # A client takes the last tag to mean that all is committed.
             yield from session.sync()
@@ -396,6 +409,7 @@ class Backend:
         if self._session.notices:
             self._write_notices()
         self._output += out.command_complete(portal.tag(count))
+        self._tracker.finish(portal, count)
 
     # -- COPY --------------------------------------------------------------------------------------------------------
 

@@ -16,14 +16,18 @@ from argosy.gateway.base.channel import Channel, Disconnected
 from argosy.gateway.base.containment import contained, log_internal_error
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.log import origin_of
+from argosy.gateway.postgres.activity.monitor import Monitor
+from argosy.gateway.postgres.activity.tracker import Tracker
 from argosy.gateway.postgres.backend import Backend
 from argosy.gateway.postgres.login import Client
 from argosy.gateway.postgres.preemption import Preemption
 from argosy.gateway.postgres.threads import Threads, set_signal
+from argosy.node.base.clock import Clock, wall_time
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.session import PostgresSession
 from argosy.txn.access.acting import act_as
+from argosy.txn.activity.messages import SessionInfo
 
 READ_AHEAD_BYTES: Final = 256 << 10  # With this much input unanswered, the connection is not read.
 INPUT_BYTES_MAX: Final = 256 << 20  # With this much input in all connections, large messages are refused.
@@ -41,10 +45,12 @@ class Shared:
     logins: Logins
     input_bytes: int = 0
     threads: Threads = field(init=False)
+    monitor: Monitor = field(init=False)
     preemption: Preemption = field(default_factory=Preemption)
 
     def __post_init__(self) -> None:
         self.threads = Threads(self.gateway.runner)
+        self.monitor = Monitor(self.gateway.config.node, self.gateway.log, Clock().now, wall_time)
 
     def log_internal_error(self, error: Exception) -> None:
         """Log an error without its message. A statement that is too large for the gateway is not its fault."""
@@ -58,10 +64,11 @@ class Connection:
     """A client with its session. It is the `Link` of its backend. `key` authorizes a CancelRequest."""
 
     def __init__(self, shared: Shared, channel: Channel, client: Client, session: PostgresSession, key: bytes) -> None:
-        self.key = key
+        self.key, self.user = key, session.backend.user_number
         self.log_internal_error, self.run_in_thread = shared.log_internal_error, shared.threads.run
         self._shared, self._channel, self._client, self._session = shared, channel, client, session
-        self._backend = Backend(session, self)
+        self._tracker = Tracker(shared.monitor, session)
+        self._backend = Backend(session, self, self._tracker)
         self._nursery: trio.Nursery | None = None  # It is set while the client is served.
         self._worker: Coro[None] | None = None  # the coroutine that runs the backend
         self._progress: trio.Event | None = None  # A waiting task sets it up, and the worker sets it.
@@ -108,6 +115,11 @@ class Connection:
         if self._backend.interrupt(SqlError("57014", f"canceling statement due to {reason}")):
             self._stop_worker()
             self._start_worker()
+
+    def describe(self, normalized: bool) -> SessionInfo:
+        """Return the session's present state."""
+        event = "ClientRead" if self._worker is None else "" if self._drained is None else "ClientWrite"
+        return self._tracker.describe(event, normalized)
 
     def check_access(self) -> None:
         """End the connection if the access rules no longer admit its client."""
@@ -199,7 +211,7 @@ class Connection:
 
     def _work(self) -> Coro[None]:
         try:
-            yield from self._shared.preemption.wrap(self._backend.process())
+            yield from self._shared.preemption.wrap(self._backend.process(), self._tracker.observe)
             self._start_idle_timer()
         except Exception as error:
             self.fail(error)

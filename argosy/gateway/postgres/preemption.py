@@ -13,7 +13,7 @@ changes nothing that statements share, so other statements cannot tell this paus
 
 import signal
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
 from typing import Final
@@ -107,8 +107,11 @@ class Preemption:
             if paused:
                 next(iter(paused)).set()
 
-    def wrap(self, coroutine: Coro[None]) -> Coro[None]:
-        """Run a coroutine, and yield an extra Sleep whenever it is suspended. Closing the result closes it too."""
+    def wrap(self, coroutine: Coro[None], observe: Callable[[object], object]) -> Coro[None]:
+        """Run a coroutine, and yield an extra Sleep whenever it is suspended. Closing the result closes it too.
+
+        Each instruction passes through `observe`.
+        """
         carrier: greenlet | None = None  # It is set while a step is suspended.
         value: object = None
         error: BaseException | None = None
@@ -125,6 +128,7 @@ class Preemption:
                     return
                 if isinstance(outcome, Exception):
                     raise outcome
+                outcome = observe(outcome)
                 try:
                     if type(outcome) is Sleep and not outcome.seconds:
                         yield from self._wait_for_turn()

@@ -15,6 +15,7 @@ from argosy.gateway.base.certificate import ServerCertificate
 from argosy.gateway.base.channel import Channel, Disconnected, accept
 from argosy.gateway.base.containment import contained, restarting
 from argosy.gateway.base.context import Gateway
+from argosy.gateway.base.questions import answer_questions
 from argosy.gateway.postgres.backend_messages import error_response
 from argosy.gateway.postgres.connection import CONNECTION, Connection, Shared
 from argosy.gateway.postgres.databases import Databases
@@ -32,7 +33,20 @@ from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.settings.definitions import CONNECTIONS_MAX
-from argosy.txn.protocol.errors import Unavailable
+from argosy.txn.activity.client import find_gateways
+from argosy.txn.activity.messages import (
+    Answer,
+    ListSessions,
+    ListStatements,
+    Question,
+    ResetStatements,
+    SessionList,
+    SessionSignalled,
+    SignalOutcome,
+    SignalOwnSession,
+    SignalSession,
+)
+from argosy.txn.protocol.errors import ClusterTooOld, Unavailable
 
 STARTING_MAX: Final = 1_000  # With this many connections not logged in, a new one displaces the oldest.
 STARTUP_SECONDS: Final = 20.0
@@ -49,6 +63,7 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
         nursery.start_soon(restarting, gateway.log, server.follow_access_rules)
         nursery.start_soon(restarting, gateway.log, server.share_resources)
         nursery.start_soon(restarting, gateway.log, partial(server.siblings.receive_cancels, server.cancel))
+        nursery.start_soon(restarting, gateway.log, partial(answer_questions, gateway, "pg", server.answer))
         while True:
             await trio.lowlevel.wait_readable(listener)
             await server.siblings.defer_to_idler()
@@ -110,14 +125,14 @@ class _Server:
             try:
                 client = await self._log_in(channel)
                 if isinstance(client, CancelRequest):
-                    self.cancel(client.key)
                     with trio.move_on_after(STARTUP_SECONDS):
-                        await self.siblings.forward_cancel(client.key)
+                        await self._route_cancel(client.key)
                 else:
                     await self._serve_client(channel, client)
             except Disconnected:
                 pass
             except SqlError as error:
+                self._shared.monitor.errors[error.state[:2]] += 1
                 channel.write(error_response(error, "FATAL"))
             except Exception as error:
                 self._shared.log_internal_error(error)
@@ -137,11 +152,51 @@ class _Server:
                 self._starting.pop(scope, None)
         raise Disconnected
 
-    def cancel(self, key: bytes) -> None:
-        """Cancel the statement of the connection with this key, if this worker has it."""
+    def cancel(self, key: bytes) -> bool:
+        """Cancel the statement of the connection with this key. Returns whether this worker has that connection."""
         connection = self._connections.get(key[:PID_BYTES])
-        if connection is not None and hmac.compare_digest(connection.key, key):
+        if connection is None or not hmac.compare_digest(connection.key, key):
+            return False
+        connection.cancel()
+        return True
+
+    async def _route_cancel(self, key: bytes) -> None:
+        """Carry out a CancelRequest, which a load balancer may have sent to any node."""
+        if self.cancel(key) or await self.siblings.forward_cancel(key) or len(key) != KEY_BYTES:
+            return
+        gateway = self._shared.gateway
+        with suppress(ClusterTooOld, Unavailable):
+            gateways = await gateway.run(find_gateways(gateway.database.router))
+            await gateway.run(gateways.signal(int.from_bytes(key[:PID_BYTES]), False, key[PID_BYTES:]))
+
+    def answer(self, question: Question) -> Answer:
+        """Answer a request that the node has passed on. A node has checked that its sender may name its `user`."""
+        monitor, connections = self._shared.monitor, self._connections.values()
+        match question:
+            case ListSessions(user, normalized):
+                return SessionList(tuple([each.describe(normalized) for each in connections if user in (0, each.user)]))
+            case SignalSession():
+                return SessionSignalled(self._signal(question))
+            case ListStatements(user):
+                return monitor.statements.listing(user)
+            case ResetStatements():
+                monitor.statements.reset(question, wall_time())
+                return None
+        return monitor.metrics([each.describe(True) for each in connections], self._workspace.pool)
+
+    def _signal(self, request: SignalSession) -> SignalOutcome:
+        connection = self._connections.get(request.process_id.to_bytes(PID_BYTES))
+        if connection is None:
+            return "missing"
+        if isinstance(request, SignalOwnSession):
+            has_key = hmac.compare_digest(connection.key[PID_BYTES:], request.secret)
+            if not (request.user == connection.user if request.user else has_key):
+                return "denied"
+        if request.terminate:
+            connection.terminate(SqlError("57P01", "terminating connection due to administrator command"))
+        else:
             connection.cancel()
+        return "signalled"
 
     async def _serve_client(self, channel: Channel, client: Client) -> None:
         gateway = self._shared.gateway
@@ -174,11 +229,11 @@ class _Server:
         if user is None:
             return Backend(roles=roles)
         role = _role_of(user, logins.latest_rules)
-        return Backend(is_admin=role.is_admin, can_write=role.can_write, roles=roles)
+        return Backend(user_number=user.number, is_admin=role.is_admin, can_write=role.can_write, roles=roles)
 
     def _new_pid(self) -> bytes:
         while True:
-            pid = self.siblings.random_pid()
+            pid = self.siblings.random_pid(self._shared.gateway.config.node)
             if pid not in self._connections:
                 return pid
 

@@ -1,7 +1,7 @@
 """The cooperation of the SQL workers that share a port under `argosy start --cores`.
 
 A backend's process id, modulo the number of workers, is the position of its worker. Any worker can therefore route a
-cancel request, and no two connections of a machine have the same id.
+cancel request without the help of a node.
 """
 
 import os
@@ -13,6 +13,7 @@ from typing import Final
 import trio
 
 from argosy.gateway.base.workers import ABSENT, WorkerSlot
+from argosy.txn.activity.messages import IDS_PER_NODE, first_process_id
 
 PID_BYTES: Final = 4
 KEY_BYTES: Final = 8  # the process id and a secret
@@ -41,20 +42,22 @@ class Siblings:
                 return
             await trio.sleep(DEFER_SECONDS)
 
-    def random_pid(self) -> bytes:
-        """Return a positive process id of this worker. It is random, so that those of different machines differ too."""
-        multiple = 1 + int.from_bytes(os.urandom(PID_BYTES)) % ((1 << 31) // self.count - 1)
+    def random_pid(self, node: int) -> bytes:
+        """Return a positive process id of this worker, among those of its node."""
+        offset = int.from_bytes(os.urandom(PID_BYTES)) % (IDS_PER_NODE // self.count - 2)
+        multiple = first_process_id(node) // self.count + 1 + offset
         return (multiple * self.count + self._position).to_bytes(PID_BYTES)
 
-    async def forward_cancel(self, key: bytes) -> None:
-        """Pass a cancel request to its worker if that is another one, and wait until it has been carried out.
+    async def forward_cancel(self, key: bytes) -> bool:
+        """Pass a cancel request to its worker if that is another one. Returns whether that has carried it out.
 
         The client goes on when its request's connection closes, so a late cancel could hit its next statement. The
-        request therefore carries one end of a socket pair, which the other worker closes when it is done.
+        request therefore carries one end of a socket pair, which the other worker closes when it is done. It first
+        writes a byte if it has the connection.
         """
         owner = int.from_bytes(key[:PID_BYTES]) % self.count
         if self._slot is None or owner == self._position or self._slot.counts()[owner] == ABSENT:
-            return
+            return False
         with suppress(OSError), socket.socket(fileno=os.dup(self._slot.senders[owner])) as sender:
             sender.setblocking(False)  # If the mailbox is full, the request is dropped.
             done, receipt = socket.socketpair()
@@ -62,8 +65,10 @@ class Siblings:
                 with receipt:
                     socket.send_fds(sender, [key[: KEY_BYTES + 1]], [receipt.fileno()])
                 await trio.lowlevel.wait_readable(done)
+                return bool(done.recv(1))
+        return False
 
-    async def receive_cancels(self, cancel: Callable[[bytes], None]) -> None:
+    async def receive_cancels(self, cancel: Callable[[bytes], bool]) -> None:
         """Carry out the requests from other workers, until cancelled."""
         if self._slot is None:
             await trio.sleep_forever()
@@ -71,10 +76,11 @@ class Siblings:
             mailbox.setblocking(False)
             while True:
                 await trio.lowlevel.wait_readable(mailbox)
-                with suppress(BlockingIOError):
+                with suppress(BlockingIOError, ConnectionError):
                     key, receipts, _, _ = socket.recv_fds(mailbox, KEY_BYTES + 1, 1)
                     try:
-                        cancel(key)
+                        if cancel(key) and receipts:
+                            os.write(receipts[0], b".")
                     finally:
                         for receipt in receipts:
                             os.close(receipt)

@@ -51,6 +51,7 @@ class Call(Receiver, ABC):
 
     `on_change` is called when a request may be ready, when the responses have drained, and when the call finishes.
     With `many_requests` or `many_responses`, that direction is a stream. `deadline` is on the caller's clock.
+    `code` is the status with which the call has finished.
     """
 
     def __init__(self, exchange: Exchange, peer: Peer, budget: BufferBudget) -> None:
@@ -59,6 +60,7 @@ class Call(Receiver, ABC):
         self.many_requests = self.many_responses = False
         self.requests_ended = self.is_finished = self.has_responded = False
         self.deadline = inf
+        self.code: int = Code.CANCELLED
         self.request_bytes = 0  # the size of the last request
         self._input = bytearray()
         self._budget = budget
@@ -88,7 +90,7 @@ class Call(Receiver, ABC):
     def finish(self, error: RpcError | None = None) -> None:
         """End the call after the responses that it has sent. If the status cannot be sent, the call is aborted."""
         if not self.is_finished:
-            self.is_finished = True
+            self.is_finished, self.code = True, Code.OK if error is None else error.code
             self._input.clear()
             try:
                 self._end(error)

@@ -161,14 +161,19 @@ class _Server:
             for client in clients:
                 client.flush()
 
-    async def serve_connection(self, accepted: socket.socket, host: str) -> None:
+    async def serve_connection(
+        self, accepted: socket.socket, host: str, count_connections: Callable[[int], None]
+    ) -> None:
         """Serve one connection to its end. No error of it reaches the others."""
+        count_connections(1)
         try:
             with accepted, closing(Channel(accepted, host)) as channel:
                 _keep_alive(accepted)
                 await self._serve_channel(channel)
         except Exception as error:
             _log_unexpected(error)
+        finally:
+            count_connections(-1)
 
     async def _serve_channel(self, channel: Channel) -> None:
         """At the limit, a new connection displaces the oldest idle one, or else is closed."""
@@ -189,9 +194,13 @@ class _Server:
 
 
 async def serve_rpc(
-    listener: socket.socket, poller: NodeConnection, certificate: ServerCertificate | None, on_request: OnRequest
+    listener: socket.socket,
+    poller: NodeConnection,
+    certificate: ServerCertificate | None,
+    on_request: OnRequest,
+    count_connections: Callable[[int], None] = lambda change: None,
 ) -> None:
-    """Serve until cancelled."""
+    """Serve until cancelled. `count_connections` gets 1 for each new connection, and -1 at its end."""
     server = _Server(poller, certificate, on_request)
     listener.setblocking(False)
     async with trio.open_nursery() as nursery:
@@ -199,4 +208,4 @@ async def serve_rpc(
         while True:
             await trio.lowlevel.wait_readable(listener)
             if (accepted := await accept(listener)) is not None:
-                nursery.start_soon(server.serve_connection, *accepted)
+                nursery.start_soon(server.serve_connection, *accepted, count_connections)

@@ -5,9 +5,10 @@ from typing import Final
 
 
 class Code(IntEnum):
-    """The status codes that this server sends."""
+    """The status codes that this server sends, and that of a call which its client has abandoned."""
 
     OK = 0
+    CANCELLED = 1
     UNKNOWN = 2
     INVALID_ARGUMENT = 3
     DEADLINE_EXCEEDED = 4

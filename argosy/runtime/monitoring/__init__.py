@@ -4,4 +4,5 @@
 - `endpoint`: the handler that every node registers, and the node's recent events.
 - `collector`: reads the node's counters and health. It is loaded by the first query.
 - `meter`: counts and times requests.
+- `activity`: the sessions and statements of all gateways, for the console and the command line.
 """

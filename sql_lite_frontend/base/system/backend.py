@@ -40,6 +40,7 @@ class Backend:
     """
 
     user: str = "argosy"
+    user_number: int = 0  # 0 for a client that needed no login
     database: str = "argosy"
     database_id: int = 0  # 0 for the default database
     process_id: int = 0

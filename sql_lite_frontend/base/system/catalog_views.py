@@ -45,6 +45,16 @@ pg_stat_database=12266 datid:oid datname:name numbackends:int4 xact_commit xact_
 pg_stat_replication=12227 pid:int4 usesysid:oid usename:name application_name:text client_addr:inet client_hostname:text
     client_port:int4 backend_start:timestamptz backend_xmin:xid state:text sent_lsn write_lsn flush_lsn
     replay_lsn:pg_lsn write_lag flush_lag replay_lag:interval sync_priority:int4 sync_state:text reply_time:timestamptz
+pg_stat_statements=12340 userid dbid:oid toplevel:bool queryid:int8 query:text plans:int8! total_plan_time min_plan_time
+    max_plan_time mean_plan_time stddev_plan_time:float8! calls:int8 total_exec_time min_exec_time max_exec_time
+    mean_exec_time stddev_exec_time:float8 rows shared_blks_hit shared_blks_read shared_blks_dirtied shared_blks_written
+    local_blks_hit local_blks_read local_blks_dirtied local_blks_written temp_blks_read temp_blks_written:int8!
+    shared_blk_read_time shared_blk_write_time local_blk_read_time local_blk_write_time temp_blk_read_time
+    temp_blk_write_time:float8! wal_records wal_fpi:int8! wal_bytes:numeric jit_functions:int8!
+    jit_generation_time:float8! jit_inlining_count:int8! jit_inlining_time:float8! jit_optimization_count:int8!
+    jit_optimization_time:float8! jit_emission_count:int8! jit_emission_time:float8! jit_deform_count:int8!
+    jit_deform_time:float8! stats_since minmax_stats_since:timestamptz range_requests retries:int8
+pg_stat_statements_info=12345 dealloc:int8 stats_reset:timestamptz
 pg_stat_subscription=12244 subid:oid subname:name worker_type:text pid leader_pid:int4 relid:oid received_lsn:pg_lsn
     last_msg_send_time last_msg_receipt_time:timestamptz latest_end_lsn:pg_lsn latest_end_time:timestamptz
 pg_stat_user_functions=12275 funcid:oid schemaname funcname:name calls:int8 total_time self_time:float8

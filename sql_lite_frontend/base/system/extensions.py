@@ -2,16 +2,20 @@
 
 from typing import NamedTuple
 
+from argosy.node.protocol.versions import FIRST_VERSION, OPERATIONS_VERSION
+
 
 class Extension(NamedTuple):
-    """An extension, with the OID that it has once it is created."""
+    """An extension, with the OID that it has once it is created. `since` is the cluster version that can store it."""
 
     oid: int
     version: str
     description: str
+    since: int = FIRST_VERSION
 
 
 EXTENSIONS = {
+    "pg_stat_statements": Extension(16393, "1.11", "statistics of statements in all nodes", OPERATIONS_VERSION),
     "pgcrypto": Extension(16390, "1.3", "digest, hmac, gen_random_bytes and gen_random_uuid"),
     "plpgsql": Extension(16391, "1.0", "accepted for dumps and migrations; functions cannot be created"),
     "uuid-ossp": Extension(16392, "1.1", "UUIDs of versions 3, 4 and 5"),

@@ -20,6 +20,9 @@ from argosy.sql.system.context import CatalogCache, ShownLock, Size, SystemConte
 from argosy.sql.system.functions.library import FUNCTIONS
 from argosy.sql.system.objects import CatalogObjects, Relation
 from argosy.sql.system.rows.tables import table_rows
+from argosy.txn.activity.client import describe_silence, find_gateways
+from argosy.txn.activity.messages import SessionInfo, StatementList
+from argosy.txn.protocol.errors import ClusterTooOld
 
 SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
 SINGLE_READS = 2  # After this many objects, a statement reads all of their kind, so that it does not restart for each.
@@ -51,6 +54,8 @@ class StatementContext(SystemContext):
         self._last_values: dict[int, int | None] = {}
         self._databases: dict[str, int] | None = None
         self._locks: list[ShownLock] | None = None
+        self._sessions: dict[int, SessionInfo] | None = None
+        self._statements: StatementList | None = None
         self._restarts = 0
 
     def table(self, schema: str, name: str) -> TableRows:
@@ -88,6 +93,14 @@ class StatementContext(SystemContext):
         """Return the locks that are held or awaited in the cluster."""
         return self._wait(self._read_locks) if self._locks is None else self._locks
 
+    def sessions(self) -> dict[int, SessionInfo]:
+        """Return the sessions of the cluster that the user may see, by process id."""
+        return self._wait(self._read_sessions) if self._sessions is None else self._sessions
+
+    def statements(self) -> StatementList:
+        """Return the statistics of the cluster's statements."""
+        return self._wait(self._read_statements) if self._statements is None else self._statements
+
     def setting(self, name: str) -> str:
         """Return the value of a setting."""
         return self._state.setting(name)
@@ -115,6 +128,26 @@ class StatementContext(SystemContext):
 
     def _read_locks(self) -> Coro[None]:
         self._locks = yield from list_locks(self._state.session.locker.database)
+
+    def _read_sessions(self) -> Coro[None]:
+        session = self._state.session
+        try:
+            gateways = yield from find_gateways(session.locker.database.router)
+        except ClusterTooOld as error:  # Tools read pg_stat_activity as a matter of course, so that must not fail.
+            session.warn(f"no other session is shown, because {error}")
+            self._sessions = {}
+            return
+        sessions, silent = yield from gateways.sessions()
+        if silent:
+            session.warn(f"{describe_silence(silent)}, so sessions may be missing")
+        self._sessions = {each.process_id: each for each in sessions}
+
+    def _read_statements(self) -> Coro[None]:
+        session = self._state.session
+        gateways = yield from find_gateways(session.locker.database.router)
+        self._statements, silent = yield from gateways.statements()
+        if silent:
+            session.warn(f"{describe_silence(silent)}, so statistics may be missing")
 
     def _read_sizes(self, tables: Iterable[Relation]) -> Coro[None]:
         estimates = self._state.table_sizes

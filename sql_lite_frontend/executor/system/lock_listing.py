@@ -9,8 +9,7 @@ from argosy.sql.executor.locks import ROW_MODES, TABLE_MODES
 from argosy.sql.storage.key_encoding import MAX_BYTE, storage_prefix_of, table_lock_key
 from argosy.sql.system.context import ShownLock
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.locks.locker import process_id_of
-from argosy.txn.contention.lock_messages import ListedLock, ListLocks, LocksListed
+from argosy.txn.contention.lock_messages import ListedLock, ListLocks, LocksListed, lock_kind, process_id_of
 from argosy.txn.contention.modes import KEY_MODES
 from argosy.txn.recipes.lock import ENTRY_HEADER, Sharing
 from argosy.txn.recipes.names import ADVISORY_LOCKS, LOCK, NAME_END, kind_prefix, prefix_end
@@ -44,8 +43,7 @@ def _of_storage(lock: ListedLock) -> Iterator[ShownLock]:
     storage = storage_prefix_of(key)
     held = [bit for bit in sorted(_MODE_NAMES) if lock.modes & bit] if key != storage + _TABLE_MARK_END else []
     for bit in held[-1:] if is_row else held:
-        kind = "tuple" if is_row else "relation"
-        yield ShownLock(kind, _MODE_NAMES[bit], process_id_of(lock.party), lock.is_granted, storage)
+        yield ShownLock(lock_kind(lock.modes), _MODE_NAMES[bit], process_id_of(lock.party), lock.is_granted, storage)
 
 
 def _advisory(entries: list[tuple[bytes, bytes, int]], prefix_length: int) -> Iterator[ShownLock]:

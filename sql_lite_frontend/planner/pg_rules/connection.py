@@ -1,12 +1,10 @@
-"""The functions that a connection executes: sleeps, locks and `set_config`.
+"""The functions that a connection executes: sleeps, locks, signals to other sessions, and `set_config`.
 
 sql_lite_frontend/postgres/connection_functions.py runs them.
 """
 
 from functools import partial
 
-from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Value
 from argosy.sql.functions.registry import Function, in_postgres
 from argosy.sql.planner.binding.session import call_session
 
@@ -24,16 +22,10 @@ def _in_session(name: str, arguments: str, result: str, strict: bool = True) -> 
     return in_postgres(name, arguments, result, compute, strict=strict, volatile=True, context="session")
 
 
-def _refuse_signal(name: str, *_: Value) -> bool:
-    raise SqlError("0A000", f"{name} is not supported", hint="cancel or close the connection from its client")
-
-
 FUNCTIONS = (
-    # Before DROP DATABASE, tools call these for the other sessions in pg_stat_activity, which shows none.
-    *(
-        in_postgres(name, "int4", "bool", partial(_refuse_signal, name), volatile=True)
-        for name in ("pg_cancel_backend", "pg_terminate_backend")
-    ),
+    _in_session("pg_cancel_backend", "int4", "bool"),
+    _in_session("pg_terminate_backend", "int4 int8?", "bool"),
+    _in_session("pg_stat_statements_reset", "oid? oid? int8? bool?", "timestamptz"),
     *(
         _in_session(name + mode, key, result)
         for name, result in _LOCK_FUNCTIONS.items()

@@ -6,7 +6,7 @@ from argosy.sql.base.system.backend import Backend
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.utility.postgres_ast import AlterDatabase, CreateDatabase, DropDatabase
-from argosy.sql.postgres.settings.definitions import require_settable, standard_value
+from argosy.sql.postgres.settings.definitions import ADMIN_ONLY, admin_only_warning, require_settable, standard_value
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.versions import require_postgres_version
@@ -55,9 +55,12 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
         raise SqlError("0A000", f"ALTER DATABASE cannot set {setting}", hint="set it in the session instead")
     if setting:
         require_settable(setting)
+    if setting in ADMIN_ONLY and not backend.is_admin:
+        state.session.warn(admin_only_warning(setting))
+        return
     value = None if value is None else standard_value(setting, value, backend.user, has_levels=True)
-    state.kept_reads = ALL_KEYS
-    yield from change_database_setting(published(state.transaction), ids[name], setting, value)
+    state.kept_reads, kept = ALL_KEYS, () if backend.is_admin else ADMIN_ONLY
+    yield from change_database_setting(published(state.transaction), ids[name], setting, value, kept)
 
 
 def require_own_database(statement: PostgresStatement, backend: Backend) -> None:

@@ -4,6 +4,8 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, timedelta, timezone, tzinfo
 from functools import lru_cache, partial
+from math import inf
+from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.settings import BOOLEANS, DURATION, DURATION_UNITS, SETTINGS, checked_value, seconds_of
@@ -71,7 +73,6 @@ _WITHOUT_EFFECT = {
     "geqo": "on",
     "join_collapse_limit": "8",
     "lc_messages": "C",
-    "log_min_duration_statement": "-1",
     "log_statement": "none",
     "max_parallel_maintenance_workers": "0",
     "max_parallel_workers": "0",
@@ -93,8 +94,10 @@ _FIXED = {
     "quote_all_identifiers": "off",
     "transform_null_equals": "off",
 }
+# Only an admin can change these, so that no user can hide from the log and the statistics, or fill the log.
+ADMIN_ONLY = {"log_min_duration_statement": "-1", "log_parameter_max_length": "0", "pg_stat_statements.track": "top"}
 DEFAULTS = {name: each.default for name, each in SETTINGS.items()} | READ_ONLY | _WITHOUT_EFFECT | _FIXED
-DEFAULTS |= {"search_path": '"$user", public', "role": "none", "session_authorization": ""}
+DEFAULTS |= {"search_path": '"$user", public', "role": "none", "session_authorization": ""} | ADMIN_ONLY
 
 _SPELLINGS = {"datestyle": "DateStyle", "intervalstyle": "IntervalStyle", "timezone": "TimeZone"}
 # As a setting these have summer time, whereas in a timestamp they are fixed offsets.
@@ -189,6 +192,16 @@ def _fixed(name: str, value: str) -> str:
     return _FIXED[name]
 
 
+def _duration_or_off(name: str, value: str) -> str:
+    return "-1" if value.strip() == "-1" else _duration(name, value)
+
+
+def _length_or_all(name: str, value: str) -> str:
+    if not re.fullmatch(r"-1|[0-9]{1,9}", value.strip()):
+        raise _invalid(name, value, "use a number of bytes, 0 for no values, or -1 for as much as possible")
+    return str(int(value))
+
+
 def _application_name(_: str, value: str) -> str:
     return re.sub("[^ -~]", "?", value[:APPLICATION_NAME_CHARS_MAX])
 
@@ -203,9 +216,32 @@ _CHECKS: dict[str, Callable[[str, str], str]] = {
     "datestyle": _date_style,
     "extra_float_digits": partial(_choice, tuple(map(str, range(-15, 4)))),
     "intervalstyle": partial(_choice, ("postgres", "iso_8601")),
+    "log_min_duration_statement": _duration_or_off,
+    "log_parameter_max_length": _length_or_all,
+    "pg_stat_statements.track": partial(_choice, ("none", "top", "all")),
     "search_path": _search_path,
     "timezone": _time_zone,
 }
+
+
+class Tracking(NamedTuple):
+    """The settings in ADMIN_ONLY: which statements are counted and logged, and how much of their values."""
+
+    has_statistics: bool
+    slow_seconds: float
+    value_bytes: int
+
+
+def tracking_of(setting: Callable[[str], str]) -> Tracking:
+    """Return the meaning of the values that `setting` reports."""
+    slow = setting("log_min_duration_statement")
+    seconds = inf if slow == "-1" else seconds_of(slow)
+    return Tracking(setting("pg_stat_statements.track") != "none", seconds, int(setting("log_parameter_max_length")))
+
+
+def admin_only_warning(name: str) -> str:
+    """Return the warning for another user's change. Earlier releases have ignored some, so it is no error."""
+    return f'only an admin can set parameter "{name}", so it is unchanged'
 
 
 def require_settable(name: str) -> None:

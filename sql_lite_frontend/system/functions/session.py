@@ -12,8 +12,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.backend import SERVER_VERSION
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
-from argosy.sql.base.temporal import to_timestamptz
-from argosy.sql.base.values import INTEGER_MAX, micros_to_timestamp
+from argosy.sql.base.temporal import epoch_to_timestamptz
+from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, TABLESPACES, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation
@@ -103,11 +103,16 @@ def _last_value(context: SystemContext, oid: int) -> int | None:
 
 def _start_time(context: SystemContext) -> datetime | None:
     seconds = context.backend.started_at
-    return None if seconds is None else to_timestamptz(micros_to_timestamp(round(seconds * 1e6)))
+    return None if seconds is None else epoch_to_timestamptz(seconds)
 
 
 def _address(position: int, context: SystemContext) -> str | int | None:
     return None if context.backend.addresses is None else context.backend.addresses[position]
+
+
+def _blocking_pids(context: SystemContext, process_id: int) -> Array:
+    session = context.sessions().get(process_id)
+    return Array(session.blockers if session else ())
 
 
 def _constant(value: Value) -> Callable[..., Value]:
@@ -126,6 +131,8 @@ FUNCTIONS: dict[str, Callable[..., Value]] = {
     "current_schema": _constant(PUBLIC),  # Objects are created there whatever the search path says.
     "current_schemas": _schemas,
     "pg_backend_pid": lambda context: context.backend.process_id,
+    "pg_blocking_pids": _blocking_pids,
+    "pg_stat_clear_snapshot": _constant(""),  # Each statement lists the sessions anew.
     "pg_postmaster_start_time": _start_time,
     **{
         f"inet_{name}": partial(_address, position)

@@ -16,12 +16,12 @@ def _labels(context: SystemContext) -> Iterator[Row]:
 
 def _extensions(context: SystemContext) -> Iterator[Row]:
     for name in context.objects.extensions:
-        oid, version, _ = EXTENSIONS[name]
+        oid, version, *_ = EXTENSIONS[name]
         yield dict(oid=oid, extname=name, extowner=OWNER_OID, extnamespace=NAMESPACES[PG_CATALOG], extversion=version)
 
 
 def _available_extensions(context: SystemContext) -> Iterator[Row]:
-    for name, (_, version, description) in EXTENSIONS.items():
+    for name, (_, version, description, _) in EXTENSIONS.items():
         installed = name in context.objects.extensions
         yield dict(
             name=name, default_version=version, installed_version=version if installed else None, comment=description,

@@ -53,7 +53,7 @@ def _sequences(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-# Argosy keeps no statistics of its activity, so the counters in the pg_stat views are NULL.
+# Argosy keeps no statistics of the use of tables and indexes, so the counters in these views are NULL.
 
 
 def _table_statistics(context: SystemContext) -> Iterator[Row]:
@@ -126,15 +126,6 @@ def _users(context: SystemContext) -> Iterator[Row]:
     return (dict(each, passwd=HIDDEN_PASSWORD) for each in _logins(context))
 
 
-def _activity(context: SystemContext) -> Iterator[Row]:
-    backend = context.backend
-    yield dict(
-        datid=context.database_oid, datname=backend.database, pid=backend.process_id, usesysid=OWNER_OID,
-        usename=backend.user, application_name=context.setting("application_name"), state="active",
-        backend_type="client backend",
-    )  # fmt: skip
-
-
 def _settings(context: SystemContext) -> Iterator[Row]:
     for each in context.backend.settings():
         default = each["reset_val"]
@@ -179,7 +170,6 @@ ROW_SOURCES = (
     RowSource("pg_roles", _roles, Lifetime.STATEMENT),
     RowSource("pg_shadow", _logins, Lifetime.STATEMENT),
     RowSource("pg_user", _users, Lifetime.STATEMENT),
-    RowSource("pg_stat_activity", _activity, Lifetime.STATEMENT),
     RowSource("pg_settings", _settings, Lifetime.STATEMENT),
     RowSource("pg_prepared_statements", _prepared_statements, Lifetime.STATEMENT),
     RowSource("pg_cursors", _cursors, Lifetime.STATEMENT),

@@ -66,7 +66,9 @@ CLIENT_REQUESTS = {
     *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),
     *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
-    *("LockAndRead", "PinKey"),
+    *("LockAndRead", "PinKey", "ListLockWaits"),
+    *("ListMembers", "ListSessions", "SignalSession", "SignalOwnSession"),
+    *("ListStatements", "ResetStatements", "GetGatewayMetrics"),
     *("BeginLargeTxn", "LargePrewrite", "HeartbeatTxn", "LargeRefresh", "CommitLargeTxn"),
     *("GetAccessRules", "SetAccessRules"),
     *("GetClusterVersion", "HoldUpgrade", "FinalizeUpgrade"),
@@ -74,6 +76,7 @@ CLIENT_REQUESTS = {
 }
 NODE_REQUESTS = {
     *("CheckpointLeases", "ResumeLeases", "TakeOverLocks"),
+    *("PollQuestion", "AnswerQuestion"),
     *("PushTxn", "AwaitLargeTxn", "FindIntents", "EndLargeTxn"),
     *(
         "JoinCluster",

@@ -36,7 +36,6 @@ def test_dropping_the_schema_empties_it(pg):
         "GRANT SELECT ON ALL TABLES IN SCHEMA public TO ada",
         "COMMENT ON SCHEMA public IS 'mine'",
         "CREATE SCHEMA public CREATE TABLE t (a int)",
-        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity",
     ],
 )
 def test_what_would_have_an_effect_is_refused(pg, statement):

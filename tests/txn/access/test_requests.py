@@ -54,6 +54,8 @@ FOR_ANY_USER = {
     "UnlockKeys",
     "RenewLocks",
     "ReportWait",
+    "ListLockWaits",
+    "ListMembers",
 }
 
 
@@ -182,6 +184,21 @@ def test_requests_for_keys_need_a_role_that_covers_them():
     for message, users in cases:
         assert node.permitted(message) == users, message
         assert node.permitted(ProxyRequest(2, 1, 1, codec.encode(message))) == users, message
+
+
+def test_user_may_ask_only_for_its_own_sessions():
+    node, number = Node(), RULES.find("sql_reader").number
+    for user, permitted in ((number, ADMINS | {"sql_reader"}), (0, ADMINS)):
+        cases = (
+            make("ListSessions", user, False),
+            make("ListStatements", user),
+            make("SignalOwnSession", 1, True, user, b""),
+        )
+        assert {type(each) for each in cases} == {each for each in CLASSES.values() if each.permission == "own"}
+        for message in cases:
+            assert node.permitted(message) == node.permitted(ProxyRequest(2, 0, 0, codec.encode(message))) == permitted
+    for name, expected in (("sql_reader", number), ("admin", 0)):
+        assert node.admit(name, make("ListMembers")).caller.filter_reply(make("MemberList", ())).user == expected
 
 
 def test_a_pause_needs_write_access_to_its_whole_span():

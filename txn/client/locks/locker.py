@@ -12,6 +12,7 @@ from argosy.txn.contention.lock_messages import (
     Deadlocked,
     ReportWait,
     party_of,
+    process_id_of,
 )
 
 if TYPE_CHECKING:
@@ -31,6 +32,8 @@ class Locker:
     3. `on_commit_wait` is called with True before a commit waits for a lock or writes a large transaction's intents,
        and with False when it goes on. Nothing is committed in between, so the commit may be closed then, and either
        call may raise an ArgosyError to end it.
+    4. `blocked` holds the kind of lock and the parties that the session is known to wait for. `on_waited` gets the
+       seconds of each wait that has ended.
     """
 
     def __init__(self, database: "KvDatabase", is_firm: bool, process_id: int = 0) -> None:
@@ -40,6 +43,8 @@ class Locker:
         self.patience = PATIENCE_SECONDS
         self.attempts: list[HeldLocks] = []
         self.on_commit_wait: Callable[[bool], None] = _ignore
+        self.blocked: tuple[str, tuple[bytes, ...]] | None = None
+        self.on_waited: Callable[[float], None] = _ignore
         secret = b"".join([int(database.router.rng() * (1 << 32)).to_bytes(4, "big") for _ in range(2)])
         self._session_id = process_id.to_bytes(PROCESS_ID_BYTES, "big") + secret
         self._count = 0
@@ -68,6 +73,11 @@ class Locker:
         for each in list(self.attempts):
             yield from each.release_unwanted()
 
+    def end_wait(self, started_at: float) -> None:
+        """Record the end of a wait for a lock, with or without success."""
+        self.blocked = None
+        self.on_waited(self.database.context.clock() - started_at)
+
     def find_deadlock(self, wait_id: int, blockers: tuple[bytes, ...]) -> Coro[tuple[int, ...]]:
         """Report that a wait goes on. Returns the process ids of a cycle if this session must give up, or else ()."""
         report = ReportWait(self.owner_id(0), wait_id, blockers[:BLOCKERS_MAX])
@@ -75,10 +85,5 @@ class Locker:
         return tuple([process_id_of(each) for each in reply.cycle]) if type(reply) is Deadlocked else ()
 
 
-def _ignore(is_waiting: bool) -> None:
+def _ignore(_: object) -> None:
     pass
-
-
-def process_id_of(party: bytes) -> int:
-    """Return the process id of a party, which is 0 unless it is a PostgreSQL connection."""
-    return int.from_bytes(party[:PROCESS_ID_BYTES], "big")

@@ -21,6 +21,7 @@ from argosy.txn.contention.lock_messages import (
     LocksRenewed,
     RenewLocks,
     UnlockKeys,
+    lock_kind,
     prefix_span_end,
 )
 from argosy.txn.contention.messages import POLL_SECONDS
@@ -62,26 +63,38 @@ def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float) -> Coro[K
     """
     database, wait_id, waited = locker.database, locker.next_number(), False
     clock, router = database.context.clock, database.router
-    deadline = clock() + wait_seconds
-    while True:
-        seconds = min(POLL_SECONDS, max(deadline - clock(), 0.0))
-        message = message.replace(wait_seconds=seconds)
-        result = yield from router.call(
-            message.at, message, database.timeout, follow_range_change=False, rpc_timeout=LOCK_RPC_SECONDS
-        )
-        reply = result.reply
-        if isinstance(reply, KeysLocked):
-            router.observe_timestamp(reply.read_ts)
-            return reply.replace(waited=True) if waited else reply
-        if reply is MOVED:
-            return None
-        if type(reply) is not LockBlocked:
-            raise _failure(result)
-        waited, key = True, reply.key[1:]
-        if reply.blockers and clock() >= deadline:
-            raise LockTimeout(f"key {key!r} is locked by another transaction, which did not end in time", key)
-        if reply.blockers and locker.is_firm and (cycle := (yield from locker.find_deadlock(wait_id, reply.blockers))):
-            raise Deadlock(key, cycle)
+    started_at = clock()
+    deadline = started_at + wait_seconds
+    try:
+        while True:
+            seconds = min(POLL_SECONDS, max(deadline - clock(), 0.0))
+            message = message.replace(wait_seconds=seconds)
+            result = yield from router.call(
+                message.at, message, database.timeout, follow_range_change=False, rpc_timeout=LOCK_RPC_SECONDS
+            )
+            reply = result.reply
+            if isinstance(reply, KeysLocked):
+                router.observe_timestamp(reply.read_ts)
+                waited = waited or reply.waited
+                return reply.replace(waited=True) if waited else reply
+            if reply is MOVED:
+                return None
+            if type(reply) is not LockBlocked:
+                raise _failure(result)
+            waited, key = True, reply.key[1:]
+            locker.blocked = lock_kind(message.modes), reply.blockers
+            if reply.blockers and clock() >= deadline:
+                raise LockTimeout(f"key {key!r} is locked by another transaction, which did not end in time", key)
+            if (
+                reply.blockers
+                and locker.is_firm
+                and (cycle := (yield from locker.find_deadlock(wait_id, reply.blockers)))
+            ):
+                raise Deadlock(key, cycle)
+    finally:
+        locker.blocked = None
+        if waited and wait_seconds:
+            locker.end_wait(started_at)
 
 
 def check_keys(router: Router, since_ts: Mapping[bytes, int], state: TxnState) -> Coro[dict[bytes, int]]:

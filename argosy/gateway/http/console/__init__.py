@@ -3,7 +3,8 @@
 - `pages`: the routes, and the Content-Security-Policy.
 - `feed`: the task that polls, and its latest documents.
 - `documents`: the JSON of the status, the nodes and the ranges.
+- `activity`: the document of the sessions and statements.
 - `series`: throughput and latency over time, from the nodes' counters.
 - `events`: the nodes' recent events, merged into one list.
-- `static/`: the page and its scripts, which browsers run as they are.
+- `static/`: the pages and their scripts, which browsers run as they are.
 """

@@ -1,9 +1,10 @@
-"""The console's routes: its files, and the two documents that its scripts poll."""
+"""The console's routes: its files, and the documents that its scripts poll."""
 
 from pathlib import Path
 from typing import Final
 
 from argosy.gateway.base.asgi import TEXT, Handler, Request, Response
+from argosy.gateway.base.shared import SharedQuery
 from argosy.gateway.http.console.feed import ConsoleFeed, Document
 
 STATIC_DIRECTORY: Final = Path(__file__).with_name("static")
@@ -11,6 +12,7 @@ CONTENT_TYPES: Final = {
     ".html": "text/html; charset=utf-8",
     ".css": "text/css; charset=utf-8",
     ".js": "text/javascript; charset=utf-8",
+    ".json": "application/json",
     ".svg": "image/svg+xml",
 }
 # With Trusted Types and no policy, a browser refuses every assignment of a string that it would parse as HTML.
@@ -34,7 +36,7 @@ def static_file(path: Path) -> Handler:
     return handler
 
 
-def console_handlers(feed: ConsoleFeed) -> dict[str, Handler]:
+def console_handlers(feed: ConsoleFeed, activity_query: SharedQuery[Document]) -> dict[str, Handler]:
     """Return the handlers by path."""
 
     async def overview(request: Request) -> Response:
@@ -45,8 +47,12 @@ def console_handlers(feed: ConsoleFeed) -> dict[str, Handler]:
         await feed.note_viewer()
         return _document_response(feed.ranges, request)
 
+    async def activity(request: Request) -> Response:
+        return _document_response(await activity_query.get(), request)
+
     files = {f"/static/{each.name}": static_file(each) for each in STATIC_DIRECTORY.iterdir() if each.is_file()}
-    return {"/": files.pop("/static/index.html"), "/api/overview": overview, "/api/ranges": ranges, **files}
+    pages = {"/": files.pop("/static/index.html"), "/activity": files.pop("/static/activity.html")}
+    return {**pages, "/api/overview": overview, "/api/ranges": ranges, "/api/activity": activity, **files}
 
 
 def _document_response(document: Document, request: Request) -> Response:

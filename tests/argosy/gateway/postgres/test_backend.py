@@ -1,8 +1,13 @@
 """The protocol state of a connection, without sockets. Answers are written as the types of their messages."""
 
+from itertools import count
+from types import SimpleNamespace
+
 import pytest
 
 import argosy
+from argosy.gateway.postgres.activity.monitor import Monitor
+from argosy.gateway.postgres.activity.tracker import Tracker
 from argosy.gateway.postgres.backend import OUTPUT_BYTES, Backend
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
@@ -21,7 +26,10 @@ class Peer:
     def __init__(self, db, engine):
         self.db, self.writes, self.internal_errors = db, [], []
         self.session = PostgresSession(engine, "user", "argosy", 1, {})
-        self.backend, self.log_internal_error = Backend(self.session, self), self.internal_errors.append
+        self.lines, log = [], SimpleNamespace(info=lambda _, **facts: self.lines.append(facts))
+        self.monitor = Monitor(1, log, map(float, count(1)).__next__, float)
+        self.monitor.epoch, self.tracker = float, Tracker(self.monitor, self.session)
+        self.backend, self.log_internal_error = Backend(self.session, self, self.tracker), self.internal_errors.append
         self.backend.greeting(bytes(8))
 
     def send(self, data):
@@ -35,10 +43,22 @@ class Peer:
     def set_statement_timer(self, seconds):
         pass
 
+    def _observed(self, coroutine):
+        resume, value = coroutine.send, None
+        while True:
+            try:
+                instruction = self.tracker.observe(resume(value))
+            except StopIteration:
+                return
+            try:
+                resume, value = coroutine.send, (yield instruction)
+            except Exception as error:
+                resume, value = coroutine.throw, error
+
     def __call__(self, *messages):
         self.writes.clear()
         self.backend.input.feed(b"".join(messages))
-        self.db.runner.run(self.backend.process())
+        self.db.runner.run(self._observed(self.backend.process()))
         self.messages = wire.split(b"".join(self.writes))
         return wire.summary(self.messages)
 

@@ -12,7 +12,7 @@ def test_each_step_continues_one_paused_statement_in_turn():
             yield Sleep(0.0)
             turns.append(name)
 
-    workers = {name: preemption.wrap(statement(name)) for name in "abcd"}
+    workers = {name: preemption.wrap(statement(name), lambda each: each) for name in "abcd"}
     for each in workers.values():
         runner.start(each)
     workers["a"].close()  # It was about to continue.
@@ -37,6 +37,6 @@ def test_errors_reach_the_statement_and_its_caller():
         except KeyError as error:
             raise ValueError(error.args[0]) from None
 
-    runner.start(Preemption().wrap(statement()), lambda value, error: outcomes.append(repr(error)))
+    runner.start(Preemption().wrap(statement(), lambda each: each), lambda value, error: outcomes.append(repr(error)))
     runner.step(1.0)
     assert outcomes == ["ValueError('part')"]

@@ -1,4 +1,14 @@
-// Formatting, and the creation of elements. Text from the cluster enters the page only as text nodes.
+// Loading, formatting, and the creation of elements. Text from the cluster enters the page only as text nodes.
+
+const TIMEOUT_MILLISECONDS = 8000;
+
+export async function load(path) {
+  // A URL that is relative to a page with a user name in its address could not be fetched.
+  const url = new URL(path, location.origin + location.pathname);
+  const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MILLISECONDS) });
+  if (!response.ok) throw new Error(await response.text());
+  return response.json();
+}
 
 export const byId = (id) => document.getElementById(id);
 
@@ -15,6 +25,15 @@ export function fill(id, children) {
   const nodes = children.map((each) => (typeof each === "string" ? new Text(each) : each));
   const isEqual = nodes.length === parent.childNodes.length && nodes.every((each, i) => each.isEqualNode(parent.childNodes[i]));
   if (!isEqual) parent.replaceChildren(...nodes);
+}
+
+export function fillTable(id, rows, columns, emptyText) {
+  const empty = element("tr", "", Object.assign(element("td", "muted", emptyText), { colSpan: columns }));
+  fill(id, rows.length ? rows : [empty]);
+}
+
+export function fillFigures(figures) {
+  fill("figures", figures.map(([name, value]) => element("div", "", element("dt", "", name), element("dd", "", value))));
 }
 
 export function keyElement(tag, key) {

@@ -1,24 +1,15 @@
 // Polls the gateway, and updates the page.
 
 import { drawCharts } from "./charts.js";
-import { byId, clockTime } from "./common.js";
+import { byId, clockTime, load } from "./common.js";
 import { RangeMap } from "./map.js";
 import { showHottest, showOverview, showVerdict } from "./panels.js";
 import { parseRanges } from "./ranges.js";
 
 const POLL_MILLISECONDS = 1000;
-const TIMEOUT_MILLISECONDS = 8000;
 
 const map = new RangeMap();
 let overview = null;
-
-async function load(path) {
-  // A URL that is relative to a page with a user name in its address could not be fetched.
-  const url = new URL(path, location.origin + location.pathname);
-  const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MILLISECONDS) });
-  if (!response.ok) throw new Error(await response.text());
-  return response.json();
-}
 
 function redraw() {
   map.draw();

@@ -1,6 +1,6 @@
 // The parts of the page that are text: the summary, the nodes, the tables and the events.
 
-import { byId, clockTime, counted, duration, element, fill, keyElement, rate, whole } from "./common.js";
+import { byId, clockTime, counted, duration, element, fill, fillFigures, fillTable, keyElement, rate, whole } from "./common.js";
 
 const HOTTEST_RANGES = 6;
 const EVENT_SYMBOLS = { problem: "✕", node: "●", leader: "★", hot: "▲", split: "÷", merge: "∪", move: "→" };
@@ -44,7 +44,7 @@ function showFigures({ status, stale, nodes, series }) {
     ["Requests/s", rate(reads + writes)],
     ["99th percentile", duration(slowest)],
   ];
-  fill("figures", figures.map(([name, value]) => element("div", "", element("dt", "", name), element("dd", "", value))));
+  fillFigures(figures);
 }
 
 function nodeItem(node) {
@@ -58,11 +58,6 @@ function nodeItem(node) {
     Object.assign(element("div", "muted", place), { title: place }),
     element("div", "muted", work.join(" · ")),
   );
-}
-
-function fillTable(id, rows, columns, emptyText) {
-  const empty = element("tr", "", Object.assign(element("td", "muted", emptyText), { colSpan: columns }));
-  fill(id, rows.length ? rows : [empty]);
 }
 
 function hotSpotItem({ range, pattern, key }) {

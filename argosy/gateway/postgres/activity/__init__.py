@@ -1,0 +1,7 @@
+"""What a gateway knows of its sessions and their statements. None of it does I/O.
+
+- `tracker`: the present state of one session, and the measurement of its statements.
+- `monitor`: the counters, statistics and log that all sessions of a gateway share.
+- `statistics`: the bounded table behind pg_stat_statements.
+- `texts`: the normalized form of a statement, and the part of its text that may be shown.
+"""

@@ -113,7 +113,7 @@ def _write(
     cluster_id, base_id = database.router.cluster.hex(), None if base is None else base.id
     manifest = Manifest(
         *identity, cluster_id, base_id, after, read_ts, time, settings, rules.enabled, stored_users(rules),
-        tuple(files), timeline, version, leases,
+        tuple(files), timeline, version, leases, status.leader_preferences,
     )  # fmt: skip
     yield partial(staging.commit, manifest)
     return manifest

@@ -9,8 +9,9 @@ import msgspec
 
 from argosy.node.base.errors import ArgosyError, public
 from argosy.node.base.terminal import escape_control_chars
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, User
-from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings
+from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings, SetLeaderPreferences
 
 FORMAT_VERSION: Final = 2
 MANIFEST_BYTES_MAX: Final = 16 << 20
@@ -107,6 +108,7 @@ class Manifest(msgspec.Struct, frozen=True):
     timeline: tuple[Period, ...]
     cluster_version: Count = 1
     leases: DataFile | None = None
+    leader_preferences: tuple[Locality, ...] = ()
 
     @property
     def size(self) -> int:
@@ -167,6 +169,7 @@ def decode_manifest(content: bytes, path: object) -> Manifest:
     try:
         manifest = msgspec.json.decode(body, type=Manifest)
         manifest.cluster_settings()
+        SetLeaderPreferences(manifest.leader_preferences).check()
         manifest.added_to(AccessRules())
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
         raise damaged(path, error) from error

@@ -37,7 +37,7 @@ from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.access import AccessRules, GetAccessRules, SetAccessRules
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.backup import RESTORE_FLOOR_MAX, SetRestoreMarker
-from argosy.ranges.placement.protocol.messages import SetSettings
+from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetSettings
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.etcd.rows import restored_row
 from argosy.txn.etcd.store import EtcdStore
@@ -196,6 +196,8 @@ class Restore:
             yield call_pd(database, SetAccessRules(rules))
         if not self._options.keep_settings:
             yield call_pd(database, SetSettings(target.chain[-1].cluster_settings()))
+            if preferences := target.chain[-1].leader_preferences:
+                yield call_pd(database, SetLeaderPreferences(preferences))
         chunks = _chunks(self._rows())
         # A thread prepares the next chunk while the cluster writes this one.
         with ThreadPoolExecutor(1, "argosy-restore") as thread:

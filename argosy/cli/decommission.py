@@ -20,6 +20,7 @@ from argosy.cli.support.options import ID_TYPE, cluster_options
 from argosy.cli.support.output import format_count
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Refused
+from argosy.ranges.base.locality import LEVELS
 from argosy.ranges.placement.protocol.config import SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.decommission import (
     TARGET_STATES,
@@ -209,6 +210,9 @@ def format_plan(plan: NodePlanResponse) -> list[str]:
     period = "while the node is stopped" if is_drain else "afterwards"
     lines.append(f"  node failures tolerated: {plan.fault_tolerance} now, {plan.fault_tolerance_after} {period}")
     if not is_drain:
+        if plan.survives != plan.survives_after and plan.survives in LEVELS:
+            now, after = map(output.format_failure, (plan.survives, plan.survives_after))
+            lines.append(f"  the cluster now survives {now}; afterwards it survives {after}")
         lines.append(f"  removal is permanent; until the last replica moves, `argosy recommission {node}` cancels it")
     return lines
 

@@ -13,16 +13,19 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import format_replicas
 from argosy.ranges.base.keys import USER_SPACE, format_range_key, is_valid_key
+from argosy.ranges.base.locality import Locality, locality_of, parse_locality
 from argosy.ranges.placement.protocol.admin import (
     AdminSplit,
+    ClusterStatusResponse,
     GetClusterStatus,
+    ListNodes,
     ListRanges,
     MoveLeader,
     MoveReplica,
     RangeStatus,
 )
 from argosy.ranges.placement.protocol.merge import AdminMerge
-from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
+from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetSettings
 from argosy.txn.protocol.errors import Unavailable
 
 RANGE_COLUMNS = ("range", "start", "end", "replicas on", "leader", "size", "requests/s")
@@ -43,6 +46,16 @@ def _validate_split_bytes(_: click.Context, __: click.Parameter, size: int | Non
     if size and size < SPLIT_BYTES_MIN:
         raise click.BadParameter(f"{size} bytes is too small; use at least {SPLIT_BYTES_MIN}, or 0 to disable")
     return size
+
+
+def _parse_preferences(_: click.Context, __: click.Parameter, texts: tuple[str, ...]) -> tuple[Locality, ...] | None:
+    """Return the leader preferences, or None if they are to stay as they are."""
+    try:
+        preferences = () if texts == ("anywhere",) else tuple(map(parse_locality, texts))
+        SetLeaderPreferences(preferences).check()
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from error
+    return preferences if texts else None
 
 
 @click.command("rules")
@@ -71,16 +84,28 @@ def _validate_split_bytes(_: click.Context, __: click.Parameter, size: int | Non
     type=StrictFloatRange(1.0, 1e9),
     help="Treat a node as dead after it has been silent for this long.",
 )
+@click.option(
+    "--prefer-leaders",
+    metavar="LOCALITY",
+    multiple=True,
+    callback=_parse_preferences,
+    help="Keep leaders and the timestamp oracle on nodes with these labels, such as region=east or region=east,zone=a. "
+    "Repeat it to add fallbacks. The value `anywhere` removes all preferences.",
+)
 @click.option("--postgres-defaults/--no-postgres-defaults", default=None, help=POSTGRES_DEFAULTS_HELP)
 @cluster_options
 def rules_command(
-    session: AdminSession, dead_seconds: float | None, postgres_defaults: bool | None, **options: int | None
+    session: AdminSession,
+    dead_seconds: float | None,
+    postgres_defaults: bool | None,
+    prefer_leaders: tuple[Locality, ...] | None,
+    **options: int | None,
 ) -> None:
     """Show the cluster-wide settings. Each option changes one of them."""
     changes = {name: value for name, value in options.items() if value is not None}
     if dead_seconds is not None:
         changes["dead_milliseconds"] = int(dead_seconds * 1000)
-    show_or_set_rules(session, changes, postgres_defaults)
+    show_or_set_rules(session, changes, postgres_defaults, prefer_leaders)
 
 
 @click.command("split")
@@ -146,19 +171,28 @@ def range_cells(status: RangeStatus) -> tuple[object, ...]:
     )
 
 
-def show_or_set_rules(session: AdminSession, changes: dict[str, int], postgres_defaults: bool | None = None) -> None:
+def show_or_set_rules(
+    session: AdminSession,
+    changes: dict[str, int],
+    postgres_defaults: bool | None = None,
+    preferences: tuple[Locality, ...] | None = None,
+) -> None:
     """Apply `changes`, if there are any, and print the cluster settings."""
-    settings: ClusterSettings = session.request(GetClusterStatus()).settings
+    status: ClusterStatusResponse = session.request(GetClusterStatus())
+    settings = status.settings.replace(**changes)
+    try:
+        settings.check()
+    except ValueError as error:
+        raise click.ClickException(str(error)) from error
+    if preferences is None:
+        preferences = status.leader_preferences
+    else:
+        _set_leader_preferences(session, preferences)
     if changes:
-        try:
-            settings = settings.replace(**changes)
-            settings.check()
-        except ValueError as error:
-            raise click.ClickException(str(error)) from error
         session.request(SetSettings(settings))
     has_defaults = _postgres_defaults(session, postgres_defaults)
     if session.as_json:
-        output.print_json(settings_json(settings) | {"postgres_defaults": has_defaults})
+        output.print_json(settings_json(settings, preferences) | {"postgres_defaults": has_defaults})
         return
     split_bytes = output.format_size(settings.split_bytes) if settings.split_bytes else "off"
     split_load = f"{settings.split_load} requests/s" if settings.split_load else "off"
@@ -171,6 +205,7 @@ def show_or_set_rules(session: AdminSession, changes: dict[str, int], postgres_d
         ("balance load", "on" if settings.balance_load else "off", "ranges split and move to relieve overloaded nodes"),
         ("merge bytes", merge_bytes, "idle adjacent ranges that together are smaller merge"),
         ("dead after", dead_after, "a silent node's replicas are rebuilt on other nodes"),
+        ("prefer leaders", "\n".join(map(str, preferences)) or "anywhere", "where leaders and the oracle are kept"),
         (
             "postgres defaults",
             _SWITCH_TEXTS[has_defaults],
@@ -178,6 +213,15 @@ def show_or_set_rules(session: AdminSession, changes: dict[str, int], postgres_d
         ),
     )
     output.console().print(output.make_table("", ("setting", "value", "meaning"), rows))
+
+
+def _set_leader_preferences(session: AdminSession, preferences: tuple[Locality, ...]) -> None:
+    """Store the preferences. One that no node meets is refused, because it is probably misspelled."""
+    localities = [locality_of(each.labels) for each in session.request(ListNodes()).nodes if each.state != "removed"]
+    for each in preferences:
+        if not any(map(each.contains, localities)):
+            raise click.ClickException(f"no node has the labels {each}; run `argosy nodes` to list the labels")
+    session.request(SetLeaderPreferences(preferences))
 
 
 def _postgres_defaults(session: AdminSession, change: bool | None) -> bool | None:

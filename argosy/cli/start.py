@@ -80,8 +80,8 @@ RunGateway = Callable[[LocalNode], AbstractContextManager[None]]
     "--label",
     "labels",
     multiple=True,
-    help="Attach the label NAME=VALUE; can be repeated. Only the label `host` separates replicas: those of a range "
-    "are kept on nodes with different values of it.",
+    help="Attach the label NAME=VALUE; can be repeated. The replicas of a range are spread over the labels `region`, "
+    "`zone`, `rack` and `host`, in that order.",
 )
 @click.option(
     "--cores",

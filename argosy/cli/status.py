@@ -26,7 +26,7 @@ NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "replicas", "leade
 @click.command("status")
 @cluster_options
 def status_command(session: AdminSession) -> None:
-    """Show whether the cluster is healthy, and how many more node failures it tolerates.
+    """Show whether the cluster is healthy, and which failures it survives.
 
     The exit status is 1 if the cluster is unhealthy.
     """
@@ -65,6 +65,7 @@ def _status_lines(status: ClusterStatusResponse, certificates: "CertificateRepor
     health = "healthy" if status.healthy else "NOT HEALTHY"
     yield f"{health}: {count(status.nodes, 'node')}, {count(status.ranges, 'range')}"
     yield f"tolerates {count(status.fault_tolerance, 'more node failure')} before a range becomes unavailable"
+    yield from _locality_lines(status)
     if status.suspect_nodes:
         yield f"silent nodes: {_join_ids(status.suspect_nodes)}; start them, or remove them with `argosy decommission`"
     for one, other in status.broken_links:
@@ -95,6 +96,19 @@ def _status_lines(status: ClusterStatusResponse, certificates: "CertificateRepor
     if status.retention_seconds != RETENTION_SECONDS:
         retention = output.format_duration(int(status.retention_seconds * 1000))
         yield f"retention period: snapshots can read at least {retention} into the past at every replica"
+
+
+def _locality_lines(status: ClusterStatusResponse) -> Iterator[str]:
+    """Describe the widest failure that the cluster survives, and where its leaders are."""
+    if status.survives:
+        limit = f"; {escape_control_chars(status.survival_limit)}" if status.survival_limit else ""
+        yield f"survives {output.format_failure(status.survives)}{limit}"
+    if status.leader_preferences:
+        first = escape_control_chars(str(status.leader_preferences[0]))
+        outside = output.format_count(status.unpreferred_leaders, "Raft group")
+        yield f"leaders are preferred in {first}" + (
+            f"; led elsewhere: {outside}" if status.unpreferred_leaders else ""
+        )
 
 
 def _corruption_lines(status: ClusterStatusResponse) -> Iterator[str]:

@@ -6,12 +6,13 @@ store, and runs the loop until that coroutine ends.
 
 import os
 import random
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from argosy.api.sync import Database
 from argosy.node.base.config import NodeSettings
 from argosy.node.drivers.blocking import BlockingDriver
+from argosy.ranges.base.locality import locality_of
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.runtime.closing import open_database
@@ -21,12 +22,20 @@ from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 
 
 def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT_SECONDS) -> KvDatabase:
-    """Return a `KvDatabase` that shares the node's range cache and treats the node's replicas as the nearest."""
+    """Return a `KvDatabase` that shares the node's range cache and is in the node's locality."""
     routes, local_id = node.store.hooks.routes, node.identity.node
     assert isinstance(routes, RangeCache), "a node's route table must be a RangeCache"
     router = Router(routes, random.Random(os.urandom(16)).random, node.event_loop.clock.now)
     router.cluster, router.local_node = node.identity.cluster, local_id
-    router.nearest_node = lambda nodes: local_id if local_id in nodes else 0
+    locality = locality_of(node.identity.labels)
+
+    def nearest_node(nodes: Sequence[int]) -> int:
+        if local_id in nodes:
+            return local_id
+        connected = node.store.outbox.connection_by_node
+        return next((each for each in routes.closest(nodes, locality) if each in connected), 0)
+
+    router.nearest_node = nearest_node
     return KvDatabase(router, timeout=timeout, nearest=nearest)
 
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, get_args
 from argosy.node.base.errors import DirectoryError
 from argosy.node.base.interrupts import defer_signals, restore_signals, uninterruptible
 from argosy.node.transport.address import parse_address_list
+from argosy.ranges.base.locality import NO_LOCALITY, Locality, parse_locality
 from argosy.runtime.handles.handle import ENTERED_MESSAGE, DatabaseHandle, make_handle
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, retention_for
 
@@ -104,6 +105,7 @@ def open(
     insecure: bool = False,
     retention_seconds: float = 3_600.0,
     reads: ReadMode = "leader",
+    locality: str | None = None,
 ) -> DatabaseHandle:
     """Open the data directory `path`, creating it if needed. `":memory:"` gives a throw-away database.
 
@@ -117,22 +119,20 @@ def open(
     - `join` is the `host:port` of any node of a cluster to join. While that cluster does not answer, a new node retries
       for `join_seconds` (0 for one attempt) and logs the reason to the "argosy" logger. Then it raises `AddressError`.
     - `retention_seconds` is how long old versions are kept. A transaction or scan that takes longer may be aborted.
-    - `reads` is the same as for `connect`. The nearest replica is the one on this node.
-    - `advertise`, `tls_dir` and `insecure` match the options of `argosy start`.
+    - `reads` is the same as for `connect`. The nearest replica is the one on this node, or else the closest to it.
+    - `advertise`, `tls_dir` and `insecure` match the options of `argosy start`, and `locality` its labels.
 
     Raises `DirectoryError` if the directory is in use or belongs to something else, or if `path` is a network address.
     """
     from argosy.runtime.local_node import NodeOptions
 
     _check_path(path, shared=shared, listen=listen is not None, join=join is not None)
-    if not isinstance(join_seconds, (int, float)) or not join_seconds >= 0:
-        raise ValueError(f"join_seconds must be a number of seconds, 0 or more, not {join_seconds!r}")
+    _check_join_seconds(join_seconds)
     retention, nearest, timeout = retention_for(retention_seconds), is_nearest(reads), check_timeout(timeout)
     # The paths are absolute because a first use, a takeover or a forked child may come after a chdir.
     directory, tls_dir = (path if path == MEMORY_PATH else Path(path).absolute()), _absolute(tls_dir)
-    options = NodeOptions(
-        directory, listen, advertise, join, (), tls_dir, bool(insecure), retention, join_seconds, shared=bool(shared)
-    )
+    node = listen, advertise, join, _check_locality(locality).labels(), tls_dir, bool(insecure), retention, join_seconds
+    options = NodeOptions(directory, *node, shared=bool(shared))
     if shared:
         from argosy.runtime.shared.standby import connect_shared
 
@@ -146,6 +146,7 @@ def connect(
     timeout: float = OPERATION_TIMEOUT_SECONDS,
     tls_dir: str | PathLike[str] | None = None,
     reads: ReadMode = "leader",
+    locality: str | None = None,
 ) -> DatabaseHandle:
     """Connect to a cluster. `addresses` is the `host:port` of one or more nodes, in a list or separated by commas.
 
@@ -155,9 +156,11 @@ def connect(
     - `timeout` is the limit in seconds for connecting, and for each operation. Connecting keeps trying while nothing
       listens at the addresses, and fails at once if a handshake is rejected.
     - `tls_dir` is a directory with the cluster's CA certificate and this client's certificate and key.
-    - `reads="nearest"` sends reads, including those in transactions, to the node that was reached first if it has a
-      replica of the range. That replica checks with the leader before it answers. The data is just as fresh and the
-      leader does less work, but the read takes longer.
+    - `reads="nearest"` sends reads, including those in transactions, to the replica that is closest to the client.
+      That replica checks with the leader before it answers. The data is just as fresh and the leader does less work,
+      but the read takes longer.
+    - `locality`, such as `"region=east,zone=a"`, says where the client is. By default it is where the first node that
+      it reaches is.
 
     Raises `AddressError` if no node answers or the addresses lead to different clusters, and `Unavailable` if a node
     answers but the placement driver does not, for example after the loss of a quorum.
@@ -165,8 +168,23 @@ def connect(
     from argosy.runtime.remote import ClusterConnection
 
     nearest, timeout, tls_dir = is_nearest(reads), check_timeout(timeout), _absolute(tls_dir)
-    seeds = _join_addresses(addresses)
-    return _client_handle(lambda: ClusterConnection(seeds, tls_dir, nearest=nearest, timeout=timeout, waits=True))
+    seeds, origin = _join_addresses(addresses), _check_locality(locality)
+    return _client_handle(
+        lambda: ClusterConnection(seeds, tls_dir, nearest=nearest, timeout=timeout, waits=True, locality=origin)
+    )
+
+
+def _check_join_seconds(join_seconds: float) -> None:
+    if not isinstance(join_seconds, (int, float)) or not join_seconds >= 0:
+        raise ValueError(f"join_seconds must be a number of seconds, 0 or more, not {join_seconds!r}")
+
+
+def _check_locality(locality: str | None) -> Locality:
+    if locality is None:
+        return NO_LOCALITY
+    if not isinstance(locality, str):
+        raise TypeError(f"locality must be a string such as 'region=east,zone=a', not {type(locality).__name__}")
+    return parse_locality(locality)
 
 
 def _embedded_handle(options: "NodeOptions", nearest: bool, timeout: float) -> DatabaseHandle:

@@ -25,6 +25,7 @@ from argosy.node.protocol.events import Connected, Disconnected, Hello, PeerRole
 from argosy.node.transport.address import parse_address_list
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
+from argosy.ranges.base.locality import NO_LOCALITY, Locality
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.runtime.closing import open_database
@@ -78,6 +79,7 @@ class ClusterConnection:
         nearest: bool = False,
         timeout: float | None = None,
         waits: bool = False,
+        locality: Locality = NO_LOCALITY,
     ) -> None:
         """Prepare a connection. `timeout` replaces the default limits of the first reply and of each operation.
 
@@ -91,6 +93,7 @@ class ClusterConnection:
         self.clock = Clock()
         self._resolver = DnsResolver()
         self.client = Client(seeds, random.Random(os.urandom(16)).random, via_relay=isinstance(addresses, Path))
+        self.client.locality = locality
         self.transport = Transport(self._hello, contexts, self._resolver, self._on_transport_event)
         self.core = KvDatabase(self.client.router, timeout=timeout or OPERATION_TIMEOUT_SECONDS, nearest=nearest)
         self.core.context.clock = self.clock.now

@@ -137,12 +137,12 @@ class ProcessCluster(ClusterAdmin):
 
         return wait_for("a known leader", count).most_common(1)[0][0]
 
-    def add_node(self) -> int:
-        """Start another node process that joins the cluster, and return its slot."""
+    def add_node(self, *extra_args: str) -> int:
+        """Start another node process that joins the cluster, with more options of `argosy start`. Returns its slot."""
         address = f"127.0.0.1:{free_ports(1)[0]}"
         join = ["--join", ",".join(self.live_addresses())] if self.addresses else []
         self.addresses.append(address)
-        self.processes.append(self._spawn(len(self.addresses), join))
+        self.processes.append(self._spawn(len(self.addresses), [*join, *extra_args]))
         return len(self.addresses)
 
     def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":

@@ -313,6 +313,9 @@ class Tag:
     FIND_INTENTS: Final = 649
     END_LARGE_TXN: Final = 650
 
+    # ranges/placement/protocol/messages.py
+    SET_LEADER_PREFERENCES: Final = 720
+
     # txn/requests/check.py, and its reply
     CHECK_KEYS: Final = 570
     KEYS_CHECKED: Final = 571

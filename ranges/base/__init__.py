@@ -3,6 +3,7 @@
 - `config`: size limits and timeouts.
 - `descriptor`: range and replica descriptors.
 - `keys`: key spaces, the order-preserving key encoding, and row suffixes.
+- `locality`: the region, zone, rack and host of a node or client.
 - `messages`: the routing errors of a range, and the wire form of an intent.
 - `sizes`: the lower size limits that hold until cluster version 6.
 - `timestamp`: the layout of a timestamp.

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.locality import NO_LOCALITY, Locality
 
 KeyRoute = tuple[RangeDescriptor, int, slice]  # (descriptor, leader's node, slice of the keys in the range)
 
@@ -30,12 +31,13 @@ class RangeCache:
     - `starts` is ascending, and `starts[i]` is the start of `descriptors[i]`.
     """
 
-    __slots__ = ("_addresses", "_pd_nodes", "descriptors", "leaders", "starts")
+    __slots__ = ("_addresses", "_pd_nodes", "descriptors", "leaders", "localities", "starts")
 
     def __init__(self) -> None:
         self.starts: list[bytes] = []
         self.descriptors: list[RangeDescriptor] = []
         self.leaders: dict[int, int] = {}
+        self.localities: dict[int, Locality] = {}
         self._addresses: dict[int, str] = {}
         self._pd_nodes: tuple[int, ...] = ()
 
@@ -133,6 +135,13 @@ class RangeCache:
     def replace_addresses(self, addresses: tuple[tuple[int, str], ...]) -> None:
         """Replace all addresses with the placement driver's list, which omits removed nodes. Ignore an empty list."""
         self._addresses = dict(addresses) or self._addresses
+
+    def closest(self, nodes: Sequence[int], origin: Locality) -> list[int]:
+        """Return the nodes that are closest to `origin`, or none if their localities do not tell them apart."""
+        scores = [origin.closeness(self.localities.get(node, NO_LOCALITY)) for node in nodes]
+        best = max(scores, default=0)
+        closest = [node for node, score in zip(nodes, scores, strict=True) if score == best]
+        return closest if len(closest) < len(nodes) else []
 
     def nodes(self) -> tuple[int, ...]:
         """Return the nodes with a known address, in ascending order."""

@@ -297,6 +297,7 @@ class Router:
     def _update_routes(self, reply: RoutesResponse) -> None:
         range_cache = self.range_cache
         range_cache.update_addresses(reply.addresses)
+        range_cache.localities.update(reply.localities)
         range_cache.update_pd_nodes(reply.pd_nodes)
         range_cache.update(reply.descriptors)
         for descriptor, node in zip(reply.descriptors, reply.leaders, strict=False):

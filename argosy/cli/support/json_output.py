@@ -6,6 +6,7 @@ The keys are a public interface. They are spelled out here so that renaming a me
 from typing import Any
 
 from argosy.ranges.base.keys import format_range_key
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.base.messages import HotSpot
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus, RangeStatus
 from argosy.ranges.placement.protocol.decommission import NodePlanResponse
@@ -17,6 +18,9 @@ def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
     return {
         "healthy": status.healthy,
         "failures": status.fault_tolerance,
+        "survives": status.survives,
+        "survival_limit": status.survival_limit,
+        "unpreferred_leaders": status.unpreferred_leaders,
         "nodes": status.nodes,
         "ranges": status.ranges,
         "silent": status.suspect_nodes,
@@ -30,7 +34,7 @@ def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
         "splitting": [{"range": group_id, "by_load": by_load} for group_id, by_load in status.splitting],
         "merging": [{"range": right, "into": left} for left, right in status.merging],
         "kept_seconds": status.retention_seconds,
-        "rules": settings_json(status.settings),
+        "rules": settings_json(status.settings, status.leader_preferences),
         "quarantined": [{"range": group_id, "node": node} for group_id, node in status.quarantined],
         "replaced": [{"range": group_id, "node": node} for group_id, node in status.replaced],
         "inconsistent": status.inconsistent,
@@ -51,7 +55,7 @@ def hot_spot_json(hot_spot: HotSpot) -> dict[str, Any]:
     }
 
 
-def settings_json(settings: ClusterSettings) -> dict[str, Any]:
+def settings_json(settings: ClusterSettings, leader_preferences: tuple[Locality, ...]) -> dict[str, Any]:
     """Return the output of `argosy rules`."""
     return {
         "replicas": settings.replicas,
@@ -60,6 +64,7 @@ def settings_json(settings: ClusterSettings) -> dict[str, Any]:
         "dead_milliseconds": settings.dead_milliseconds,
         "merge_bytes": settings.merge_bytes,
         "balance_load": settings.balance_load,
+        "prefer_leaders": [str(each) for each in leader_preferences],
     }
 
 
@@ -119,6 +124,8 @@ def plan_json(plan: NodePlanResponse) -> dict[str, Any]:
         "targets": [{"node": node, unit: count, "bytes": size} for node, count, size in plan.targets],
         "failures": plan.fault_tolerance,
         "failures_after": plan.fault_tolerance_after,
+        "survives": plan.survives,
+        "survives_after": plan.survives_after,
         "stuck_ranges": plan.blocked_count,
         "stuck": [{"group": group_id, "why": reason} for group_id, reason in plan.blocked],
         "why": plan.reason,

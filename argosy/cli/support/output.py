@@ -65,3 +65,8 @@ def make_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[objec
 def print_json(value: Any) -> None:
     """Print one indented JSON document, keeping the order of the keys."""
     print(json.dumps(value, indent=2, ensure_ascii=console().options.ascii_only))
+
+
+def format_failure(level: str) -> str:
+    """Return the words that follow "survives" for a value of `ClusterStatusResponse.survives`."""
+    return "no further failure" if level == "nothing" else f"the loss of any one {level}"

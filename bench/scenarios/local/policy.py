@@ -14,6 +14,7 @@ from typing import Any
 
 from argosy.bench.results.errors import BenchFailed
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS, SCHEDULE_INTERVAL_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings
@@ -42,7 +43,9 @@ class PlacementModel:
     def __init__(self, nodes: int, ranges: int, mixed: bool) -> None:
         self.cluster_view = ClusterView(ClusterSettings(replicas=REPLICAS))
         self.now = 1e4
-        self.node_views = {node: NodeView(node, _host_label(node, nodes), "up", 0.0) for node in range(1, nodes + 1)}
+        self.node_views = {
+            node: NodeView(node, Locality(host=_host_label(node, nodes)), "up", 0.0) for node in range(1, nodes + 1)
+        }
         self.round_seconds: list[float] = []
         self.operator_count = 0
         self._due: defaultdict[int, list[tuple[Operator, bool]]] = defaultdict(list)
@@ -59,7 +62,7 @@ class PlacementModel:
 
     def kill(self, node: int) -> None:
         """Make a node miss heartbeats for long enough to count as dead, and elect new leaders for its ranges."""
-        self.node_views[node] = NodeView(node, self.node_views[node].host, "up", SILENT_SECONDS)
+        self.node_views[node] = NodeView(node, self.node_views[node].locality, "up", SILENT_SECONDS)
         for group_id in range(len(self.cluster_view)):
             placement = self.cluster_view.placement(group_id)
             if placement is not None and placement.leader == node:
@@ -90,7 +93,7 @@ class PlacementModel:
         """Raise BenchFailed unless every group is fully replicated, on distinct hosts, and not on the `dead` node."""
         self.cluster_view.check()
         for placement in self.cluster_view.groups_by_placement:
-            hosts = {self.node_views[node].host or str(node) for node in placement.voters}
+            hosts = {self.node_views[node].locality.host or str(node) for node in placement.voters}
             if (
                 len(placement.voters) != REPLICAS
                 or len(hosts) != REPLICAS
@@ -135,7 +138,7 @@ class PlacementModel:
                 yield voters
 
     def _on_distinct_hosts(self, voters: tuple[int, ...]) -> bool:
-        return len({self.node_views[node].host or str(node) for node in voters}) == len(voters)
+        return len({self.node_views[node].locality.host or str(node) for node in voters}) == len(voters)
 
     def _set_leader(self, group_id: int, node: int) -> None:
         self._terms[group_id] += 1

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from argosy.node.base.intern import Interner
 from argosy.node.base.pauses import PauseMeter
 from argosy.node.protocol.messages import DropReplica
+from argosy.ranges.base.locality import locality_of
 from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples, TimestampWindow
 from argosy.ranges.placement.metadata.format import NodeRecord
 from argosy.ranges.placement.protocol.config import (
@@ -125,7 +126,7 @@ class CatalogLeaderState:
         node, first_store = row.node, row.label(FIRST_STORE_LABEL)
         return NodeView(
             node,
-            row.label("host"),
+            locality_of(row.labels),
             row.state,
             self.silent_seconds(node, now),
             self.write_stall_reasons.get(node, ""),

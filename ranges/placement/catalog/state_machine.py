@@ -58,6 +58,7 @@ from argosy.ranges.placement.protocol.messages import (
     NodeHeartbeatResponse,
     PutDescriptors,
     PutNode,
+    SetLeaderPreferences,
     SetNodeState,
     SetSettings,
     TimestampsResponse,
@@ -132,7 +133,7 @@ class ClusterCatalog:
         self.versions = VersionCatalog(self._storage, self.nodes)
         self.range_index = RangeIndex()
         self.merges = MergeTracker(self._storage)
-        self.cluster_view = ClusterView(self.settings)
+        self.cluster_view = ClusterView(self.settings, self._storage.leader_preferences())
         for entry in self._storage.ranges():
             self.range_index.load(entry)
             self._update_placement(entry)
@@ -290,6 +291,11 @@ class ClusterCatalog:
         self.settings = message.settings
         self._storage.put_settings(message.settings)
         self.cluster_view.update_settings(message.settings)
+        return ApplyResult(Done())
+
+    def _apply_leader_preferences(self, message: SetLeaderPreferences) -> ApplyResult:
+        self._storage.put_leader_preferences(message.preferences)
+        self.cluster_view.leader_preferences = message.preferences
         return ApplyResult(Done())
 
     def _apply_allocate_group(self, _: AllocateGroup) -> ApplyResult:
@@ -496,6 +502,7 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     PutNode: ClusterCatalog._apply_put_node,
     SetNodeState: ClusterCatalog._apply_set_node_state,
     SetSettings: ClusterCatalog._apply_set_settings,
+    SetLeaderPreferences: ClusterCatalog._apply_leader_preferences,
     SetAccessRules: lambda catalog, command: catalog.access.apply(command),
     PutNodeVersions: lambda catalog, command: catalog.versions.apply_report(command),
     HoldUpgrade: lambda catalog, _: catalog.versions.apply_hold(),

@@ -281,7 +281,7 @@ class OperatorController:
         leader = _leader_node(progress, (*placement.voters, *voters))
         if leader == 0 or leader in voters:
             return placement.voters
-        nodes = context.catalog.refresh_view().nodes
+        nodes, rank = context.catalog.refresh_view().nodes, context.catalog.cluster_view.topology.leader_rank
         old_voters, staying = placement.voters, [node for node in voters if node in placement.voters and node in nodes]
         if not staying:
             # None of the current voters remains, so both the old and the new members vote temporarily.
@@ -289,7 +289,9 @@ class OperatorController:
             if not (yield from self._change_members(context, group_id, placement.voters, old_voters, ())):
                 return ()
             staying = list(voters)
-        new_leader = min(staying, key=lambda node: (nodes[node].state != "up", nodes[node].silent_seconds, node))
+        alive = alive_nodes(context.catalog.cluster_view)
+        staying.sort(key=lambda node: (nodes[node].silent_seconds, node))
+        new_leader = min(staying, key=lambda node: (nodes[node].state != "up", node not in alive, rank(node)))
         return old_voters if (yield from self._transfer_leader(context, group_id, new_leader)) else ()
 
     def _change_members(

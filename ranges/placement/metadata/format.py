@@ -13,6 +13,7 @@ from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, encode_key
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.metadata.range_index import RangeEntry
 from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings
@@ -27,6 +28,7 @@ _UPPER_BOUND_KEY = b"\x00o"
 _RESTORE_KEY = b"\x00b"
 _NEXT_IDS_KEY = b"\x00i"
 _SETTINGS_KEY = b"\x00r"
+_LEADER_PREFERENCES_KEY = b"\x00l"
 _ACCESS_RULES_KEY = b"\x00a"
 _VERSION_KEY = b"\x00v"
 _NODE_VERSIONS_PREFIX = b"\x00w"
@@ -123,6 +125,15 @@ class CatalogStorage:
     def put_settings(self, settings: ClusterSettings) -> None:
         """Write the cluster settings."""
         self._view.put(_SETTINGS_KEY, EMPTY_SUFFIX, _encode_settings(settings))
+
+    def leader_preferences(self) -> tuple[Locality, ...]:
+        """Return the localities in which leaders are kept. A cluster that has never had any stores no row for them."""
+        row = self._view.get(_LEADER_PREFERENCES_KEY, EMPTY_SUFFIX)
+        return () if row is None else tuple(Locality(*each) for each in decode_plain(row))
+
+    def put_leader_preferences(self, preferences: tuple[Locality, ...]) -> None:
+        """Write the localities in which leaders are kept."""
+        self._view.put(_LEADER_PREFERENCES_KEY, EMPTY_SUFFIX, encode_plain(tuple(map(tuple, preferences))))
 
     def access_rules(self) -> AccessRules:
         """Return the users and their roles. A cluster that has never had a user stores no row for them."""

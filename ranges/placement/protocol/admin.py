@@ -6,6 +6,7 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.base.messages import HotSpot
 from argosy.ranges.placement.protocol.config import (
     RANGES_PER_LOOKUP_MAX,
@@ -142,6 +143,9 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `restore_marker`: identifies a restore that has begun and not finished, or is empty.
     - `upgrade`: the cluster version, and the versions of the nodes. Mixed versions do not make the cluster unhealthy.
     - `gateway_problems`: (node, description) of the gateway processes that do not serve, or keep stopping.
+    - `survives`: the widest failure domain of which any one can fail, or "node" or "nothing". Earlier releases omit it.
+    - `survival_limit`: what it would take to survive a wider failure.
+    - `unpreferred_leaders`: the number of groups that are led outside the first of `leader_preferences`.
     """
 
     healthy: bool
@@ -168,3 +172,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     restore_marker: bytes = b""
     upgrade: UpgradeStatus = UpgradeStatus()
     gateway_problems: tuple[tuple[int, str], ...] = ()
+    survives: str = ""
+    survival_limit: str = ""
+    leader_preferences: tuple[Locality, ...] = ()
+    unpreferred_leaders: int = 0

@@ -10,6 +10,7 @@ RANGES_PER_HEARTBEAT_MAX = 500  # about 100 bytes each; processing them blocks t
 ADDRESS_CHARACTERS_MAX = 256
 REASON_CHARACTERS_MAX = 512
 LABELS_MAX = 16
+LEADER_PREFERENCES_MAX = 8
 JOIN_TOKEN_BYTES = 16
 # The further stores of `argosy start --cores` have this label. Its value is the node id of their machine's first store.
 FIRST_STORE_LABEL = "first-store"
@@ -40,7 +41,8 @@ LIGHT_RANGE_BYTES = 256 << 10  # a range up to this size costs 1, because its sn
 HEAVY_RANGE_COST = 4  # the cost of any other range
 SUSPECT_SECONDS = 3.0  # nothing is moved to a node that has been silent for this long
 SCATTER_WIDTH = 8  # soft limit on the other nodes with which a node shares groups (copysets)
-PAIRS_COMPARED_MAX = 32  # node pairs examined before a scheduling round stops balancing replicas
+PAIRS_COMPARED_MAX = 32  # pairs of nodes or failure domains examined before a scheduling round stops balancing
+SOURCES_COMPARED_MAX = 3  # machines of one domain that try to move a replica to another domain
 LEADER_TRANSFERS_MAX = 32
 REPLICA_TOLERANCE_PERCENT = 5  # replicas move if two nodes differ by more than this share of the mean
 LEADER_TOLERANCE_PERCENT = 10

@@ -46,6 +46,7 @@ class NodePlanResponse(Message, frozen=True, tag=Tag.NODE_PLAN_RESPONSE):
       chosen when its move is scheduled.
     - `fault_tolerance`, `fault_tolerance_after`: how many nodes can fail now and afterwards. For a drain, the second
       figure assumes that the node is stopped.
+    - `survives`, `survives_after`: the same for `ClusterStatusResponse.survives`.
     - `blocked`: (group id, reason) for the first of the `blocked_count` groups that prevent the operation.
     """
 
@@ -64,6 +65,8 @@ class NodePlanResponse(Message, frozen=True, tag=Tag.NODE_PLAN_RESPONSE):
     blocked_count: int
     blocked: tuple[tuple[int, str], ...]
     reason: str
+    survives: str = ""
+    survives_after: str = ""
 
 
 class AdminNodeOperation(PdService, Message, frozen=True, tag=Tag.ADMIN_NODE_OPERATION):

@@ -6,10 +6,12 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.messages import DropReplica
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import FIRST_VERSION, VersionRange
+from argosy.node.protocol.versions import FIRST_VERSION, OPERATIONS_VERSION, VersionRange
 from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.config import (
     JOIN_TOKEN_BYTES,
+    LEADER_PREFERENCES_MAX,
     RANGES_PER_LOOKUP_MAX,
     REASON_CHARACTERS_MAX,
     TIMESTAMPS_PER_REQUEST_MAX,
@@ -65,12 +67,14 @@ class RoutesResponse(Message, frozen=True, tag=Tag.ROUTES_RESPONSE):
     """Descriptors in key order, the addresses of their nodes, and each range's last known leader (0 if unknown).
 
     `pd_nodes` lists the placement driver's nodes and addresses, so that the caller knows where to ask next time.
+    `localities` lists all nodes that have one, so that the caller can find the nearest replica.
     """
 
     descriptors: tuple[RangeDescriptor, ...]
     addresses: tuple[tuple[int, str], ...]
     leaders: tuple[int, ...] = ()
     pd_nodes: tuple[tuple[int, str], ...] = ()
+    localities: tuple[tuple[int, Locality], ...] = ()
 
 
 # -- nodes ---------------------------------------------------------------------------------------------------------
@@ -317,6 +321,25 @@ class SetSettings(PdCommand, Message, frozen=True, tag=Tag.SET_SETTINGS):
     def check(self) -> None:
         """Raise ValueError if a setting is invalid."""
         self.settings.check()
+
+
+class SetLeaderPreferences(PdCommand, Message, frozen=True, tag=Tag.SET_LEADER_PREFERENCES):
+    """A command that replaces the localities in which leaders are kept, the most preferred first.
+
+    They are not part of `ClusterSettings`, which a client of an earlier release would write back without them.
+    """
+
+    preferences: tuple[Locality, ...]
+    permission: ClassVar[Permission] = "admin"
+    since: ClassVar[int] = OPERATIONS_VERSION
+
+    def check(self) -> None:
+        """Raise ValueError if there are too many preferences, or one is empty or too long."""
+        maximum = LEADER_PREFERENCES_MAX
+        require(len(self.preferences) <= maximum, f"there can be at most {maximum} leader preferences")
+        for each in self.preferences:
+            require(any(each), "a leader preference must name a region, zone, rack or host")
+            require_labels(each.labels())
 
 
 STALENESS_SECONDS_MAX = 1e9

@@ -4,11 +4,13 @@
 - `load`: balancing by load.
 - `operators`: the changes that the scheduler can request.
 - `cluster_view`: the scheduler's input, which is updated incrementally.
+- `topology`: the nodes' failure domains, and the measure of a group's spread over them.
 - `range_info`: the view's record of one group.
 - `placement_index`: groups indexed by the nodes of their voters, learners and leader.
 - `merge_candidates`: adjacent small ranges, ordered by idle time.
 - `projection`: the view during one scheduling round, with the operators chosen so far counted as done.
 - `decommission_plan`: a dry run of a drain or decommission.
 - `health`: status reports and route lookups.
+- `survival`: the widest failure that the cluster survives.
 - `connectivity`: detection of broken links between running nodes.
 """

@@ -13,6 +13,7 @@ from sortedcontainers import SortedSet
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.intern import Interner
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.config import (
     CATCH_UP_BYTES_PER_SECOND,
     CATCH_UP_SECONDS,
@@ -33,6 +34,7 @@ from argosy.ranges.placement.scheduler.merge_candidates import MergeCandidates
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MoveByLoad, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
 from argosy.ranges.placement.scheduler.range_info import UNKNOWN_STATS, RangeInfo, RangeStats
+from argosy.ranges.placement.scheduler.topology import Topology
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +48,7 @@ class NodeView:
     """
 
     node: int
-    host: str
+    locality: Locality
     state: str
     silent_seconds: float
     write_stall_reason: str = ""
@@ -74,8 +76,9 @@ class ClusterView:
     - `load` counts the work of each warm range for the placement under which the range is indexed.
     """
 
-    def __init__(self, settings: ClusterSettings) -> None:
+    def __init__(self, settings: ClusterSettings, leader_preferences: tuple[Locality, ...] = ()) -> None:
         self.settings = settings
+        self.leader_preferences = leader_preferences  # A change takes effect in `update_nodes`.
         self.nodes: dict[int, NodeView] = {}
         self.now = 0.0
         self.merge_idle_seconds = MERGE_IDLE_SECONDS
@@ -109,6 +112,11 @@ class ClusterView:
         """The placement index, brought up to date."""
         self._index.refresh()
         return self._index
+
+    @property
+    def topology(self) -> Topology:
+        """The failure domains and leader preferences, as of the last `update_nodes`."""
+        return self._index.topology
 
     @property
     def node_count(self) -> int:
@@ -226,7 +234,13 @@ class ClusterView:
         """Replace the node views and advance the view's clock."""
         self.nodes = nodes
         self.now = now
-        self._index.update_hosts({node: view.host for node, view in nodes.items() if view.host})
+        sites = {
+            node: (view.locality, view.machine)
+            for node, view in nodes.items()
+            if view.state != "removed" and (view.first_store or any(view.locality))
+        }
+        if (sites, self.leader_preferences) != (self.topology.sites, self.topology.preferences):
+            self._index.set_topology(Topology(sites, self.leader_preferences))
 
     def observe_load(self) -> None:
         """Update the judgements that depend on how long a load has lasted. Call this before each scheduling round."""
@@ -305,7 +319,7 @@ class ClusterView:
 
         The copy has no neighbor links, and must not be used to plan splits or merges.
         """
-        result = ClusterView(self.settings)
+        result = ClusterView(self.settings, self.leader_preferences)
         result._index = self._index.copy()
         result._ranges.update({group_id: info.copy_without_neighbors() for group_id, info in self._ranges.items()})
         for group_id in self.target_placements.keys() & self._ranges.keys():

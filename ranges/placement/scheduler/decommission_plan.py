@@ -15,11 +15,12 @@ from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import BLOCKED_SHOWN_MAX, PLAN_OPERATORS_PER_STEP, SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.decommission import TARGET_STATES, NodePlanResponse
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
-from argosy.ranges.placement.scheduler.health import alive_nodes, fault_tolerance, spare_voters
+from argosy.ranges.placement.scheduler.health import actual_placements, alive_nodes, fault_tolerance, spare_voters
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.policy import drain_leaders, repair
 from argosy.ranges.placement.scheduler.projection import ProjectedView, is_dead
+from argosy.ranges.placement.scheduler.survival import survival
 
 PAST_TENSE = {"drain": "drained", "decommission": "decommissioned"}
 
@@ -70,6 +71,8 @@ def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) ->
     led_counts = [
         len(hypothetical.groups_by_placement[placement]) for placement in placements if placement.leader in nodes
     ]
+    final, remaining = _final_placements(projection), alive_nodes(hypothetical) - nodes
+    actual = [placement for placement, _ in actual_placements(cluster_view)]
     yield NodePlanResponse(
         node,
         operation,
@@ -82,10 +85,12 @@ def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) ->
         sum(hypothetical.stats(group_id).term == 0 for members in held_groups for group_id in members - {PD_GROUP_ID}),
         tuple((each, count, sizes[each]) for each, count in sorted(targets.items())),
         fault_tolerance(cluster_view),
-        max(0, spare_voters(_final_placements(projection), alive_nodes(hypothetical) - nodes)),
+        max(0, spare_voters(final, remaining)),
         len(blockers),
         tuple(blockers[:BLOCKED_SHOWN_MAX]),
         _refusal_reason(projection, view, operation, blockers),
+        survival(cluster_view, Counter(each.voters for each in actual), alive_nodes(cluster_view)).level,
+        survival(hypothetical, Counter(each.voters for each in final), remaining).level,
     )
 
 

@@ -23,6 +23,7 @@ from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.operators import SplitByLoad, SplitBySize
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import desired_voter_count, is_dead
+from argosy.ranges.placement.scheduler.survival import survival
 
 PAGE_WEIGHT_MAX = 4_096  # A page of ranges with the longest bounds has 125 of them, and about 1 MiB.
 
@@ -137,13 +138,34 @@ def fault_tolerance(cluster_view: ClusterView) -> int:
     )
 
 
-def _fault_tolerance_with_links(cluster_view: ClusterView, broken_links: Iterable[tuple[int, int]]) -> int:
-    """Return the fault tolerance, given that the two ends of a broken link cannot both count towards a quorum."""
-    alive, placements = alive_nodes(cluster_view), [placement for placement, _ in actual_placements(cluster_view)]
+def _connected_nodes(alive: set[int], placements: list[Placement], broken_links: Iterable[tuple[int, int]]) -> set[int]:
+    """Return the nodes that count towards a quorum, which the two ends of a broken link cannot both do."""
+    connected = set(alive)
     for one, other in broken_links:
-        if one in alive and any(one in placement.voters and other in placement.voters for placement in placements):
-            alive.discard(other)
-    return max(0, spare_voters(placements, alive))
+        if one in connected and any(one in placement.voters and other in placement.voters for placement in placements):
+            connected.discard(other)
+    return connected
+
+
+def _with_survival(status: ClusterStatusResponse, cluster_view: ClusterView) -> ClusterStatusResponse:
+    """Fill in the failures that the cluster survives, and its leader preferences."""
+    placements = actual_placements(cluster_view)
+    plain = [placement for placement, _ in placements]
+    connected = _connected_nodes(alive_nodes(cluster_view), plain, status.broken_links)
+    groups: Counter[tuple[int, ...]] = Counter()
+    outside = 0
+    for placement, members in placements:
+        groups[placement.voters] += len(members)
+        if placement.leader and cluster_view.topology.leader_rank(placement.leader):
+            outside += len(members)
+    level, limit = survival(cluster_view, groups, connected)
+    return status.replace(
+        fault_tolerance=max(0, spare_voters(plain, connected)),
+        survives=level,
+        survival_limit=limit,
+        leader_preferences=cluster_view.leader_preferences,
+        unpreferred_leaders=outside,
+    )
 
 
 def cluster_status(
@@ -167,11 +189,11 @@ def cluster_status(
     splits = [
         operator for operator in cluster_view.operators.values() if isinstance(operator, SplitBySize | SplitByLoad)
     ]
-    return ClusterStatusResponse(
+    status = ClusterStatusResponse(
         healthy=not (
             suspects or stall_reasons or under_replicated or unavailable or leaderless or broken_links or damaged
         ),
-        fault_tolerance=_fault_tolerance_with_links(cluster_view, broken_links),
+        fault_tolerance=0,
         nodes=len(alive) + len(suspects),
         ranges=len(cluster_view) - 1,
         suspect_nodes=suspects,
@@ -193,6 +215,7 @@ def cluster_status(
         broken_links=broken_links,
         hot_spots=tuple(islice(cluster_view.load.hot_spots(), HOT_SPOTS_SHOWN_MAX)),
     )
+    return _with_survival(status, cluster_view)
 
 
 def _count_unhealthy_groups(cluster_view: ClusterView, alive: set[int]) -> tuple[int, int, int]:
@@ -219,12 +242,12 @@ def lookup_routes(
     message: GetRoutes,
     pd_nodes: tuple[tuple[int, str], ...],
 ) -> RoutesResponse:
-    """Return the descriptors from a key on, with their leaders and the addresses of their nodes."""
+    """Return the descriptors from a key on, with their leaders, their nodes' addresses and all localities."""
     descriptors = tuple(entry.descriptor for entry in islice(range_index.iter_from(message.key), message.count))
     nodes = sorted({replica.node for descriptor in descriptors for replica in descriptor.replicas})
     addresses = tuple((node, rows[node].address) for node in nodes if node in rows)
     leaders = tuple(cluster_view.stats(each.group_id).leader for each in descriptors)
-    return RoutesResponse(descriptors, addresses, leaders, pd_nodes)
+    return RoutesResponse(descriptors, addresses, leaders, pd_nodes, cluster_view.topology.localities)
 
 
 def format_node_state(node: NodeStatus) -> str:

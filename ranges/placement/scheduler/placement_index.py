@@ -1,15 +1,16 @@
 """An index of groups by placement, with per-node counts.
 
 Groups with the same voters, learners and leader share one `Placement`. Secondary indexes find placements by node, shape
-and host, so that the scheduler visits only those that need attention.
+and spread, so that the scheduler visits only those that need attention.
 """
 
 from collections import Counter
-from collections.abc import Container, Mapping
+from collections.abc import Container
 from itertools import combinations
 from typing import NamedTuple, TypeVar
 
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.placement.scheduler.topology import Penalty, Topology
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -84,7 +85,7 @@ class PlacementIndex:
     - `by_node`: placements by the node of each member.
     - `by_leader`: placements by (leader, another voter).
     - `by_shape`: placements by (number of voters, number of learners).
-    - `colocated`: placements in which two voters share a host, by the set of their voters' hosts.
+    - `by_penalty`: placements by (number of voters, their penalty in `topology`).
     - `counts`: totals over all groups except the placement driver's.
 
     Until then, `_changed` maps each touched placement to the change in its number of groups.
@@ -95,10 +96,10 @@ class PlacementIndex:
         self.by_node: dict[int, set[Placement]] = {}
         self.by_leader: dict[tuple[int, int], set[Placement]] = {}
         self.by_shape: dict[tuple[int, int], set[Placement]] = {}
-        self.colocated: dict[frozenset[str], set[Placement]] = {}
+        self.by_penalty: dict[tuple[int, Penalty], set[Placement]] = {}
         self.counts = NodeCounts()
         self._changed: dict[Placement, int] = {}
-        self._hosts: Mapping[int, str] = {}
+        self.topology = Topology({})
 
     def copy(self) -> "PlacementIndex":
         """Return an independent, refreshed copy."""
@@ -110,23 +111,21 @@ class PlacementIndex:
             _copy_index(self.by_leader),
             _copy_index(self.by_shape),
         )
-        result.colocated = _copy_index(self.colocated)
+        result.by_penalty = _copy_index(self.by_penalty)
         result.counts = self.counts.copy()
-        result._hosts = self._hosts
+        result.topology = self.topology
         return result
 
-    def host(self, node: int) -> str:
-        """Return the node's failure domain: its `host` label, or a unique name if it has none."""
-        return self._hosts.get(node) or f"node {node}"
-
-    def update_hosts(self, hosts: Mapping[int, str]) -> None:
-        """Set the nodes' host labels, and rebuild `colocated` if they have changed."""
-        if hosts != self._hosts:
-            self.refresh()
-            self._hosts = hosts
-            self.colocated.clear()
+    def set_topology(self, topology: Topology) -> None:
+        """Replace the topology, and rebuild `by_penalty` unless only nodes without replicas have changed."""
+        self.refresh()
+        old, self.topology = self.topology, topology
+        if old.preferences != topology.preferences or any(
+            old.sites.get(node) != topology.sites.get(node) for node in self.by_node
+        ):
+            self.by_penalty.clear()
             for placement in self.groups:
-                self._index_hosts(placement)
+                self.by_penalty.setdefault(self._penalty_key(placement), set()).add(placement)
 
     def add(self, group_id: int, placement: Placement) -> None:
         """Add the group to a placement."""
@@ -160,7 +159,7 @@ class PlacementIndex:
         for pair in _leader_pairs(placement):
             self.by_leader.setdefault(pair, set()).add(placement)
         self.by_shape.setdefault(_shape(placement), set()).add(placement)
-        self._index_hosts(placement)
+        self.by_penalty.setdefault(self._penalty_key(placement), set()).add(placement)
 
     def _unindex(self, placement: Placement) -> None:
         for node in placement.nodes:
@@ -168,38 +167,27 @@ class PlacementIndex:
         for pair in _leader_pairs(placement):
             _remove_from_index(self.by_leader, pair, placement)
         _remove_from_index(self.by_shape, _shape(placement), placement)
-        hosts = self._shared_hosts(placement)
-        if hosts is not None:
-            _remove_from_index(self.colocated, hosts, placement)
+        _remove_from_index(self.by_penalty, self._penalty_key(placement), placement)
 
     def check(self) -> None:
         """Assert the invariants."""
         self.refresh()
         rebuilt = PlacementIndex()
-        rebuilt._hosts = self._hosts
+        rebuilt.topology = self.topology
         for placement, members in self.groups.items():
             assert members, "a placement without groups must be dropped"
             for group_id in members:
                 rebuilt.add(group_id, placement)
         rebuilt.refresh()
-        for name in ("by_node", "by_leader", "by_shape", "colocated"):
+        for name in ("by_node", "by_leader", "by_shape", "by_penalty"):
             assert getattr(self, name) == getattr(rebuilt, name), f"the index {name} must match the placements"
         for name in ("replicas", "leaders", "partners", "pairs"):
             assert getattr(self.counts, name) == getattr(rebuilt.counts, name), (
                 f"the counts of {name} must match the placements"
             )
 
-    def _index_hosts(self, placement: Placement) -> None:
-        hosts = self._shared_hosts(placement)
-        if hosts is not None:
-            self.colocated.setdefault(hosts, set()).add(placement)
-
-    def _shared_hosts(self, placement: Placement) -> frozenset[str] | None:
-        """Return the hosts of the voters if two of them share one, and otherwise None."""
-        if not self._hosts:
-            return None
-        hosts = frozenset([self.host(node) for node in placement.voters])
-        return hosts if len(hosts) < len(placement.voters) else None
+    def _penalty_key(self, placement: Placement) -> tuple[int, Penalty]:
+        return len(placement.voters), self.topology.penalty(placement.voters)
 
 
 def _shape(placement: Placement) -> tuple[int, int]:

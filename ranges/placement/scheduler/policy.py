@@ -1,8 +1,9 @@
 """The scheduling rules, which derive the next operators from a cluster view.
 
-The rules aim for enough replicas, none on dead or decommissioning nodes, no two on one host, small ranges, no
-overloaded node, evenly spread replicas and leaders, and few partners per node (copysets). Scheduling converges because
-each operator improves one of these measures without worsening any that comes earlier in `SCHEDULING_RULES`.
+The rules aim for enough replicas, none on dead or decommissioning nodes, small ranges, replicas in separate failure
+domains, leaders where they are preferred, no overloaded node, even counts of replicas and leaders, and few partners per
+node (copysets). Scheduling converges because each operator improves one of these measures without worsening any that
+comes earlier in `SCHEDULING_RULES`.
 
 A round costs time in proportion to the work to do: about 1 ms for an idle cluster of 100 nodes and 100,000 ranges.
 """
@@ -20,12 +21,14 @@ from argosy.ranges.placement.protocol.config import (
     OPERATOR_BUDGET,
     PAIRS_COMPARED_MAX,
     REPLICA_TOLERANCE_PERCENT,
+    SOURCES_COMPARED_MAX,
 )
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.load.rule import balance_load
 from argosy.ranges.placement.scheduler.operators import Operator, RemoveDamaged
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import ProjectedView, is_dead
+from argosy.ranges.placement.scheduler.topology import Domain, Penalty
 
 
 def schedule(cluster_view: ClusterView) -> tuple[Operator, ...]:
@@ -40,7 +43,8 @@ def schedule(cluster_view: ClusterView) -> tuple[Operator, ...]:
             budget -= cluster_view.operator_cost(operator.group_id)
         if rule is repair:  # Moving a replica of an inconsistent group would destroy one of the differing copies.
             projection.reserved |= cluster_view.inconsistent
-    operators += islice(chain(drain_leaders(projection), balance_leaders(projection)), LEADER_TRANSFERS_MAX)
+    transfers = chain(drain_leaders(projection), prefer_leaders(projection), balance_leaders(projection))
+    operators += islice(transfers, LEADER_TRANSFERS_MAX)
     return tuple(operators)
 
 
@@ -96,20 +100,24 @@ def split_by_load(projection: ProjectedView) -> Iterator[Operator]:
 def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
     """Merge small, idle neighbors, but only while no group needs repair and every node with replicas is in service.
 
-    A merge needs every replica of both ranges, and is never urgent.
+    A merge needs every replica of both ranges, and is never urgent. The right range moves to the nodes of the left
+    one, so it waits while those have a higher penalty (rule D2).
     """
     cluster_view = projection.cluster_view
     if projection.unhealthy_placements() or not projection.index.by_node.keys() <= set(projection.targets):
         return
     for group_id in cluster_view.idle_pairs():
         left, placement = cluster_view.merge_candidates.left_neighbor(group_id), cluster_view.placement(group_id)
-        if placement is not None and not {left, group_id} & projection.reserved:
+        target = cluster_view.placement(left)
+        if placement is None or target is None or {left, group_id} & projection.reserved:
+            continue
+        if projection.topology.penalty(target.voters) <= projection.topology.penalty(placement.voters):
             yield projection.plan_merge(group_id, left, placement)
 
 
 def diversify(projection: ProjectedView) -> Iterator[Operator]:
-    """Separate replicas that share a host, if another host has none of the group's replicas."""
-    return _change_voters(projection, projection.colocated_placements(), _diversified_voters)
+    """Spread each group over the failure domains, with a voter where leaders are preferred (rule D1)."""
+    return _change_voters(projection, projection.misplaced_placements(), _diversified_voters)
 
 
 def balance_replicas(projection: ProjectedView) -> Iterator[Operator]:
@@ -119,19 +127,16 @@ def balance_replicas(projection: ProjectedView) -> Iterator[Operator]:
 
 
 def drain_leaders(projection: ProjectedView) -> Iterator[Operator]:
-    """Transfer leaderships from draining nodes to the eligible voter with the fewest leaders.
+    """Transfer leaderships from draining nodes to the most preferred eligible voter with the fewest leaders."""
+    return _change_leaders(projection, product(projection.draining, projection.targets), _new_leader)
 
-    The placement driver's own leadership moves last, because its leader executes these transfers.
-    """
-    by_leader, pairs = projection.index.by_leader, product(projection.draining, projection.targets)
-    for placement in sorted({placement for pair in pairs for placement in by_leader.get(pair, ())}):
-        while (new_leader := _new_leader(projection, placement)) and (
-            group_id := projection.next_free_group(placement)
-        ) is not None:
-            yield projection.plan_leader(group_id, placement, new_leader)
-    pd_placement = projection.free_pd_placement()
-    if pd_placement is not None and (new_leader := _new_leader(projection, pd_placement)):
-        yield projection.plan_leader(PD_GROUP_ID, pd_placement, new_leader)
+
+def prefer_leaders(projection: ProjectedView) -> Iterator[Operator]:
+    """Transfer leaderships, including the placement driver's, to voters in a more preferred locality (rule D3)."""
+    if projection.topology.preferences:
+        rank, steady = projection.topology.leader_rank, set(projection.steady)
+        pairs = [pair for pair in projection.index.by_leader if pair[1] in steady and rank(pair[1]) < rank(pair[0])]
+        yield from _change_leaders(projection, pairs, _preferred_leader)
 
 
 def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
@@ -160,7 +165,7 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
 # - Repair comes first, because one more failure can turn a missing replica into lost data.
 # - A large range is slow to move, so it is split before it is moved.
 # - A load split first samples for some seconds and may find no key, so these get only a small budget.
-# - Host diversity affects safety, whereas balance affects only speed.
+# - The spread over failure domains affects safety, whereas balance affects only speed.
 # - Load comes before counts, which only stand in for it. The count rules never undo its moves.
 # - Merges wait until everything else is in order.
 #
@@ -193,6 +198,26 @@ def _change_voters(
             yield projection.plan_replicas(group_id, placement, new_voters)
 
 
+def _change_leaders(
+    projection: ProjectedView,
+    pairs: Iterable[tuple[int, int]],
+    choose_leader: Callable[[ProjectedView, Placement], int],
+) -> Iterator[Operator]:
+    """Yield the transfers that `choose_leader` asks for, in the groups with one of the (leader, other voter) pairs.
+
+    The placement driver's own leadership moves last, because its leader executes these transfers.
+    """
+    by_leader = projection.index.by_leader
+    for placement in sorted({placement for pair in pairs for placement in by_leader.get(pair, ())}):
+        while (new_leader := choose_leader(projection, placement)) and (
+            group_id := projection.next_free_group(placement)
+        ) is not None:
+            yield projection.plan_leader(group_id, placement, new_leader)
+    pd_placement = projection.free_pd_placement()
+    if pd_placement is not None and (new_leader := choose_leader(projection, pd_placement)):
+        yield projection.plan_leader(PD_GROUP_ID, pd_placement, new_leader)
+
+
 def _new_leader(projection: ProjectedView, placement: Placement) -> int:
     """Return the voter that should take over from a draining leader, or 0 if the leader stays."""
     candidates = (
@@ -200,7 +225,19 @@ def _new_leader(projection: ProjectedView, placement: Placement) -> int:
         if placement.leader in projection.draining
         else []
     )
-    return min(candidates, key=lambda node: (projection.leaders[node], node), default=0)
+    return _best_leader(projection, candidates)
+
+
+def _preferred_leader(projection: ProjectedView, placement: Placement) -> int:
+    """Return the best voter that is more preferred than the leader, or 0 if the leader stays."""
+    rank = projection.topology.leader_rank
+    better = [node for node in placement.voters if node in projection.steady and rank(node) < rank(placement.leader)]
+    return _best_leader(projection, better) if placement.leader else 0
+
+
+def _best_leader(projection: ProjectedView, candidates: list[int]) -> int:
+    rank = projection.topology.leader_rank
+    return min(candidates, key=lambda node: (rank(node), projection.leaders[node], node), default=0)
 
 
 def _repaired_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...] | None:
@@ -243,26 +280,32 @@ def _is_lost(projection: ProjectedView, node: int) -> bool:
 
 
 def _voter_to_remove(projection: ProjectedView, keep: tuple[int, ...], leader: int) -> int:
-    """Choose a voter to remove. Prefer one that shares a host, then a suspect one, a follower, and the fullest."""
+    """Choose the voter without which the others have the least penalty."""
+    penalty = projection.topology.penalty
+    return min(keep, key=lambda node: (penalty(_without(keep, node)), _reasons_to_keep(projection, node, leader)))
 
-    def rank(node: int) -> tuple[bool, bool, bool, int, int]:
-        rest = tuple(each for each in keep if each != node)
-        shares_host = projection.colocation(rest) < projection.colocation(keep)
-        return shares_host, not projection.is_responsive(node), node != leader, projection.replicas[node], node
 
-    return max(keep, key=rank)
+def _reasons_to_keep(projection: ProjectedView, node: int, leader: int) -> tuple[bool, bool, int, int]:
+    """Return a sort key by which a suspect voter comes first, then a follower, and then the fullest."""
+    return projection.is_responsive(node), node == leader, -projection.replicas[node], -node
+
+
+def _without(voters: tuple[int, ...], node: int) -> tuple[int, ...]:
+    return tuple([each for each in voters if each != node])
 
 
 def _diversified_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...] | None:
-    colocation = projection.colocation(placement.voters)
-    if not colocation or not projection.can_change(placement):
+    """Return the voters after the one replacement that lowers the penalty most, or None if none lowers it."""
+    if not projection.can_change(placement):
         return None
-    source = _voter_to_remove(projection, placement.voters, placement.leader)
-    rest = tuple(node for node in placement.voters if node != source)
-    target = projection.best_target(rest)
-    if target is None or projection.colocation((*rest, target)) >= colocation:
-        return None
-    return (*rest, target)
+    penalty = projection.topology.penalty
+    choices: list[tuple[Penalty, tuple[bool, bool, int, int], tuple[int, ...]]] = []
+    for source in placement.voters:
+        rest = _without(placement.voters, source)
+        target = projection.best_target(rest)
+        if target is not None and (after := penalty((*rest, target))) < penalty(placement.voters):
+            choices.append((after, _reasons_to_keep(projection, source, placement.leader), (*rest, target)))
+    return min(choices)[-1] if choices else None
 
 
 def _tolerance(counts: Counter[int], nodes: list[int], percent: int) -> int:
@@ -277,22 +320,22 @@ def _next_balance_operator(projection: ProjectedView) -> Operator | None:
     )
     tolerance = _tolerance(counts, nodes, REPLICA_TOLERANCE_PERCENT)
     fullest_first = sorted(nodes, key=lambda node: (-counts[node], node))
-    machine = projection.cluster_view.machine
-    compared = 0
-    failed: set[tuple[int, int]] = set()  # Pairs of machines are tried once, or their stores would use up the limit.
+    # The spread may forbid every move between two domains, whose pairs of nodes would then use up the limit. A machine
+    # therefore tries only the emptiest node of each other domain, and only a few machines of a domain try.
+    failed: dict[tuple[Domain, Domain], set[int]] = {}
     for source in fullest_first:
+        machine = projection.cluster_view.machine(source)
         for target in reversed(fullest_first):
             if counts[source] - counts[target] <= tolerance:
                 break
-            if (machines := (machine(source), machine(target))) in failed:
-                continue
-            compared += 1
-            if compared > PAIRS_COMPARED_MAX:
+            tried = failed.setdefault(projection.topology.separating_domains(source, target), set())
+            if len(failed) > PAIRS_COMPARED_MAX:
                 return None
+            if machine in tried or len(tried) == SOURCES_COMPARED_MAX:
+                continue
             if (operator := _balance_between(projection, source, target)) is not None:
                 return operator
-            if machines[0] != machines[1]:
-                failed.add(machines)
+            tried.add(machine)
     return None
 
 
@@ -321,7 +364,11 @@ def _relay_leaders(projection: ProjectedView, tolerance: int) -> Iterator[Operat
     nodes = sorted(projection.steady, key=lambda node: (-counts[node], node))
     if not nodes or counts[nodes[0]] - counts[nodes[-1]] <= tolerance:
         return
-    pairs = (pair for pair in product(nodes, reversed(nodes)) if counts[pair[0]] - counts[pair[1]] > tolerance)
+    pairs = (
+        (source, target)
+        for source, target in product(nodes, reversed(nodes))
+        if counts[source] - counts[target] > tolerance and projection.may_hand_over(source, target)
+    )
     for source, target in islice(pairs, PAIRS_COMPARED_MAX):
         for relay in nodes:
             if (source, relay) not in by_leader or (relay, target) not in by_leader:
@@ -335,6 +382,8 @@ def _relay_leaders(projection: ProjectedView, tolerance: int) -> Iterator[Operat
 
 def _transferable_range(projection: ProjectedView, leader: int, node: int) -> tuple[int, Placement] | None:
     """Return a range that `leader` may hand to `node` to even out the counts, with its placement."""
+    if not projection.may_hand_over(leader, node):
+        return None
     for placement in filter(projection.can_change, sorted(projection.index.by_leader[leader, node])):
         group_id = projection.group_to_even_counts(placement, placement._replace(leader=node))
         if group_id is not None:
@@ -353,4 +402,4 @@ def _leader_transfer_pairs(projection: ProjectedView, tolerance: int) -> list[tu
         for node in projection.steady
         if counts[leader] - counts[node] > tolerance and (leader, node) in projection.index.by_leader
     ]
-    return [(leader, node) for _, leader, node in sorted(choices)]
+    return [(leader, node) for _, leader, node in sorted(choices) if projection.may_hand_over(leader, node)]

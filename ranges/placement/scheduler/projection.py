@@ -13,6 +13,7 @@ from argosy.ranges.placement.scheduler.operators import (
     SplitBySize,
 )
 from argosy.ranges.placement.scheduler.placement_index import Placement
+from argosy.ranges.placement.scheduler.topology import Penalty
 
 
 def is_dead(view: NodeView, cluster_view: ClusterView) -> bool:
@@ -54,7 +55,7 @@ class ProjectedView:
         writable = [view for view in not_dead if view.state == "up" and not view.write_stall_reason]
         self.targets = [view.node for view in writable if view.node in self._responsive]
         self.steady = [node for node in self.targets if not cluster_view.nodes[node].starved]
-        self.index = cluster_view.index
+        self.index, self.topology = cluster_view.index, cluster_view.topology
         self._counts = self.index.counts.copy()
         self.replicas, self.leaders = self._counts.replicas, self._counts.leaders
         self.pressure = ProjectedPressure(cluster_view.load, self.targets)
@@ -76,9 +77,9 @@ class ProjectedView:
         """Return whether a majority of the voters is responsive."""
         return sum([node in self._responsive for node in voters]) > len(voters) // 2
 
-    def colocation(self, nodes: tuple[int, ...]) -> int:
-        """Return how many of the nodes are on a host that another of them already occupies."""
-        return len(nodes) - len({self.index.host(node) for node in nodes})
+    def may_hand_over(self, leader: int, node: int) -> bool:
+        """Return whether balancing may move a leadership to `node`, which must be at least as preferred (rule D3)."""
+        return self.topology.leader_rank(node) <= self.topology.leader_rank(leader)
 
     def new_partners(self, node: int, others: tuple[int, ...]) -> tuple[int, int]:
         """Count the partnerships that placing `node` with `others` would create (copysets).
@@ -93,17 +94,17 @@ class ProjectedView:
     def best_target(self, keep: tuple[int, ...], learners: tuple[int, ...] = ()) -> int | None:
         """Return the best node for a replica in addition to those on `keep`, or None if there is none.
 
-        In order of importance, prefer a separate host, a node that is not slow, an existing learner, few excess
+        In order of importance, prefer the least penalty, a node that is not slow, an existing learner, few excess
         partners, few replicas and a low id. A machine never gets a second replica, which would share its disk.
         """
         machine = self.cluster_view.machine
         taken = set(map(machine, keep))
         candidates = [node for node in self.targets if machine(node) not in taken]
 
-        def rank(node: int) -> tuple[int, bool, bool, int, int, int]:
-            colocation, slow = self.colocation((*keep, node)), self.cluster_view.is_slow(node)
+        def rank(node: int) -> tuple[Penalty, bool, bool, int, int, int]:
+            penalty, slow = self.topology.penalty((*keep, node)), self.cluster_view.is_slow(node)
             excess_partners, _ = self.new_partners(node, keep)
-            return colocation, slow, node not in learners, excess_partners, self.replicas[node], node
+            return penalty, slow, node not in learners, excess_partners, self.replicas[node], node
 
         return min(candidates, key=rank, default=None)
 
@@ -164,7 +165,7 @@ class ProjectedView:
         ):
             return None
         voters = (*[node for node in placement.voters if node != source], target)
-        return voters if self.colocation(voters) <= self.colocation(placement.voters) else None
+        return voters if self.topology.penalty(voters) <= self.topology.penalty(placement.voters) else None
 
     def free_pd_placement(self) -> Placement | None:
         """Return the placement of the placement driver's group, or None if that group is reserved."""
@@ -185,13 +186,14 @@ class ProjectedView:
                 unhealthy |= placements
         return unhealthy
 
-    def colocated_placements(self) -> list[Placement]:
-        """Return the placements in which voters share a host although another host is available."""
-        index = self.index
-        hosts = {index.host(node) for node in self.targets}
-        return sorted(
-            [placement for taken, placements in index.colocated.items() if hosts - taken for placement in placements]
-        )
+    def misplaced_placements(self) -> list[Placement]:
+        """Return the placements that have a higher penalty than the targets allow, the highest first."""
+        result: list[Placement] = []
+        for (count, penalty), placements in sorted(self.index.by_penalty.items(), reverse=True):
+            ideal = self.topology.ideal_voters(self.targets, count)
+            if ideal and self.topology.penalty(ideal) < penalty:
+                result += sorted(placements)
+        return result
 
     def can_change(self, placement: Placement) -> bool:
         """Return whether the placement is healthy and all of its voters are responsive.

@@ -15,9 +15,10 @@ from argosy.backup import merge, restore
 from argosy.backup.export import call_pd
 from argosy.cli import main
 from argosy.ranges.base.keys import SYSTEM_SPACE
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.access import ADMIN, AccessRules, GetAccessRules, Grant, SetAccessRules, User
 from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus
-from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
+from argosy.ranges.placement.protocol.messages import ClusterSettings, SetLeaderPreferences, SetSettings
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.evaluation import export
 from argosy.txn.gc.holds import HoldMonitor
@@ -98,6 +99,7 @@ def test_a_restore_keeps_every_key_space_and_drops_locks(db, backups, tmp_path, 
     db.queue("jobs").put(b"job")
     settings = ClusterSettings(replicas=5, split_bytes=1 << 30)
     ask(db, SetSettings(settings))
+    ask(db, SetLeaderPreferences((Locality(zone="a"),)))
     users = User("ann", 1, (ADMIN,)), User("bob", 2, (Grant("read", "prefix", b"\xff"),))
     ask(db, SetAccessRules(AccessRules(1, True, users, 2)))
     db.backup(backups)
@@ -115,7 +117,8 @@ def test_a_restore_keeps_every_key_space_and_drops_locks(db, backups, tmp_path, 
         assert new.queue("jobs").take(timeout=0).value == b"job"
         with new.lock("lock", timeout=0):
             pass
-        assert ask(new, GetClusterStatus()).settings == settings
+        status = ask(new, GetClusterStatus())
+        assert (status.settings, status.leader_preferences) == (settings, (Locality(zone="a"),))
         assert ask(new, GetAccessRules()) == AccessRules(1, True, users, 2)
         with pytest.raises(argosy.BackupError, match="new id"):
             new.backup(backups)

@@ -192,6 +192,8 @@ def test_status_of_a_healthy_single_node(address):
     assert result.output.splitlines() == [
         "healthy: 1 node, 1 range",
         "tolerates 0 more node failures before a range becomes unavailable",
+        "survives no further failure; to survive the loss of a node, add nodes on separate machines: there is 1, and 3 "
+        "are needed",
     ]
     assert run_json(address, "status")["healthy"] is True
 

@@ -59,6 +59,7 @@ CLIENT_REQUESTS = {
         "GetClusterStatus",
     ),
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
+    "SetLeaderPreferences",
     *("ComputeRequest", "FollowerCompute"),
     *("VerifyRows", "CompareReplicas"),
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),

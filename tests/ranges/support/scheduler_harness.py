@@ -3,12 +3,18 @@
 from collections import Counter
 
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.base.locality import Locality, parse_locality
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges, Operator
 from argosy.ranges.placement.scheduler.policy import schedule
 from argosy.ranges.placement.scheduler.range_info import RangeStats
+
+
+def _locality(text: str) -> Locality:
+    """Parse labels such as `zone=a,host=b`, or the bare name of a host."""
+    return parse_locality(text) if "=" in text else Locality(host=text)
 
 
 class SchedulerHarness:
@@ -25,16 +31,21 @@ class SchedulerHarness:
         self, node: int, host: str = "", state: str = "up", silent_seconds: float = 0.0, write_stall_reason: str = ""
     ) -> None:
         self.cluster_view.update_nodes(
-            {**self.cluster_view.nodes, node: NodeView(node, host, state, silent_seconds, write_stall_reason)},
+            {
+                **self.cluster_view.nodes,
+                node: NodeView(node, _locality(host), state, silent_seconds, write_stall_reason),
+            },
             self.cluster_view.now,
         )
 
     def set_state(self, node: int, state: str) -> None:
-        self.set_node(node, self.cluster_view.nodes[node].host, state, self.cluster_view.nodes[node].silent_seconds)
+        self.set_node(
+            node, str(self.cluster_view.nodes[node].locality), state, self.cluster_view.nodes[node].silent_seconds
+        )
 
     def kill(self, node: int) -> None:
         """Make a node miss heartbeats until it counts as dead, and elect new leaders for its groups."""
-        self.set_node(node, self.cluster_view.nodes[node].host, self.cluster_view.nodes[node].state, 1e6)
+        self.set_node(node, str(self.cluster_view.nodes[node].locality), self.cluster_view.nodes[node].state, 1e6)
         for placement, groups in list(self.cluster_view.groups_by_placement.items()):
             live = [each for each in placement.voters if self.is_live(each)]
             if placement.leader == node and live:

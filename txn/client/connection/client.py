@@ -35,6 +35,7 @@ from argosy.node.transport.frame import decode_payload
 from argosy.node.transport.heartbeat import HEARTBEAT_INTERVAL_SECONDS, RECEIVING, FailureDetector
 from argosy.node.transport.redial import REDIAL_SECONDS, RedialBackoff
 from argosy.ranges.base.config import LEGACY_KEY_BYTES_MAX
+from argosy.ranges.base.locality import NO_LOCALITY
 from argosy.ranges.base.sizes import oversized_in_request, too_old
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
@@ -75,12 +76,15 @@ class Client:
     8. With `via_relay`, the only seed is the client's relay, which proxies the requests for all other nodes. Such a
        client never dials another address, and so needs no certificate.
     9. Requests to a node that has repeatedly been slow to answer heartbeats get longer timeouts.
+    10. The client is in `locality`. If its owner sets none, it is where the first node that it ever reached is.
     """
 
     def __init__(
         self, seeds: Sequence[str], rng: Callable[[], float], cluster: bytes = b"", via_relay: bool = False
     ) -> None:
         self.cluster = cluster
+        self.locality = NO_LOCALITY
+        self._first_node = 0
         self._via_relay = via_relay
         self._relay_node = 0  # the relay's node id, once it has answered
         self._backoff = RedialBackoff(rng)
@@ -150,9 +154,31 @@ class Client:
         return tuple(row for row in self.range_cache.pd_addresses() if row[0] not in self._connection_by_node)
 
     def _nearest_node(self, nodes: Sequence[int]) -> int:
-        """Choose among `nodes`: the node that was reached first, else any connected node, else 0."""
+        """Choose among the closest of `nodes`: the one that was reached first, else a connected one.
+
+        Failing that, the result is a node that is closer than others, or 0.
+        """
+        origin = self.locality if any(self.locality) else self.range_cache.localities.get(self._first_node)
+        closest: list[int] = []
+        if origin is not None:
+            nodes = self._reachable(nodes)
+            closest = self.range_cache.closest(nodes, origin)
         first = self._node_by_connection.get(self._connection_by_node.get(LOCAL_NODE, -1), 0)
-        return first if first in nodes else next((node for node in nodes if node in self._connection_by_node), 0)
+        connected = [node for node in closest or nodes if node in self._connection_by_node]
+        return first if first in connected else (connected or closest or [0])[0]
+
+    def _reachable(self, nodes: Sequence[int]) -> Sequence[int]:
+        """Return the nodes whose connection has not failed. The others are redialed, so that reads return to them."""
+        if self._via_relay or not (self._disconnected or self._detector.suspects):
+            return nodes
+        for node in nodes:
+            if node in self._disconnected:
+                self._awaiting_connection.setdefault(node, [])
+        return [
+            node
+            for node in nodes
+            if node not in self._disconnected and self._connection_by_node.get(node) not in self._detector.suspects
+        ]
 
     # -- Interface for the driver ------------------------------------------------------------------------------------
 
@@ -313,7 +339,7 @@ class Client:
         self._node_by_connection[conn_id] = hello.node
         if event.wire_version < FRAGMENTS_WIRE_VERSION:
             self._old_connections.add(conn_id)
-        self._seed_dials = 0
+        self._seed_dials, self._first_node = 0, self._first_node or hello.node
         if self._via_relay:
             self._relay_node = hello.node
         self._connection_by_node.setdefault(LOCAL_NODE, conn_id)

@@ -1,7 +1,7 @@
 """The scheduling rule that relieves overloaded nodes, by moving their warm ranges or else by splitting them."""
 
 from collections.abc import Iterator
-from heapq import nlargest, nsmallest
+from heapq import nlargest
 from math import ceil
 
 from argosy.ranges.base.config import LOAD_SPLIT_PARTS_MAX
@@ -101,13 +101,13 @@ def _plan_split(projection: ProjectedView, source: int, candidates: list[tuple[i
 def _spare_nodes(projection: ProjectedView, source: int) -> list[int]:
     """Return the nodes with the lowest pressure among those that could take a replica from `source`.
 
-    Stores on the source's machine are always included, because they are the only choice while machines are few.
+    The best node of each of the source's own failure domains is always included, because the spread may allow no other.
     """
     cluster_view, pressure = projection.cluster_view, projection.pressure.by_node
     nodes = [node for node in pressure if _has_spare(projection, source, node) and not cluster_view.is_slow(node)]
-    lowest = nsmallest(LOAD_TARGETS_COMPARED, nodes, pressure.__getitem__)
-    local = [node for node in nodes if cluster_view.machine(node) == cluster_view.machine(source)]
-    return lowest + [node for node in nsmallest(1, local, pressure.__getitem__) if node not in lowest]
+    nodes.sort(key=pressure.__getitem__)
+    by_depth = {projection.topology.shared_depth(source, node): node for node in reversed(nodes)}
+    return list(dict.fromkeys((*nodes[:LOAD_TARGETS_COMPARED], *by_depth.values())))
 
 
 def _without_returns(projection: ProjectedView, group_id: int, nodes: list[int]) -> list[int]:
@@ -141,9 +141,12 @@ def _alternatives(
 ) -> Iterator[tuple[int, Placement]]:
     """Yield (node, placement) for each node that could take over the leadership or the replica of `source`."""
     is_leader = placement.leader == source
-    for node in placement.voters if is_leader else ():
-        if node in projection.pressure.by_node and _has_spare(projection, source, node):
-            yield node, placement._replace(leader=node)
+    if is_leader:
+        targets = [node for node in targets if projection.may_hand_over(source, node)]
+        for node in placement.voters:
+            is_eligible = node in projection.pressure.by_node and projection.may_hand_over(source, node)
+            if is_eligible and _has_spare(projection, source, node):
+                yield node, placement._replace(leader=node)
     for node in targets:
         voters = projection.replaced_voter(placement, source, node)
         if voters is not None:

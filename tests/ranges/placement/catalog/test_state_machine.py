@@ -8,6 +8,7 @@ from argosy.node.base.codec import decode, encode
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, Request
 from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.catalog.state_machine import WINDOW_TOKEN, ClusterCatalog
 from argosy.ranges.placement.metadata.format import NextIds, NodeRecord, PendingMerge
@@ -35,6 +36,7 @@ from argosy.ranges.placement.protocol.messages import (
     PutDescriptors,
     RangeReport,
     RoutesResponse,
+    SetLeaderPreferences,
     SetNodeState,
     SetSettings,
     TimestampsResponse,
@@ -263,6 +265,7 @@ def sample_commands() -> list[Any]:
             (make_descriptor(2, b"\x10m", b"\xff", 2, 1, 1, 2), make_descriptor(1, b"\x01", b"\x10m", 2, 1, 1)), (3, 2)
         ),
         SetSettings(ClusterSettings(5, 1000, 9, 3000)),
+        SetLeaderPreferences((Locality("east", "a"), Locality("east"))),
         SetNodeState(2, "draining"),
         JoinCluster(b"t" * 16, "host2:3"),
         PutDescriptors((make_descriptor(1, b"\x01", b"\x10m", 1, 9, 2),), (3,)),
@@ -277,6 +280,12 @@ def apply_sample_commands(view: FakeView, *, is_leader: bool) -> tuple[ClusterCa
     if is_leader:
         catalog.on_become_leader(1)
     return catalog, [catalog.apply(encode(command), None).reply for command in sample_commands()]
+
+
+def test_leader_preferences_survive_a_restart() -> None:
+    view = FakeView()
+    apply_sample_commands(view, is_leader=False)
+    assert ClusterCatalog(view).cluster_view.leader_preferences == (Locality("east", "a"), Locality("east"))
 
 
 def test_leader_and_follower_apply_commands_identically() -> None:

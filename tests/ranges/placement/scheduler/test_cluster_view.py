@@ -5,6 +5,7 @@ from math import inf
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.config import (
     CATCH_UP_BYTES_PER_SECOND,
     CATCH_UP_SECONDS,
@@ -18,6 +19,7 @@ from argosy.ranges.placement.scheduler.merge_candidates import MergeCandidates
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas
 from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
 from argosy.ranges.placement.scheduler.range_info import RangeInfo
+from argosy.ranges.placement.scheduler.topology import Topology
 from tests.ranges.placement.controller.test_controller import Cluster, start
 from tests.ranges.support.catalog_harness import CatalogHarness, make_descriptor
 from tests.ranges.support.scheduler_harness import SchedulerHarness
@@ -33,7 +35,7 @@ PLACEMENTS = st.builds(
 @settings(max_examples=150, deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 8), st.none() | PLACEMENTS, st.booleans(), NODES, st.sampled_from("abc"))))
 def test_placement_index_matches_a_reference_model(steps: list[tuple[int, Placement | None, bool, int, str]]) -> None:
-    index, model, hosts = PlacementIndex(), dict[int, Placement](), dict[int, str]()
+    index, model, hosts = PlacementIndex(), dict[int, Placement](), dict[int, tuple[Locality, int]]()
     for group, placement, refreshes, node, host in steps:
         before = model.pop(group, None)
         if before is not None:
@@ -42,8 +44,8 @@ def test_placement_index_matches_a_reference_model(steps: list[tuple[int, Placem
             model[group] = placement
             index.add(group, placement)
         if refreshes:
-            hosts = {**hosts, node: host}
-            index.update_hosts(hosts)
+            hosts = {**hosts, node: (Locality(host=host), node)}
+            index.set_topology(Topology(hosts))
             index.refresh()
         assert {group: placement for placement, groups in index.groups.items() for group in groups} == model
     index.check()

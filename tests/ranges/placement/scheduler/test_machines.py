@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.scheduler.cluster_view import NodeView
 from argosy.ranges.placement.scheduler.decommission_plan import changing_nodes
 from tests.ranges.placement.scheduler.test_decommission_plan import make_plan
@@ -15,7 +16,7 @@ def add_machine(harness: SchedulerHarness, cores: int) -> None:
     view = harness.cluster_view
     first = len(view.nodes) + 1
     stores = {
-        node: NodeView(node, "localhost", "up", 0.0, first_store=first if node > first else 0)
+        node: NodeView(node, Locality(host="localhost"), "up", 0.0, first_store=first if node > first else 0)
         for node in range(first, first + cores)
     }
     view.update_nodes(view.nodes | stores, view.now)

@@ -102,9 +102,9 @@ def test_scheduling_converges_after_any_sequence_of_node_events(
         for _ in range(3):
             assert harness.step() == ()
     targets = [view for view in harness.cluster_view.nodes.values() if view.state == "up" and view.silent_seconds < 3]
-    available_hosts = {harness.cluster_view.index.host(view.node) for view in targets}
+    available_hosts = {harness.cluster_view.topology.path(view.node)[:-1] for view in targets}
     for placement in harness.cluster_view.groups_by_placement:
-        used_hosts = {harness.cluster_view.index.host(node) for node in placement.voters}
+        used_hosts = {harness.cluster_view.topology.path(node)[:-1] for node in placement.voters}
         all_healthy = all(
             view.state == "up" and view.silent_seconds < 3
             for view in map(harness.cluster_view.nodes.__getitem__, placement.voters)

@@ -1,0 +1,97 @@
+"""The failure domains of the nodes, and the measure of how well a set of voters is spread over them.
+
+Domains nest: region, zone, rack, host, and innermost the machine, whose stores share one supervisor. The *crowding* of
+a set of voters counts the pairs that share a region, then those that share a zone, and so on. One pair in a wider
+domain outweighs all pairs in narrower ones.
+
+Crowding is a sum of convex functions over nested sets. Adding the best node one at a time therefore gives the least
+crowding, and a set that does not have the least can always be improved by replacing a single voter.
+"""
+
+from collections.abc import Mapping, Sequence
+from itertools import combinations
+from typing import NamedTuple
+
+from argosy.ranges.base.locality import LEVELS, NO_LOCALITY, Locality
+
+DEPTH = len(LEVELS) + 1
+PAIR_BITS = 8  # for the pairs of one level; a group has at most 14 voters, during a change
+# The crowding of two nodes, by the number of domains that they share.
+PAIR_WEIGHTS = tuple(
+    sum(1 << PAIR_BITS * (DEPTH - 1 - level) for level in range(shared)) for shared in range(DEPTH + 1)
+)
+
+Domain = tuple[str, ...]  # the names of a domain and of those around it, widest first
+
+
+class Penalty(NamedTuple):
+    """The defects of a set of voters: its crowding, and then the best `Topology.leader_rank` in it. Less is better."""
+
+    crowding: int
+    leader_rank: int
+
+
+class Topology:
+    """The locality and machine of each node, and the localities that are preferred for leaders. It never changes.
+
+    `sites` omits the nodes that have no locality and are a machine of their own. Nodes without a `region`, `zone` or
+    `rack` label share an unnamed domain at that level. Without a `host` label, each machine is a host of its own.
+    """
+
+    def __init__(self, sites: Mapping[int, tuple[Locality, int]], preferences: tuple[Locality, ...] = ()) -> None:
+        self.sites = sites
+        self.preferences = preferences
+        self.localities = tuple((node, locality) for node, (locality, _) in sorted(sites.items()) if any(locality))
+        self._ranks = {
+            node: next((rank for rank, each in enumerate(preferences) if each.contains(locality)), len(preferences))
+            for node, locality in self.localities
+        }
+        self._paths: dict[int, Domain] = {}
+        self._depths: dict[tuple[int, int], int] = {}
+        self._ideal_candidates: list[int] = []
+        self._ideals: dict[int, tuple[int, ...]] = {}  # by the number of voters, for `_ideal_candidates`
+
+    def path(self, node: int) -> Domain:
+        """Return the node's innermost domain. Each prefix of it is a wider one."""
+        path = self._paths.get(node)
+        if path is None:
+            locality, machine = self.sites.get(node, (NO_LOCALITY, node))
+            name = f"node {machine}"
+            path = self._paths[node] = (locality.region, locality.zone, locality.rack, locality.host or name, name)
+        return path
+
+    def shared_depth(self, one: int, other: int) -> int:
+        """Return the number of domains that contain both nodes."""
+        depth = self._depths.get((one, other))
+        if depth is None:
+            names = enumerate(zip(self.path(one), self.path(other), strict=True))
+            depth = self._depths[one, other] = next((level for level, pair in names if pair[0] != pair[1]), DEPTH)
+        return depth
+
+    def separating_domains(self, one: int, other: int) -> tuple[Domain, Domain]:
+        """Return for each of two nodes the widest domain that lacks the other. Within a machine, that is the node."""
+        end = self.shared_depth(one, other) + 1
+        return (*self.path(one), str(one))[:end], (*self.path(other), str(other))[:end]
+
+    def leader_rank(self, node: int) -> int:
+        """Return the position of the first leader preference that the node meets, or their number if it meets none."""
+        return self._ranks.get(node, len(self.preferences))
+
+    def penalty(self, voters: Sequence[int]) -> Penalty:
+        """Return how far the voters are from being spread out, with one of them where leaders are preferred."""
+        crowding = 0
+        for one, other in combinations(voters, 2):
+            crowding += PAIR_WEIGHTS[self.shared_depth(one, other)]
+        return Penalty(crowding, min(map(self.leader_rank, voters), default=0) if self.preferences else 0)
+
+    def ideal_voters(self, candidates: list[int], count: int) -> tuple[int, ...]:
+        """Return `count` candidates on different machines with the least penalty, or none if there are too few."""
+        if candidates != self._ideal_candidates:
+            self._ideal_candidates, self._ideals = candidates, {}
+        if count not in self._ideals:
+            chosen: list[int] = []
+            while candidates and len(chosen) < count:
+                chosen.append(min(candidates, key=lambda node: self.penalty([*chosen, node])))
+                candidates = [node for node in candidates if self.shared_depth(node, chosen[-1]) < DEPTH]
+            self._ideals[count] = tuple(chosen) if len(chosen) == count else ()
+        return self._ideals[count]

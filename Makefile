@@ -82,6 +82,7 @@ ifeq ($(FAULTS),etcd)
 else
 	$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS)) \
 		$(if $(DURATION),--seconds $(DURATION))
+	$(if $(FAULTS),,$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) --faults zones --seconds 45)
 endif
 
 # `make -k check` continues after a check fails.

@@ -17,9 +17,9 @@ import click
 
 from argosy.testing.checkers.history import Violation
 from tests.chaos import history
-from tests.chaos.cluster import Cluster, RunFailed
+from tests.chaos.cluster import ZONES, Cluster, RunFailed
 from tests.chaos.disks import create_disks
-from tests.chaos.faults import DISK_FAULTS, FAULTS, NETWORK_FAULTS, Injection
+from tests.chaos.faults import DISK_FAULTS, FAULTS, NETWORK_FAULTS, ZONE_FAULTS, Injection
 from tests.chaos.network import Network
 from tests.chaos.outage import Outage, longest_outage
 from tests.chaos.system import Unsupported
@@ -36,11 +36,15 @@ def say(text: str) -> None:
 
 
 def parse_faults(_context: click.Context, _parameter: click.Parameter, text: str) -> list[str]:
-    groups = {"all": FAULTS, "network": NETWORK_FAULTS} | {name: [name] for name in FAULTS}
+    groups = {"all": FAULTS, "network": NETWORK_FAULTS} | {name: [name] for name in FAULTS | ZONE_FAULTS}
+    groups["zones"] = ZONE_FAULTS
     names = [name.strip() for name in text.split(",")]
     if unknown := [name for name in names if name not in groups]:
         raise click.BadParameter(f"unknown fault {unknown[0]!r}; choose from {', '.join(groups)}")
-    return list(dict.fromkeys(fault for name in names for fault in groups[name]))
+    faults = list(dict.fromkeys(fault for name in names for fault in groups[name]))
+    if len({fault in ZONE_FAULTS for fault in faults}) > 1:
+        raise click.BadParameter("the faults of zones need a cluster of their own, so run them separately")
+    return faults
 
 
 def set_up(cleanup: ExitStack, kinds: list[str], nodes: int, seed: int) -> tuple[Cluster, list[str]]:
@@ -48,11 +52,12 @@ def set_up(cleanup: ExitStack, kinds: list[str], nodes: int, seed: int) -> tuple
     folder = Path(tempfile.mkdtemp(prefix="argosy-chaos-"))
     cleanup.callback(shutil.rmtree, folder, ignore_errors=True)
     network, disks, skipped = None, {}, {}
-    if any(kind in NETWORK_FAULTS or kind in DISK_FAULTS for kind in kinds):
+    needs_network = [*NETWORK_FAULTS, "isolate-zone"]
+    if any(kind in needs_network or kind in DISK_FAULTS for kind in kinds):
         try:
             network = Network(nodes)
         except Unsupported as reason:
-            skipped |= dict.fromkeys(NETWORK_FAULTS, reason)
+            skipped |= dict.fromkeys(needs_network, reason)
     if any(kind in DISK_FAULTS for kind in kinds):
         try:
             disks = create_disks(folder, nodes, cleanup)
@@ -77,15 +82,20 @@ def schedule(kinds: list[str], seed: int) -> Iterator[tuple[str, Random]]:
 def inject(cluster: Cluster, kind: str, random: Random, seconds: float) -> Outage:
     """Run one fault from a healthy cluster to its recovery. Returns the longest outage in between."""
     victim, peer = random.sample(cluster.nodes, 2)
-    control_leader = random.choice(cluster.nodes)
-    cluster.place_leaders(control_leader)
+    if cluster.zones:
+        cluster.prefer_zone(cluster.zones[victim])
+        leaders = f"zone {cluster.zones[victim]} has all leaders"
+    else:
+        control_leader = random.choice(cluster.nodes)
+        cluster.place_leaders(control_leader)
+        leaders = f"node {control_leader} leads the placement driver"
     cluster.wait_for_progress()
 
     def announce(text: str) -> None:
-        say(f"{kind}: {text} (node {control_leader} leads the placement driver)")
+        say(f"{kind}: {text} ({leaders})")
 
     injection = Injection(cluster, random, victim, peer, seconds, announce)
-    FAULTS[kind](injection)
+    (FAULTS | ZONE_FAULTS)[kind](injection)
     repaired = time.monotonic()
     cluster.wait_until_healthy()
     cluster.run_for(AFTERMATH_SECONDS)
@@ -160,7 +170,8 @@ def ignore_stop_signals() -> None:
     "--faults",
     default="all",
     callback=parse_faults,
-    help=f"Inject these faults, separated by commas: all, network, {', '.join(FAULTS)}.",
+    help=f"Inject these faults, separated by commas: all, network, {', '.join(FAULTS)}. "
+    f"With zones, {' or '.join(ZONE_FAULTS)}, six nodes in three zones lose a zone.",
 )
 @click.option("--nodes", type=click.Choice([3, 5]), default=3, help="Run this many nodes, each leading one range.")
 @click.option("--clients", type=click.IntRange(1, 16), default=2, help="Run this many client processes.")
@@ -189,7 +200,9 @@ def main(faults: list[str], output: Path | None, **options: int) -> None:
 
 
 def run_and_judge(cleanup: ExitStack, faults: list[str], output: Path | None, options: dict) -> bool:
-    cluster, kinds = set_up(cleanup, faults, options["nodes"], options["seed"])
+    cluster, kinds = set_up(
+        cleanup, faults, len(ZONES) if faults[0] in ZONE_FAULTS else options["nodes"], options["seed"]
+    )
     if not kinds:
         raise click.UsageError("this machine supports none of the chosen faults")
     if output is not None:

@@ -15,8 +15,10 @@ from argosy.node.base.child_process import child_environment
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus, MoveLeader
-from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
+from argosy.ranges.placement.protocol.config import SCHEDULE_INTERVAL_SECONDS
+from argosy.ranges.placement.protocol.messages import ClusterSettings, SetLeaderPreferences, SetSettings
 from argosy.runtime import remote
 from tests.chaos import client, system
 from tests.chaos.disks import Disk
@@ -28,6 +30,7 @@ WAIT_SECONDS = 90.0  # for any condition that a cluster without faults must reac
 POLL_SECONDS = 0.1
 LOG_LINES = 15
 RULES = ClusterSettings(split_bytes=0, merge_bytes=0)  # The ranges stay as the run creates them.
+ZONES = "aabbcc"  # the zone of each node in a run with zones
 
 
 class RunFailed(Exception):
@@ -43,10 +46,14 @@ class ClientProcess:
 
 
 class Cluster:
-    """Nodes 1 to n and ranges r1 to rn. Before each fault, node k leads range rk."""
+    """Nodes 1 to n and ranges r1 to rn. Before each fault, node k leads range rk.
+
+    Six nodes are in `ZONES` and keep three replicas. Otherwise every node has a replica of every range.
+    """
 
     def __init__(self, folder: Path, size: int, seed: int, network: Network | None, disks: dict[int, Disk]) -> None:
         self.nodes = list(range(1, size + 1))
+        self.zones = dict(enumerate(ZONES, 1)) if size == len(ZONES) else {}
         self.network = network
         self.disks = disks
         self.logs = folder / "logs"
@@ -84,6 +91,7 @@ class Cluster:
     def start_node(self, node: int, *options: str) -> None:
         data = (self.disks[node].path if self.disks else self._folder) / f"node{node}"
         listen = ("--listen", self._addresses[node - 1], *(["--insecure"] if self.network else []))
+        options += ("--label", f"zone={self.zones[node]}") if self.zones else ()
         self.processes[node] = self._spawn(node, f"node{node}", "argosy", "start", "--data", data, *listen, *options)
 
     def start_client(self, slot: int) -> None:
@@ -151,7 +159,7 @@ class Cluster:
             if not problem:
                 return
             if time.monotonic() > deadline:
-                raise RunFailed(f"after {WAIT_SECONDS:.0f} s without a fault: {problem}")
+                raise RunFailed(f"after {WAIT_SECONDS:.0f} s: {problem}")
             self.run_for(2 * POLL_SECONDS)
 
     def wait_for_progress(self) -> None:
@@ -192,7 +200,7 @@ class Cluster:
                 lambda node=node: "" if self._ask(GetClusterStatus()).nodes == node else f"node {node} is missing"
             )
             if node == 1:
-                self._ask(SetSettings(RULES.replace(replicas=len(self.nodes))))
+                self._ask(SetSettings(RULES.replace(replicas=3 if self.zones else len(self.nodes))))
         self.wait_until_healthy()
         self._wait(self._split)
 
@@ -219,6 +227,20 @@ class Cluster:
                 return "; ".join(replies)
             reply = self._ask(MoveLeader(PD_GROUP_ID, control_leader))
             return "" if isinstance(reply, Done) else f"the placement driver does not move: {reply}"
+
+        self._wait(obstacle)
+
+    def prefer_zone(self, zone: str) -> None:
+        """Have the zone lead every range and the placement driver, in a cluster that survives the loss of any zone."""
+        preferences = (Locality(zone=zone),)
+
+        def obstacle() -> str:
+            self._ask(SetLeaderPreferences(preferences))
+            self.run_for(SCHEDULE_INTERVAL_SECONDS)
+            status = self._ask(GetClusterStatus())
+            is_placed = (status.survives, status.leader_preferences) == ("zone", preferences)
+            is_moving = status.unpreferred_leaders or status.leaderless or status.active_operators
+            return "" if is_placed and not is_moving else f"the replicas or leaders are not in place: {status}"
 
         self._wait(obstacle)
 

@@ -29,6 +29,10 @@ class Injection:
     def others(self) -> list[int]:
         return [node for node in self.cluster.nodes if node != self.victim]
 
+    @property
+    def zone_nodes(self) -> list[int]:
+        return [node for node, zone in self.cluster.zones.items() if zone == self.cluster.zones[self.victim]]
+
     def both_ways(self, hosts: Iterable[int]) -> list[Link]:
         return [link for host in hosts for link in ((self.victim, host), (host, self.victim))]
 
@@ -135,6 +139,30 @@ def _cut_power(cluster: Cluster, nodes: list[int], seconds: float) -> None:
         cluster.start_node(node)
 
 
+def kill_zone(at: Injection) -> None:
+    at.announce(f"nodes {at.zone_nodes} get SIGKILL")
+    at.cluster.kill(*(at.cluster.processes[node] for node in at.zone_nodes))
+    _require_service(at)
+    for node in at.zone_nodes:
+        at.cluster.start_node(node)
+
+
+def isolate_zone(at: Injection) -> None:
+    at.announce(f"nodes {at.zone_nodes} are cut off from the other zones and from clients")
+    outside = [host for host in (CLIENTS, *at.cluster.nodes) if host not in at.zone_nodes]
+    at.cluster.network.drop(
+        [link for node in at.zone_nodes for host in outside for link in ((node, host), (host, node))]
+    )
+    _require_service(at)
+    at.cluster.network.drop(())
+
+
+def _require_service(at: Injection) -> None:
+    """Let the fault last, and end it only after every client has used every range."""
+    at.cluster.run_for(at.seconds)
+    at.cluster.wait_for_progress()
+
+
 PROCESS_FAULTS = {"kill": kill, "pause": pause, "kill-client": kill_client}
 NETWORK_FAULTS = {
     "partition": partition,
@@ -145,3 +173,4 @@ NETWORK_FAULTS = {
 }
 DISK_FAULTS = {"power-cut": power_cut, "blackout": blackout}
 FAULTS = PROCESS_FAULTS | NETWORK_FAULTS | DISK_FAULTS
+ZONE_FAULTS = {"kill-zone": kill_zone, "isolate-zone": isolate_zone}  # These need a cluster of their own.

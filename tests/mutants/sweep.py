@@ -2,7 +2,7 @@
 
     python -m tests.mutants.sweep SECONDS DISK WORKLOAD …        DISK is `files` or `simulated`
 
-A WORKLOAD may also name a scenario of tests/simulator/load_scenarios.py, or be `upgrade`.
+A WORKLOAD may also name a scenario of tests/simulator/load_scenarios.py or zone_scenarios.py, or be `upgrade`.
 
 The command runs in a patched copy of the source. A seed fails if it hangs or raises an exception. `AttributeError` and
 `NameError` do not count, because they indicate an outdated patch.
@@ -16,10 +16,10 @@ from collections.abc import Sequence
 from types import FrameType
 
 from argosy.testing.runner.simulation import Simulation
-from tests.simulator import load_scenarios, test_large_transactions, test_pins, upgrade_scenario
+from tests.simulator import load_scenarios, test_large_transactions, test_pins, upgrade_scenario, zone_scenarios
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
-SCENARIOS |= test_large_transactions.SCENARIOS
+SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
 FIRST_SEED = 1000
 SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
 

@@ -45,6 +45,7 @@ class FaultIndexes(click.ParamType):
 @click.option(
     "--leases/--no-leases", default=True, help="Use leases, or plain Raft with ReadIndex and without quiescence."
 )
+@click.option("--zones", is_flag=True, help="Put the nodes into regions and zones, and let whole ones fail.")
 @click.option("--notes", is_flag=True, help="Print faults, crashes, admin operations and role changes.")
 @click.option("--trace", "frames", is_flag=True, help="Print every message, in addition to the output of --notes.")
 @click.option(
@@ -73,7 +74,7 @@ def main(**options: Any) -> None:
     for seed in range(options["seed"], options["seed"] + options["count"]):
         run = RunConfig(
             seed, options["workload"], seconds, options["nodes"], options["faults"],
-            options["files"], options["wild_clocks"], options["leases"],
+            options["files"], options["wild_clocks"], options["leases"], options["zones"],
         )  # fmt: skip
         simulation = run.create_simulation()
         if options["notes"] or options["frames"]:

@@ -74,7 +74,7 @@ def _shrink_and_report(run: RunConfig, failure: RunFailure, echo: Echo, seconds:
     needed = shrink(indexes, fails, out_of_time)
     caveat = " (out of time; fewer may be enough)" if out_of_time() else ""
     echo(f"Shrunk to {len(needed)} faults in {tries} runs{caveat}:")
-    for fault in generate_schedule(run.seed, run.seconds):
+    for fault in generate_schedule(run.seed, run.seconds, has_zones=run.zones):
         if fault.index in needed:
             echo(f"    {fault}")
     echo(f"To replay it with only these faults:\n    {run.with_faults(needed).command_line()} --trace")

@@ -17,6 +17,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.network import LAN
+from argosy.testing.sim.zones import ZoneLayout
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 
@@ -31,8 +32,8 @@ BUSIEST_SHARE_MAX = 0.45  # of all requests, on five nodes
 class LoadedCluster(Simulation):
     """A cluster with the default settings, which records each change of a range's members or leader."""
 
-    def __init__(self, seed: int, nodes: int, slowness: float = SLOWNESS) -> None:
-        super().__init__(seed, nodes=nodes, clients=0, ranges=1)
+    def __init__(self, seed: int, nodes: int, slowness: float = SLOWNESS, zones: ZoneLayout | None = None) -> None:
+        super().__init__(seed, nodes=nodes, clients=0, ranges=1, zones=zones)
         self.slowness, self.membership.cluster_settings = slowness, NEW_CLUSTER_SETTINGS
         self.world.network.link_model = LAN
         self.rng = Random(seed)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner.simulation import Simulation
+from argosy.testing.sim.zones import random_layout
 
 DEFAULT_SECONDS = 30.0
 PROJECT_ROOT = Path(__file__).resolve().parents[2]
@@ -26,17 +27,19 @@ class RunConfig:
     files: bool = False
     wild_clocks: bool = False
     leases: bool = True
+    zones: bool = False
 
     def create_simulation(self) -> Simulation:
         """Return a simulation with these parameters that has not run yet."""
         return Simulation(
             self.seed, self.workload, self.seconds, self.nodes,
             faults=self.faults, files=self.files, wild_clocks=self.wild_clocks, leases=self.leases,
+            zones=random_layout(self.seed) if self.zones else None,
         )  # fmt: skip
 
     def fault_indexes(self) -> tuple[int, ...]:
         """Return the schedule indexes of the faults that this run injects."""
-        indexes = tuple(each.index for each in generate_schedule(self.seed, self.seconds))
+        indexes = tuple(each.index for each in generate_schedule(self.seed, self.seconds, has_zones=self.zones))
         return indexes if self.faults is None else tuple(each for each in indexes if each in self.faults)
 
     def with_faults(self, faults: tuple[int, ...]) -> "RunConfig":
@@ -56,6 +59,8 @@ class RunConfig:
             words.append("--wild-clocks")
         if not self.leases:
             words.append("--no-leases")
+        if self.zones:
+            words.append("--zones")
         return " ".join(words)
 
 

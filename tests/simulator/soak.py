@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from itertools import chain
 from math import gcd
 from multiprocessing import connection, get_context
 from random import SystemRandom
@@ -19,7 +20,7 @@ import click
 from rich.console import Console
 
 from argosy.bench.commands.options import StrictFloatRange
-from argosy.testing.faults.schedule import FAULT_WEIGHTS
+from argosy.testing.faults.schedule import FAULT_WEIGHTS, ZONE_INJECTORS
 from argosy.testing.runner.coverage import CompiledCodeError, CoverageProbe, measure_coverage
 from argosy.testing.runner.coverage_points import PROBES
 from argosy.testing.workloads import WORKLOADS
@@ -30,6 +31,7 @@ LONG_FACTOR = 10
 FILES_EVERY = 25  # One run in this many uses real files.
 WILD_CLOCKS_EVERY = 10  # One run in this many lets clocks exceed their drift bound.
 NO_LEASES_EVERY = 20  # One run in this many has no leases.
+ZONES_EVERY = 7  # One run in this many has zones.
 HANG_SECONDS = 600.0  # A run that takes this much real time counts as hung.
 POLL_SECONDS = 0.5
 SEED_LIMIT = 1 << 31
@@ -98,7 +100,7 @@ def generate_runs(seed: int, seconds: float) -> Iterator[RunConfig]:
     """Yield runs with consecutive seeds, cycling through the workloads."""
     workloads = sorted(WORKLOADS)
     # If the cycle shared a factor with the period of a kind of run, some workloads would never get that kind.
-    while gcd(len(workloads), LONG_EVERY * FILES_EVERY * WILD_CLOCKS_EVERY * NO_LEASES_EVERY) > 1:
+    while gcd(len(workloads), LONG_EVERY * FILES_EVERY * WILD_CLOCKS_EVERY * NO_LEASES_EVERY * ZONES_EVERY) > 1:
         workloads.append(workloads[len(workloads) - len(WORKLOADS)])
     number = 0
     while True:
@@ -106,7 +108,7 @@ def generate_runs(seed: int, seconds: float) -> Iterator[RunConfig]:
         files, wild = number % FILES_EVERY == FILES_EVERY - 1, number % WILD_CLOCKS_EVERY == WILD_CLOCKS_EVERY // 2
         yield RunConfig(
             seed + number, workloads[number % len(workloads)], seconds * (LONG_FACTOR if long else 1),
-            files=files, wild_clocks=wild, leases=number % NO_LEASES_EVERY != 2,
+            files=files, wild_clocks=wild, leases=number % NO_LEASES_EVERY != 2, zones=number % ZONES_EVERY == 3,
         )  # fmt: skip
         number += 1
 
@@ -217,7 +219,7 @@ def format_summary(soak: Soak) -> Iterator[str]:
         f"{result.max_recovery_seconds:.1f} simulated seconds"
     )
     for title, counts, names in (
-        ("faults injected", result.faults, sorted(name for faults in FAULT_WEIGHTS.values() for name in faults)),
+        ("faults injected", result.faults, sorted(chain(*FAULT_WEIGHTS.values(), ZONE_INJECTORS))),
         ("totals of all runs", result.totals, [name for name in result.totals if name != "recovery"]),
         ("coverage probe hits", result.probe_hits, [probe.name for probe in PROBES]),
     ):

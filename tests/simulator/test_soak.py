@@ -126,9 +126,10 @@ def test_runs_cycle_through_workloads_and_some_are_long():
 
 
 def test_every_workload_gets_every_kind_of_run():
-    runs = [run for run, _ in zip(generate_runs(7, SECONDS), range(FILES_EVERY * len(WORKLOADS)), strict=False)]
+    # The cycle of workloads is padded with repetitions, so it is longer than their list.
+    runs = [run for run, _ in zip(generate_runs(7, SECONDS), range(FILES_EVERY * 2 * len(WORKLOADS)), strict=False)]
     kinds = (lambda run: run.seconds > SECONDS, lambda run: run.files, lambda run: run.wild_clocks)
-    for kind in (*kinds, lambda run: not run.leases):
+    for kind in (*kinds, lambda run: not run.leases, lambda run: run.zones):
         assert {run.workload for run in runs if kind(run)} == set(WORKLOADS)
 
 

@@ -5,7 +5,7 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from argosy.testing.faults.context import FaultContext
-from argosy.testing.faults.schedule import FAULT_INJECTORS, Fault
+from argosy.testing.faults.schedule import FAULT_INJECTORS, ZONE_INJECTORS, Fault
 
 if TYPE_CHECKING:
     from argosy.testing.sim.cluster import SimCluster
@@ -43,7 +43,8 @@ class Nemesis:
             admin_operation(rng)
             description = "requested"
         else:
-            description = FAULT_INJECTORS[fault.name](FaultContext(self._cluster, rng, lambda: self._stopped))
+            injector = ZONE_INJECTORS.get(fault.name) or FAULT_INJECTORS[fault.name]
+            description = injector(FaultContext(self._cluster, rng, lambda: self._stopped))
         self._cluster.log(f"{fault}: {description or 'no target'}")
         if description:
             self.counts[fault.name] = self.counts.get(fault.name, 0) + 1

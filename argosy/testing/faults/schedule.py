@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from random import Random
 
-from argosy.testing.faults import disk, network, node
+from argosy.testing.faults import disk, network, node, zones
 from argosy.testing.faults.context import FaultContext
 
 FAULT_INTERVAL_SECONDS = (0.2, 2.5)
@@ -30,6 +30,7 @@ FAULT_INJECTORS: Mapping[str, Callable[[FaultContext], str]] = {
     name: injector for faults in FAULT_CATEGORIES.values() for name, (_, injector) in faults.items()
 }
 """Fault name -> injector. An injector returns a description of what it did, or "" if it found no target."""
+ZONE_INJECTORS = {name: injector for name, (_, injector) in zones.FAULTS.items()}
 
 FAULT_WEIGHTS: Mapping[str, Mapping[str, int]] = {
     **{kind: {name: weight for name, (weight, _) in faults.items()} for kind, faults in FAULT_CATEGORIES.items()},
@@ -64,9 +65,13 @@ def fault_profile(seed: int) -> tuple[str, dict[str, int]]:
     return kind, weights
 
 
-def generate_schedule(seed: int, seconds: float, weights: Mapping[str, int] | None = None) -> tuple[Fault, ...]:
+def generate_schedule(
+    seed: int, seconds: float, weights: Mapping[str, int] | None = None, has_zones: bool = False
+) -> tuple[Fault, ...]:
     """Return the faults of a seed in time order. `weights` overrides the seed's fault profile."""
     weights = weights or fault_profile(seed)[1]
+    if has_zones:
+        weights = {**weights, **{name: weight for name, (weight, _) in zones.FAULTS.items()}}
     rng = Random(f"faults of {seed}")
     names, shares = list(weights), list(weights.values())
     faults: list[Fault] = []

@@ -299,6 +299,16 @@ RANGE_PROBES = (
         "placement: merge of cold ranges planned",
         "argosy.ranges.placement.scheduler.projection:ProjectedView.plan_merge",
     ),
+    CoverageProbe(
+        "placement: replica moves to another zone (D1)",
+        "argosy.ranges.placement.scheduler.policy:_diversified_voters",
+        _result_is_true,
+    ),
+    CoverageProbe(
+        "placement: leader moves to a preferred zone (D3)",
+        "argosy.ranges.placement.scheduler.policy:_preferred_leader",
+        _result_is_true,
+    ),
 )
 
 TXN_PROBES = (

@@ -19,6 +19,7 @@ from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raft.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.raftstore.store import Store
 from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.ranges.placement.protocol.messages import SetLeaderPreferences
 from argosy.runtime.wiring import bootstrap_data, build_store
 from argosy.testing.checkers.history import Violation
 from argosy.testing.faults.admin import AdminOperations
@@ -38,11 +39,13 @@ from argosy.testing.invariants.convergence import (
 from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker, ObservedStore
 from argosy.testing.invariants.preconditions import PreconditionChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
+from argosy.testing.invariants.spread import check_spread
 from argosy.testing.invariants.turns import TurnChecker, check_turns_freed
 from argosy.testing.invariants.watch_replies import WatchReplyChecker, check_watches_freed, random_watch_limits
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.testing.sim.network import random_link_model
 from argosy.testing.sim.world import CLOCK_RATE_ERROR_WILD, SimProcess, SimWorld
+from argosy.testing.sim.zones import ZoneLayout
 from argosy.testing.workloads import WORKLOADS, Workload
 from argosy.txn.client.connection.client import Client
 from argosy.txn.client.context import MemoryLimits
@@ -119,6 +122,7 @@ class Simulation:
     - With `files`, nodes use the real log and state stores.
     - Without `leases`, reads use ReadIndex, leaders use check quorum, and no group quiesces.
     - With `large`, all clients but one commit even a few writes as a large transaction. None leaves that to the seed.
+    - With `zones`, nodes and clients get the layout's localities, and whole zones fail too.
     """
 
     def __init__(
@@ -134,9 +138,10 @@ class Simulation:
         files: bool = False,
         leases: bool = True,
         large: bool | None = None,
+        zones: ZoneLayout | None = None,
     ) -> None:
         self.world = SimWorld(seed)
-        self._wild_clocks, self._large = wild_clocks, large
+        self._wild_clocks, self._large, self.world.network.layout = wild_clocks, large, zones
         configured_rate_error = 2 * self.world.clock_rate_error
         if wild_clocks:
             self.world.clock_rate_error = CLOCK_RATE_ERROR_WILD
@@ -148,7 +153,7 @@ class Simulation:
         self.settings = _random_settings(rng, configured_rate_error, seed, leases)
         self._intent_wait_seconds = Random(f"patience of {seed}").choice(INTENT_WAIT_SECONDS)
         self.slowness = Random(f"slowness of {seed}").choice(SLOWNESS)
-        for _ in range(nodes or rng.choice((3, 3, 4, 5))):
+        for _ in range(nodes or (len(zones.sites) if zones else rng.choice((3, 3, 4, 5)))):
             self.cluster.add_node()
         self.world.network.link_model, self.world.network.encode_payloads = random_link_model(seed), rng.random() < 0.1
         create_workload = WORKLOADS[workload] if isinstance(workload, str) else workload
@@ -161,16 +166,23 @@ class Simulation:
         self.membership = MembershipAdmin(*admin_args, allow_eager=not ranges)
         self.admin_operations = AdminOperations(*admin_args, self.membership, self.workload)
         self.clients = [SimClient(self.world, f"c{number}", seeds) for number in range(1, clients + 1)]
-        self.cluster.client_names = [process.name for process in (self.admin_client, *self.clients)]
-        selected_faults = [
-            fault for fault in generate_schedule(seed, seconds) if faults is None or fault.index in faults
-        ]
+        self._place_clients()
+        schedule = generate_schedule(seed, seconds, has_zones=True) if zones else generate_schedule(seed, seconds)
+        selected_faults = [fault for fault in schedule if faults is None or fault.index in faults]
         self.nemesis = Nemesis(self.cluster, self._enable_real_files(selected_faults) if files else selected_faults)
         self.recovery_seconds = 0.0  # from the end of the faults until every range has accepted a write
         self._initial_ranges, self._think_seconds = ranges, Random(f"think of {seed}").choice(THINK_SECONDS)
         self._active_clients = 0
         # Set only if clocks stay within their bound. The MVCC model then records all replies too.
         self._precondition_checker: PreconditionChecker | None = None
+
+    def _place_clients(self) -> None:
+        """Register the clients with the cluster and its zones. Every second one is told its locality."""
+        for number, process in enumerate((self.admin_client, *self.clients), 1):
+            self.cluster.client_names.append(process.name)
+            locality = self.world.network.place(process, number)
+            if number % 2 == 0:
+                process.client.locality = locality
 
     # -- Running -----------------------------------------------------------------------------------------------------
 
@@ -242,6 +254,8 @@ class Simulation:
         """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
         router = self.admin_client.client.router
         gc_ts = self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
+        if self.world.network.layout is not None:
+            check_spread(self.cluster, self.world.network.layout.leader_preferences)
         wait_for_quiescence(self.world)
         check_replicas_caught_up(self.cluster.nodes, self.world.run)
         check_watches_freed(self.cluster.nodes, self.world.run)
@@ -304,7 +318,9 @@ class Simulation:
     def bootstrap(self) -> None:
         """Bootstrap the cluster on the first node, and join the others to it."""
         first, *others = self.cluster.nodes
-        initial_data = bootstrap_data(CLUSTER_ID, first.address, self.membership.cluster_settings)
+        initial_data = bootstrap_data(
+            CLUSTER_ID, first.address, self.membership.cluster_settings, first.locality.labels()
+        )
         for prefix, suffix, value in initial_data.rows:
             first.disk.put(prefix, suffix, value)
         first.disk.replica_states.update(initial_data.replica_states)
@@ -312,6 +328,9 @@ class Simulation:
         first.restart()
         for node in others:
             self._run_until_done(f"the join of {node}", BOOTSTRAP_TIMEOUT_SECONDS, self.membership.join(node))
+        if (layout := self.world.network.layout) is not None and layout.leader_preferences:
+            request = self.admin_operations.send_until_done(SetLeaderPreferences(layout.leader_preferences))
+            self._run_until_done("the leader preferences", BOOTSTRAP_TIMEOUT_SECONDS, request)
 
     def _create_initial_ranges(self) -> None:
         """Split the key space into the requested number of ranges, or request a few random splits."""
@@ -329,7 +348,7 @@ class Simulation:
     def _build_store(self, node: SimNode) -> Store:
         first, busy_at_start = self.cluster.nodes[0], node.stepper.busy_seconds
         store = build_store(
-            NodeIdentity(CLUSTER_ID, node.node, node.incarnation, node.address),
+            NodeIdentity(CLUSTER_ID, node.node, node.incarnation, node.address, node.locality.labels()),
             node.log_store,
             node.state_store,
             Random(self.world.rng.random()).random,

@@ -2,6 +2,7 @@
 
 world.py              the event queue, simulated processes, their clocks and their steps
 network.py            connections, latency, partitions and frame faults
+zones.py              the regions and zones of the processes, and the delays between them
 disk.py               the durable contents of a node, and an in-memory log store
 state_store.py        an in-memory state store
 cluster.py            nodes that start, crash and restart, and the cluster of them

@@ -47,6 +47,7 @@ class SimNode(SimProcess):
         super().__init__(cluster.world, f"n{node_id}", node_id)
         self.cluster = cluster
         self.address = f"{self.name}:4480"
+        self.locality = cluster.world.network.place(self, node_id)
         self.disk = SimDisk()
         self.incarnation = 0
         self.dead = False

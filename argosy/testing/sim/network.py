@@ -41,6 +41,8 @@ from argosy.node.raft.messages import Append
 from argosy.node.transport.frame import decode_payload, encode_payload
 from argosy.node.transport.heartbeat import reason_to_close
 from argosy.node.transport.large_messages import LargeMessageQueue
+from argosy.ranges.base.locality import NO_LOCALITY, Locality
+from argosy.testing.sim.zones import ZoneLayout
 from argosy.txn.protocol.replies import Committed, PrewriteResponse, RolledBack, TxnRecordResponse
 
 if TYPE_CHECKING:
@@ -139,6 +141,7 @@ class ConnectionEnd:
     stepper: "ProcessStepper"
     path: tuple[str, str]  # (source, target) names, in the direction of this end
     base_latency: float
+    zone_delay: float = 0.0
     peer: "ConnectionEnd" = field(repr=False, default=None)  # type: ignore[assignment]
     up: bool = True
     last_delivery_at: float = 0.0
@@ -176,6 +179,8 @@ class SimNetwork:
         self._last_partition_id = 0
         self.blocked: frozenset[tuple[str, str]] = frozenset()  # (source, target) names
         self.link_model = LAN
+        self.layout: ZoneLayout | None = None
+        self.localities: dict[str, Locality] = {}  # by name, if there is a layout
         self.reports_loss = Random(f"loss reports of {world.seed}").random() < 0.5
         self.connection_timeout_seconds = CONNECTION_TIMEOUT_SECONDS
         self.fault_probabilities: dict[str, float] = {}  # frame fault -> probability per frame
@@ -187,6 +192,12 @@ class SimNetwork:
         self.on_frame: Callable[[SimProcess, SimProcess, Frame], None] | None = None
         self.on_frame_fault: Callable[[str], None] = lambda fault: None  # reports a fault of the frame sent last
         self.on_frame_blocked: Callable[[SimProcess, Frame, float], None] = lambda source, frame, seconds: None
+
+    def place(self, process: "SimProcess", number: int) -> Locality:
+        """Give a process the layout's site with this number, and return it. Without a layout, it gets none."""
+        if self.layout is None:
+            return NO_LOCALITY
+        return self.localities.setdefault(process.name, self.layout.site(number))
 
     def bind(self, address: str, process: "SimProcess") -> None:
         """Make a process listen at this address instead of its previous one."""
@@ -216,7 +227,7 @@ class SimNetwork:
         else:
             base_latency = self._base_latency(process.name, target.name)
             self._after(
-                2 * self.link_model.sample_latency(base_latency, self._rng),
+                2 * (self.link_model.sample_latency(base_latency, self._rng) + self._zone_delay(process, target)),
                 lambda: self._connect(process, target, node),
             )
 
@@ -237,9 +248,8 @@ class SimNetwork:
 
     def _create_end(self, process: "SimProcess", other: "SimProcess", base_latency: float) -> ConnectionEnd:
         self._last_connection_id += 1
-        end = ConnectionEnd(
-            self._last_connection_id, process, process.stepper, (other.name, process.name), base_latency
-        )
+        path, zone_delay = (other.name, process.name), self._zone_delay(process, other)
+        end = ConnectionEnd(self._last_connection_id, process, process.stepper, path, base_latency, zone_delay)
         self._ends[end.connection_id] = end
         return end
 
@@ -257,6 +267,13 @@ class SimNetwork:
         if pair not in self._base_latencies:
             self._base_latencies[pair] = self._rng.uniform(*self.link_model.base_latency_range)
         return self._base_latencies[pair]
+
+    def _zone_delay(self, one: "SimProcess", other: "SimProcess") -> float:
+        if self.layout is None:
+            return 0.0
+        return self.layout.delay(
+            self.localities.get(one.name, NO_LOCALITY), self.localities.get(other.name, NO_LOCALITY)
+        )
 
     def execute_effects(self, process: "SimProcess", effects: Effects) -> None:
         """Send a step's frames over the connections that are up, then dial and disconnect as it requested."""
@@ -449,7 +466,7 @@ class SimNetwork:
         world, seconds = self._world, self.link_model.sample_latency(end.base_latency, self._rng)
         if self.slowdowns and end.path in self.slowdowns:
             seconds = self.slowdowns[end.path].delivery_seconds(world.now, seconds, frame.payload)
-        due = world.now + seconds
+        due = world.now + seconds + end.zone_delay
         if due > end.last_delivery_at:
             end.last_delivery_at = due
         heappush(world.event_queue, (end.last_delivery_at, next(world.sequence), end.deliver, frame))
@@ -460,7 +477,7 @@ class SimNetwork:
         self._world.call_at(end.last_delivery_at, action)
 
     def _latency(self, end: ConnectionEnd) -> float:
-        return self.link_model.sample_latency(end.base_latency, self._rng)
+        return self.link_model.sample_latency(end.base_latency, self._rng) + end.zone_delay
 
 
 def _contains_write_reply(frame: Frame) -> bool:

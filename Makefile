@@ -59,9 +59,10 @@ test-postgres: $(READY)
 	$(BIN)/python -m tests.postgres_differential.locks $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))
 
-# This needs them too. ONLY= names the start of the cases to run, and ROWS= replaces the million.
+# This needs them too. ONLY= names the start of the cases to run, or `memory`, and ROWS= replaces the million.
 stress: $(READY)
-	$(BIN)/python -m tests.stress $(if $(ROWS),--rows $(ROWS)) $(if $(ONLY),--only '$(ONLY)')
+	$(if $(filter memory,$(ONLY)),,$(BIN)/python -m tests.stress $(if $(ROWS),--rows $(ROWS)) $(if $(ONLY),--only '$(ONLY)'))
+	$(if $(filter-out memory,$(ONLY)),,$(BIN)/python -m tests.stress.memory $(if $(ROWS),--rows $(ROWS)))
 	$(if $(ONLY),,$(BIN)/python -m tests.stress.large $(if $(ROWS),--rows $(ROWS)))
 
 # The first run downloads the applications into APPS. That is not under build/, which `make compiled` removes.

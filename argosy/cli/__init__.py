@@ -3,6 +3,7 @@
 Each command family is one module, which holds its click declarations and its implementation:
 
     start.py         start: runs a node
+    init.py          init: creates the cluster for nodes that wait to join
     cores/           the supervisor of start --cores
     store.py         the program of one of its stores
     dev/             dev: runs a local cluster in one terminal
@@ -43,6 +44,7 @@ from argosy.cli.support.group import CliGroup
 # The commands of each module, with their summaries for `argosy --help`.
 COMMANDS = {
     "argosy.cli.start": {"start": "Run a node until SIGINT or SIGTERM."},
+    "argosy.cli.init": {"init": "Create the cluster for nodes that were all started with --join."},
     "argosy.cli.dev.command": {"dev": "Run a local cluster in this terminal."},
     "argosy.cli.keys": {
         "get": "Print the value of a key.",

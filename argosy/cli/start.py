@@ -21,19 +21,21 @@ from argosy.cli.cores.link import SupervisorLink
 from argosy.cli.cores.supervisor import run_stores
 from argosy.cli.support.event_log import EventLog
 from argosy.cli.support.event_observer import EventObserver
+from argosy.cli.support.memory_option import choose_budget
 from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
 from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, StrictFloatRange
+from argosy.cli.support.variables import VariableOption
 from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.log import node_log
 from argosy.gateway.process.listeners import Listeners, bound_addresses, local_address, open_listeners
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.gateway.process.supervisor import Gateways
-from argosy.node.base.config import NodeSettings
+from argosy.node.base.config import TIGHT_SCALE, NodeSettings
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
 from argosy.node.base.terminal import escape_control_chars
-from argosy.node.drivers.gc_tuning import GcTuner
+from argosy.node.drivers.gc_tuning import GcTuner, keep_no_large_blocks
 from argosy.node.drivers.trio import TrioDriver
 from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
 from argosy.node.storage.disk.data_dir import CORES_MAX
@@ -45,6 +47,7 @@ from argosy.node.transport.address import (
     parse_address,
     parse_address_list,
 )
+from argosy.ranges.placement.protocol.admin import ListNodes, ListNodesResponse
 from argosy.runtime.local_node import LocalNode, NodeOptions, require_cores, validate_options
 from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.txn.protocol.config import retention_for
@@ -58,32 +61,32 @@ SETTING_RETRY_SECONDS = 10.0
 ANY_NODE = 0  # The node id to dial when the peer's id is unknown.
 
 RunGateway = Callable[[LocalNode], AbstractContextManager[None]]
+option = partial(click.option, cls=VariableOption)
 
 
 @click.command("start")
-@click.option(
+@option(
     "--data",
     required=True,
     type=click.Path(file_okay=False),
     help="Store the data in this directory. It is created if it is missing.",
 )
-@click.option(
-    "--listen", default=DEFAULT_ADDRESS, show_default=True, help="Listen for clients and nodes on this HOST:PORT."
-)
-@click.option("--advertise", help="Tell others to reach this node at this HOST:PORT, if it differs from --listen.")
-@click.option(
+@option("--listen", default=DEFAULT_ADDRESS, show_default=True, help="Listen for clients and nodes on this HOST:PORT.")
+@option("--advertise", help="Tell others to reach this node at this HOST:PORT, if it differs from --listen.")
+@option(
     "--join",
-    help="Join the cluster of these nodes: HOST:PORT, separated by commas. On later starts, use them to find the "
-    "cluster if its addresses have changed.",
+    refuses_empty=True,  # Otherwise a mistake in a template would let an empty node create a second cluster.
+    help="Join the cluster of these nodes: HOST:PORT, separated by commas. The list may include this node. On later "
+    "starts, use them to find the cluster if its addresses have changed.",
 )
-@click.option(
+@option(
     "--label",
     "labels",
     multiple=True,
     help="Attach the label NAME=VALUE; can be repeated. The replicas of a range are spread over the labels `region`, "
     "`zone`, `rack` and `host`, in that order.",
 )
-@click.option(
+@option(
     "--cores",
     default=1,
     show_default=True,
@@ -91,45 +94,53 @@ RunGateway = Callable[[LocalNode], AbstractContextManager[None]]
     help="Run this many stores and SQL workers. Clients use the same addresses. Each further store also listens on "
     "one of the ports after that of --listen.",
 )
-@click.option(
-    "--tls-dir", type=click.Path(exists=True, file_okay=False), help="Use the node certificate in this directory."
+@option(
+    "--memory",
+    metavar="SIZE",
+    help="Size the buffers and caches of the node and its child processes to fit this, such as 512M, 4G or 50%. The "
+    "default is 75% of the control group's limit, if there is one.",
 )
-@click.option(
+@option("--tls-dir", type=click.Path(exists=True, file_okay=False), help="Use the node certificate in this directory.")
+@option(
     "--insecure",
     is_flag=True,
     help="Allow a non-loopback address without TLS. Anyone who can connect can then read and write.",
 )
-@click.option(
+@option(
     "--retention-seconds",
     default=3_600.0,
     show_default=True,
     type=StrictFloatRange(min=1.0),
     help="Keep old versions for this long, for transactions and snapshots. Use the same value on all nodes.",
 )
-@click.option("--http", metavar="HOST:PORT", help="Serve metrics, health checks and the web console at this address.")
-@click.option(
+@option("--http", metavar="HOST:PORT", help="Serve metrics, health checks and the web console at this address.")
+@option(
     "--pg-listen",
     "pg",
     metavar="HOST:PORT",
     help="Serve PostgreSQL's protocol at this address. Unless it is loopback, clients need TLS and a password.",
 )
-@click.option("--etcd-listen", "etcd", metavar="HOST:PORT", help="Serve etcd's v3 API at this address.")
-@click.option(
+@option("--etcd-listen", "etcd", metavar="HOST:PORT", help="Serve etcd's v3 API at this address.")
+@option(
     "--etcd-advertise",
     metavar="HOST:PORT",
     help="Tell etcd's clients to reach this node at this address. The default is --etcd-listen, with the node's own "
     "host in place of a wildcard.",
 )
-@click.option("--postgres-defaults", is_flag=True, help=POSTGRES_DEFAULTS_HELP)
-@click.option("--log-json", is_flag=True, help="Write the log as JSON lines.")
+@option("--postgres-defaults", is_flag=True, help=POSTGRES_DEFAULTS_HELP)
+@option("--log-json", is_flag=True, help="Write the log as JSON lines.")
 def start_command(**options: Any) -> None:
     """Run a node until SIGINT or SIGTERM.
 
     With an empty data directory and no --join, the node creates a new cluster. With --join, it waits until the cluster
-    answers and logs why it is waiting.
+    answers or `argosy init` creates it, and logs why it is waiting.
+
+    Each option can also come from its environment variable. ARGOSY_LABEL separates its labels by commas.
 
     On the first signal, the node transfers its leaderships and exits. A second signal stops it at once.
     """
+    with node_log(options["log_json"]) as log:
+        options["memory_scale"] = _memory_scale(options, log)
     if options["cores"] == 1:
         run(**options)
         return
@@ -142,11 +153,24 @@ def start_command(**options: Any) -> None:
         run_stores(options, listeners, log)
 
 
+def _memory_scale(options: dict[str, Any], log: Any) -> float:
+    """Return the scale of the memory budget. Raises `BadParameter` if --memory is invalid or too small."""
+    protocols = [name for name in PROTOCOLS if options[name] is not None]
+    budget = choose_budget(options["memory"], options["cores"], protocols, log.warning)
+    if budget is None:
+        return 1.0
+    log.info("using a memory budget", mib=budget.total >> 20, scale=round(budget.scale, 3))
+    if budget.scale < TIGHT_SCALE:
+        keep_no_large_blocks()
+    return budget.scale
+
+
 def run(
     log_json: bool,
     etcd_advertise: str | None = None,
     postgres_defaults: bool = False,
     link: SupervisorLink | None = None,
+    memory_scale: float = 1.0,
     **arguments: Any,
 ) -> bool:
     """Start the node and serve until it stops. Raises `NodeError` if it cannot start or has to stop.
@@ -164,7 +188,7 @@ def run(
         run_gateway = partial(
             _run_gateway, options, listeners, addresses, etcd_advertise, log_json, postgres_defaults, link, log
         )
-        return _run_node(options, seeds, log, run_gateway, link)
+        return _run_node(options, NodeSettings(memory_scale=memory_scale), seeds, log, run_gateway, link)
 
 
 def _node_options(
@@ -252,6 +276,7 @@ def _run_gateway(
         postgres_defaults=postgres_defaults,
         store=0 if link is None else link.number,
         workers=None if link is None else link.workers,
+        memory_scale=node.store.settings.memory_scale,
     )
     gateways = Gateways(config, log)
     node.store.gateway_problems, monitoring_of(node.store).gateway_metrics = gateways.problems, gateways.metrics
@@ -271,14 +296,32 @@ def _turn_postgres_defaults_on(node: LocalNode, warn: Callable[[str], object]) -
         yield Sleep(SETTING_RETRY_SECONDS)
 
 
+def _report_predecessors(node: LocalNode, warn: Callable[[str], object]) -> Coro[None]:
+    """Name the members that had the address of this new node. Usually, this node replaces their lost disk."""
+    from argosy.runtime.embedded import make_core
+
+    reply = yield from make_core(node, False).router.call_pd(ListNodes(), SETTING_RETRY_SECONDS)
+    for each in reply.nodes if isinstance(reply, ListNodesResponse) else ():
+        if each.address == node.address and each.node != node.identity.node and each.state != "removed":
+            warn(
+                f"node {each.node} had this address before; if its disk is lost, run `argosy decommission {each.node}` "
+                "to rebuild its replicas at once"
+            )
+
+
 def _run_node(
-    options: NodeOptions, seeds: list[str], log: Any, run_gateway: RunGateway, link: SupervisorLink | None = None
+    options: NodeOptions,
+    settings: NodeSettings,
+    seeds: list[str],
+    log: Any,
+    run_gateway: RunGateway,
+    link: SupervisorLink | None,
 ) -> bool:
     """Open and run the node, and return whether it has been removed. After corruption, reopen and inspect it."""
     cert_monitor = None if options.tls_dir is None else CertificateMonitor(str(options.tls_dir), log)
     _raise_file_limit()
     peer_monitor = PeerMonitor(log)
-    node = _open_node(options, peer_monitor, log)
+    node = _open_node(options, settings, peer_monitor, log)
     restarts: list[float] = []
     while node is not None:
         try:
@@ -296,7 +339,7 @@ def _run_node(
             )
         restarts.append(now)
         log.error("found corrupt data; restarting to inspect the data directory", reason=node.event_loop.stop_reason)
-        node = _open_node(options, peer_monitor, log, inspect_first=True)
+        node = _open_node(options, settings, peer_monitor, log, inspect_first=True)
     return False
 
 
@@ -312,8 +355,11 @@ def _serve_and_close(
     try:
         gc_tuner.install()
         log.info("serving", node=node.identity.node, address=node.address, cluster=node.identity.cluster.hex()[:8])
-        if seeds and node.is_new:
+        if node.has_joined:
             log.info("joined the cluster", node=node.identity.node)
+            node.store.start_task(_report_predecessors(node, log.warning))
+        elif seeds and node.is_new:
+            log.info("created the cluster", node=node.identity.node)
         elif seeds and (link is None or link.number == 1):  # A further store gets its --join from the supervisor.
             log.info(
                 f"this node already belongs to cluster {node.identity.cluster.hex()[:8]}; --join is used "
@@ -349,7 +395,7 @@ class _Terminated(BaseException):
 
 
 def _open_node(
-    options: NodeOptions, peer_monitor: PeerMonitor, log: Any, inspect_first: bool = False
+    options: NodeOptions, settings: NodeSettings, peer_monitor: PeerMonitor, log: Any, inspect_first: bool = False
 ) -> LocalNode | None:
     """Open the node, which may wait for its cluster indefinitely. Returns None if SIGTERM arrives first."""
 
@@ -359,7 +405,7 @@ def _open_node(
     previous = signal.signal(signal.SIGTERM, terminate)
     try:
         defer_signals()
-        return LocalNode(options, NodeSettings(), peer_monitor.on_transport_event, inspect_first)
+        return LocalNode(options, settings, peer_monitor.on_transport_event, inspect_first)
     except _Terminated:
         log.info("stopped", signal="SIGTERM")
         return None

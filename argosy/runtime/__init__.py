@@ -11,9 +11,11 @@
 - `seeds`: the check that all of a client's addresses lead to one cluster.
 - `local_node`: startup and shutdown of a node in this process.
 - `wiring`: assembly of a node's store, state machines, services and background tasks.
+- `memory`: the memory budget of a node.
 - `monitoring`: a node's answers to the queries for its metrics and health.
 - `postgres_defaults`: the cluster setting of that name.
 - `join`: the request by which a new node joins a cluster.
+- `init_request`: the request of `argosy init`, and the check that no cluster exists yet.
 - `async_entry`: the entry points of the async API, which choose between asyncio and trio.
 - `aio`: the async API over an embedded node or a connection.
 """

@@ -4,7 +4,7 @@ The request carries a durable token, so the cluster assigns the same node id how
 """
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from argosy.node.base.clock import Clock
@@ -12,7 +12,7 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import AddressError
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.protocol.events import Connected, Disconnected, Hello, PeerRole
-from argosy.node.transport.handshake import NOT_A_NODE_MESSAGE
+from argosy.node.transport.handshake import NOT_A_NODE_MESSAGE, STARTING_MESSAGE
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.tls import ProbeTlsContexts
 from argosy.node.transport.transport import Transport
@@ -29,6 +29,7 @@ DIAGNOSIS_SECONDS = 1.0
 # that was merely closed is retried, because a proxy closes connections while its node is not running, unless a
 # second connection shows that only one of the two sides uses TLS.
 PERMANENT_FAILURES = ("TLS: ", "another version of Argosy", "are not a frame", NOT_A_NODE_MESSAGE)
+INIT_ADVICE = ". If all nodes are new and have --join, run `argosy init` on one of them"
 
 _log = logging.getLogger("argosy")
 
@@ -61,18 +62,24 @@ class JoinRetries:
         self._logged_at = {text: at for text, at in self._logged_at.items() if now < at + REMINDER_SECONDS}
         if reason not in self._logged_at:
             self._logged_at[reason] = now
-            _log.warning("waiting to join the cluster: %s", reason)
+            advice = INIT_ADVICE if STARTING_MESSAGE in reason else ""
+            _log.warning("waiting to join the cluster: %s%s", reason, advice)
         pause, self._pause = self._pause, min(2 * self._pause, PAUSE_SECONDS[1])
         return min(pause, self._deadline - now)
 
 
 def request_join(
-    message: JoinCluster, seeds: Sequence[str], tls_dir: remote.StrPath | None, transport: Transport, timeout: float
+    message: JoinCluster,
+    seeds: Sequence[str],
+    tls_dir: remote.StrPath | None,
+    transport: Transport,
+    timeout: float,
+    should_stop: Callable[[], bool],
 ) -> Any:
     """Send the join request and return the cluster's reply. The joining node already listens on `transport`.
 
-    Raises `JoinPending` if there is no reply within `timeout` seconds (0 for one attempt). Raises `AddressError` at
-    once for a failure that waiting cannot fix.
+    Returns None if `should_stop` returns True after a failed attempt. Raises `JoinPending` if there is no reply within
+    `timeout` seconds (0 for one attempt). Raises `AddressError` at once for a failure that waiting cannot fix.
     """
     retries, pause = JoinRetries(timeout), 0.0
     while True:
@@ -85,6 +92,8 @@ def request_join(
                 if _is_permanent(connection, set(seeds)):
                     raise
                 failure = JoinPending(_failure_reason(connection, error))
+        if should_stop():
+            return None
         pause = retries.pause_after(failure)
 
 

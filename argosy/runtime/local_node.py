@@ -9,11 +9,12 @@ import random
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from os import PathLike
 from pathlib import Path
 
 from argosy.node.base.clock import Clock, wall_time
-from argosy.node.base.config import NodeSettings
+from argosy.node.base.config import INPUT_BYTES_MAX, LARGE_COMMAND_LOAD_MAX, NodeSettings
 from argosy.node.base.errors import AddressError, CorruptionError, DirectoryError, NodeError
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
 from argosy.node.protocol.events import Hello, PeerRole
@@ -29,9 +30,9 @@ from argosy.node.storage.disk.data_dir import (
 )
 from argosy.node.storage.integrity.repair import open_state_store
 from argosy.node.storage.log.store import LogStore
-from argosy.node.storage.state.store import StateStore
 from argosy.node.transport.address import format_address, is_wildcard, parse_address, parse_address_list
 from argosy.node.transport.handshake import foreign_node_message
+from argosy.node.transport.input_budget import InputBudget
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
 from argosy.ranges.placement.protocol.config import JOIN_TOKEN_BYTES
@@ -111,9 +112,9 @@ def _needs_address(directory: DataDir) -> DirectoryError:
 class LocalNode:
     """An open node. One driver runs its `event_loop`; call `close` after that driver has stopped.
 
-    `is_new` is true if the data directory belonged to no cluster before this start. `address` is the advertised
-    address, and `listen_address` the bound one. `locked` is the data directory if the caller has locked it already. The
-    node then owns that lock.
+    `is_new` is true if the data directory belonged to no cluster before this start, and `has_joined` if the node
+    then joined one instead of creating it. `address` is the advertised address, and `listen_address` the bound one.
+    `locked` is the data directory if the caller has locked it already. The node then owns that lock.
 
     If startup fails partway, everything opened so far is closed. The state store is then not flushed, because an
     interrupt may have consumed a reply of its writer process.
@@ -161,7 +162,12 @@ class LocalNode:
         directory = self._open_directory(options)
         self._listen_local(directory, options)
         state_store = self._state_store = open_state_store(
-            directory.state_path, self.event_loop.notify, affected_groups, inspect_first, _import_wiring
+            directory.state_path,
+            self.event_loop.notify,
+            affected_groups,
+            inspect_first,
+            _import_wiring,
+            settings.memory_scale,
         )
         self.is_new = directory.identity is None or not directory.identity.cluster
         # After a crash, skip the flush, as a power cut would.
@@ -169,7 +175,8 @@ class LocalNode:
             lambda: state_store.close(flush=self._started and self.event_loop.stop_reason in (None, CLOSED_MESSAGE))
         )
         directory.finish_upgrade()
-        stored = self._load_identity(directory, state_store, options)
+        stored = self._load_identity(directory, options)
+        self.has_joined = self.is_new and bool(stored.join_token)
         log_store = LogStore(directory.log_path, self.event_loop.notify)
         self._closers.append(log_store.close)
         self._start_store(directory, stored, log_store, options, settings)
@@ -201,11 +208,23 @@ class LocalNode:
             busy_seconds=lambda: self.event_loop.busy_seconds,
             versions=_version_gate(stored, directory),
         )
+        if settings.memory_scale < 1:
+            self._limit_input(settings.memory_scale)
         self._check_voters(options, directory)
         self._hello = self.store.hello
         self._closers.append(lambda: self._record_conflict(directory))
         self.event_loop.attach(self.store, log_store, state_store)
         self._closers.append(self.event_loop.transport.disconnect_all)  # This runs first; the flush can be slow.
+
+    def _limit_input(self, scale: float) -> None:
+        """Bound the memory of the snapshots and the requests that are still arriving."""
+        store = self.store
+
+        def is_busy() -> bool:
+            return store.admission.is_exhausted(store.now) or store.state.load() >= LARGE_COMMAND_LOAD_MAX
+
+        store.snapshots.new_chunk_list = self._state_store.new_chunk_list
+        self.event_loop.transport.input_budget = InputBudget(int(INPUT_BYTES_MAX * scale), is_busy)
 
     def _check_voters(self, options: NodeOptions, directory: DataDir) -> None:
         """Require an address if a replica has a voter on another node. The stored routes show that a little later."""
@@ -245,10 +264,8 @@ class LocalNode:
                     "with a shorter path on a local disk"
                 ) from error
 
-    def _load_identity(self, directory: DataDir, state_store: StateStore, options: NodeOptions) -> StoredIdentity:
+    def _load_identity(self, directory: DataDir, options: NodeOptions) -> StoredIdentity:
         """Return the node's identity: the stored one, or a new one from bootstrapping or joining a cluster."""
-        from argosy.runtime.wiring import FIRST_NODE, bootstrap_data
-
         stored = directory.identity
         names = [name for name, _ in options.labels]
         if (stored is None or not stored.cluster) and len(set(names)) < len(names):
@@ -259,11 +276,7 @@ class LocalNode:
             # No other node can know an ephemeral port.
             if options.listen is not None and parse_address(options.listen)[1]:
                 self._check_address_unclaimed(directory)
-            cluster = os.urandom(CLUSTER_ID_BYTES)
-            initial_data = bootstrap_data(cluster, self.address, labels=options.labels)
-            state_store.bootstrap(initial_data.rows, initial_data.replica_states)
-            routes, version = ((FIRST_NODE, self.address),), CLUSTER_VERSIONS.highest
-            stored = StoredIdentity(cluster, FIRST_NODE, 1, b"", self.address, routes, version, version)
+            stored = self._create_cluster(os.urandom(CLUSTER_ID_BYTES), 1, options)
         elif stored is None or not stored.cluster:
             stored = self._join(directory, options)
         elif stored.address != self.address:
@@ -273,6 +286,28 @@ class LocalNode:
             directory.write_identity(stored)
             directory.finish_upgrade()  # A new node has only now learned its cluster version.
         return stored
+
+    def _create_cluster(self, cluster: bytes, incarnation: int, options: NodeOptions) -> StoredIdentity:
+        """Write the first data of a new cluster, and return the identity of its only node."""
+        from argosy.runtime.wiring import FIRST_NODE, bootstrap_data
+
+        initial_data = bootstrap_data(cluster, self.address, labels=options.labels)
+        self._state_store.bootstrap(initial_data.rows, initial_data.replica_states)
+        routes, version = ((FIRST_NODE, self.address),), CLUSTER_VERSIONS.highest
+        return StoredIdentity(cluster, FIRST_NODE, incarnation, b"", self.address, routes, version, version)
+
+    def _may_create_cluster(self, cluster: bytes, directory: DataDir, seeds: list[str]) -> bool:
+        """Return whether `argosy init` has asked for a new cluster, and none of the seeds belongs to one."""
+        from argosy.runtime.init_request import InitRequest, find_objection
+
+        request, hello = InitRequest(directory.path), replace(UNINITIALIZED_HELLO, cluster=cluster)
+        if not request.is_pending:
+            return False
+        self._hello = lambda: hello
+        objection = find_objection(seeds, hello, self.event_loop.transport)
+        self._hello = lambda: UNINITIALIZED_HELLO
+        request.explain(objection)
+        return not objection and request.is_pending
 
     def _check_address_unclaimed(self, directory: DataDir) -> None:
         """Raise `DirectoryError` if an existing cluster expects one of its nodes at this address.
@@ -313,7 +348,10 @@ class LocalNode:
                 directory.write_identity(replace(directory.identity, address=self.store.superseded_by))
 
     def _join(self, directory: DataDir, options: NodeOptions) -> StoredIdentity:
-        """Ask the cluster for a node id. The join token is persisted first, so a repeated request gets the same id."""
+        """Ask the cluster for a node id, or create the cluster if `argosy init` asks for that meanwhile.
+
+        The join token is persisted first, so a repeated request gets the same id.
+        """
         from argosy.runtime.join import request_join
 
         stored = directory.identity
@@ -327,11 +365,20 @@ class LocalNode:
                 f"cannot join through {options.join}, which is this node's own address; set --join to a node "
                 "that is already in the cluster"
             )
+        if self._state_store.replica_states():  # These replicas would be taken for those of the cluster.
+            raise DirectoryError(
+                f"the creation of a cluster in {directory.path} was interrupted before it could store any data; empty "
+                "that directory and start again"
+            )
         if stored is None:
             stored = StoredIdentity(b"", 0, 1, os.urandom(JOIN_TOKEN_BYTES), self.address)
             directory.write_identity(stored)
         request = JoinCluster(stored.join_token, self.address, options.labels, CLUSTER_VERSIONS)
-        reply = request_join(request, seeds, options.tls_dir, self.event_loop.transport, options.join_seconds)
+        transport, cluster = self.event_loop.transport, os.urandom(CLUSTER_ID_BYTES)
+        may_create = partial(self._may_create_cluster, cluster, directory, seeds)
+        reply = request_join(request, seeds, options.tls_dir, transport, options.join_seconds, may_create)
+        if reply is None:
+            return self._create_cluster(cluster, stored.incarnation, options)
         if isinstance(reply, Refused):
             raise NodeError(f"the cluster at {options.join} refused to add this node: {reply.reason}")
         assert isinstance(reply, JoinResponse), f"unexpected reply to JoinCluster: {reply}"

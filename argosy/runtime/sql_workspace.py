@@ -2,35 +2,39 @@
 
 import os
 import resource
-from contextlib import suppress
 from functools import cache
-from pathlib import Path
 from typing import IO
 
+from argosy.runtime.memory.limits import cgroup_limit, machine_memory
+from argosy.sql.base.cache import scale_caches
 from argosy.sql.base.limits import OPERATOR_MEMORY_MAX, SPILL_BYTES_MAX, TOTAL_MEMORY_MAX
 from argosy.sql.base.memory import MemoryPool
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.txn.protocol.errors import BadInput
 
 MEMORY_SHARE = 0.25  # of what the process may use; the estimates leave out Python itself, caches and buffers
-CGROUPS = Path("/sys/fs/cgroup")
 
 
-def system_workspace(processes: int = 1) -> Workspace:
+def system_workspace(processes: int = 1, memory_scale: float = 1.0) -> Workspace:
     """Return a workspace that spills to the temporary directory, with the limits that the environment sets.
 
     All workspaces of the process share one budget. Its default leaves room for this many `processes` on the machine.
+    A `memory_scale` lowers that default, and the size of the process's caches.
     Raises BadInput if a limit is not a number.
     """
     disk_limit, operator_limit = _mebibytes("ARGOSY_SQL_TEMP_MB", 0), _mebibytes("ARGOSY_SQL_MEMORY_MB", 1)
     share = int(_available_memory() * MEMORY_SHARE) // processes
-    default_total = max(min(TOTAL_MEMORY_MAX, share), 4 * (operator_limit or 0))
-    return Workspace(
+    default_total = max(min(int(TOTAL_MEMORY_MAX * memory_scale), share), 4 * (operator_limit or 0))
+    workspace = Workspace(
         _open_temporary_file,
         operator_limit or OPERATOR_MEMORY_MAX,
         SPILL_BYTES_MAX if disk_limit is None else disk_limit,
         _process_pool(_mebibytes("ARGOSY_SQL_TOTAL_MEMORY_MB", 1) or default_total),
     )
+    if memory_scale < 1:
+        scale_caches(memory_scale)
+        workspace.held_limit = workspace.pool.limit
+    return workspace
 
 
 _process_pool = cache(MemoryPool)
@@ -38,15 +42,8 @@ _process_pool = cache(MemoryPool)
 
 def _available_memory() -> int:
     """Return the lowest of the machine's memory, the process's resource limits, and those of its control groups."""
-    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    limits = [machine_memory(), cgroup_limit() or 0]
     limits += [resource.getrlimit(each)[0] for each in (resource.RLIMIT_DATA, resource.RLIMIT_AS)]
-    files = [CGROUPS / "memory/memory.limit_in_bytes", CGROUPS / "memory.max"]
-    with suppress(OSError):
-        group = Path(Path("/proc/self/cgroup").read_text().rpartition("0::/")[2].strip())
-        files += [CGROUPS / each / "memory.max" for each in (group, *group.parents)]
-    for file in files:
-        with suppress(OSError, ValueError):  # A group without a limit has the text "max".
-            limits.append(int(file.read_text()))
     return min(each for each in limits if each > 0)
 
 

@@ -34,6 +34,7 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
+from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.contention.endpoint import LockEndpoint
@@ -113,7 +114,7 @@ def build_store(
     is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`. `busy_seconds` returns
     the total time for which the node's driver has been busy. `versions` holds the node's stored cluster version.
     """
-    router = _node_router(identity, pd_members, rng, lambda: store.now)
+    router, scale = _node_router(identity, pd_members, rng, lambda: store.now), settings.memory_scale
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
     resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)
     gc_worker, lease_keeper = GcWorker(router, resolver), LeaseKeeper(router, settings.clock_rate_error)
@@ -130,9 +131,9 @@ def build_store(
             return catalog
         return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, locks, resolver.large)
 
-    services = {**TxnCoordinator(router, resolver).services(), **controller.services, **locks.services()}
+    services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}
     metrics = MonitoringEndpoint(lambda: store, MetricSources(log_store, router, gc_worker, lease_keeper, busy_seconds))
-    services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention))
+    services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention, scale))
     hooks = _store_hooks(lambda: store, router, make_machine, services | metrics.services(), versions or VersionGate())
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     replicas = LocalReplicas(store, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
@@ -180,6 +181,8 @@ def _start_tasks(store: Store, heartbeat_sender: HeartbeatSender) -> None:
     """Start the background tasks that every node runs."""
     for task in (heartbeat_sender.run(), store.scrubber.verify_forever(), store.scrubber.compare_forever()):
         store.start_task(task)
+    if store.settings.memory_scale < 1:
+        store.start_task(limit_timestamp_caches(store))
 
 
 def _start_authority(store: Store, router: Router) -> Authority:

@@ -17,6 +17,7 @@ from typing import Self, TypeVar
 from argosy.bench.harness.admin import ClusterAdmin
 from argosy.bench.harness.processes import free_ports, kill_and_clean_up
 from argosy.bench.results.errors import BenchFailed
+from argosy.node.base.child_process import without_start_variables
 from argosy.node.base.errors import NodeError
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
@@ -149,7 +150,8 @@ class ProcessCluster(ClusterAdmin):
         command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(self.directory / f"n{slot}")]
         command += ["--listen", self.addresses[slot - 1], *extra_args]
         with open(self.directory / f"n{slot}.log", "ab") as log:
-            return subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
+            environment = without_start_variables()
+            return subprocess.Popen(command, env=environment, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
 
     def restart(self, slot: int, *extra_args: str) -> None:
         """Restart a killed node on its data directory. `extra_args` are options of `argosy start`."""

@@ -22,11 +22,6 @@ PERIOD_SECONDS: Final = 1.5
 LIGHT_STEP_EVENTS: Final = 128
 
 
-def _cost(group_id: int, size: int) -> int:
-    counted = size if size < REQUEST_BYTES_COUNTED_MAX else REQUEST_BYTES_COUNTED_MAX
-    return counted + (SERVICE_COST_BYTES if group_id == PD_GROUP_ID else REQUEST_COST_BYTES)
-
-
 class RequestAdmission:
     """The cost of the admitted and unanswered requests, by client connection.
 
@@ -37,7 +32,9 @@ class RequestAdmission:
        counted. That is the usual case, and counting would cost it several percent of its time.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, memory_scale: float = 1.0) -> None:
+        # A large request counts for more under a memory budget, until the node works on only one at a time.
+        self._counted_max = min(int(REQUEST_BYTES_COUNTED_MAX / memory_scale**0.5), ADMITTED_BYTES_MAX)
         self.completed: list[Request] = []  # The requests that were answered in this step.
         self.is_light_step = True
         self.total = 0
@@ -46,13 +43,17 @@ class RequestAdmission:
         self._previous: dict[int, int] = {}
         self._previous_start = 0.0
 
+    def _cost(self, group_id: int, size: int) -> int:
+        counted = size if size < self._counted_max else self._counted_max
+        return counted + (SERVICE_COST_BYTES if group_id == PD_GROUP_ID else REQUEST_COST_BYTES)
+
     def admit(self, conn_id: int, rows: Sequence[EncodedRequest], now: float) -> int:
         """Return how many of a frame's requests are admitted, counted from the first."""
         if now - self._period_start >= PERIOD_SECONDS:
             self._begin_period(now)
         count = cost = 0
         for _, group_id, _, body in rows:
-            request_cost = _cost(group_id, len(body))
+            request_cost = self._cost(group_id, len(body))
             if self.total + cost >= ADMITTED_BYTES_MAX and not self._is_within_share(conn_id, cost, request_cost):
                 break
             cost += request_cost
@@ -63,9 +64,13 @@ class RequestAdmission:
 
     def is_full(self, conn_id: int, now: float) -> bool:
         """Return whether no request of this connection would be admitted."""
+        return self.is_exhausted(now) and not self._is_within_share(conn_id, 0, REQUEST_COST_BYTES)
+
+    def is_exhausted(self, now: float) -> bool:
+        """Return whether only the requests within a connection's share would be admitted."""
         if now - self._period_start >= PERIOD_SECONDS:
             self._begin_period(now)
-        return self.total >= ADMITTED_BYTES_MAX and not self._is_within_share(conn_id, 0, REQUEST_COST_BYTES)
+        return self.total >= ADMITTED_BYTES_MAX
 
     def _is_within_share(self, conn_id: int, frame_cost: int, request_cost: int) -> bool:
         outstanding = self._current.get(conn_id, 0) + self._previous.get(conn_id, 0) + frame_cost
@@ -90,7 +95,7 @@ class RequestAdmission:
                     continue
                 costs = self._previous
             if conn_id in costs:
-                cost = _cost(request.group_id, len(request.body))
+                cost = self._cost(request.group_id, len(request.body))
                 outstanding = costs[conn_id]
                 if cost > outstanding:  # The request was not counted.
                     cost = outstanding

@@ -19,6 +19,15 @@ PACKAGE_ROOT = Path(__file__).absolute().parents[3]
 _PR_SET_PDEATHSIG = 1
 _FIRST_PRIVATE_DESCRIPTOR = 3
 _EXIT_TIMEOUT_SECONDS = 1.0
+# The variables that configure `argosy start`. The nodes of `argosy dev` or of a benchmark must not inherit them, or
+# they would join the cluster of the container in which they run.
+START_VARIABLES = frozenset(
+    f"ARGOSY_{name}"
+    for name in (
+        "ADVERTISE", "CORES", "DATA", "ETCD_ADVERTISE", "ETCD_LISTEN", "HTTP", "INSECURE", "JOIN", "LABEL", "LISTEN",
+        "LOG_JSON", "MEMORY", "PG_LISTEN", "POSTGRES_DEFAULTS", "RETENTION_SECONDS", "TLS_DIR",
+    )
+)  # fmt: skip
 INTERPRETER_ADVICE = (
     "Argosy runs its helper processes with sys.executable, which must be a Python interpreter that can import argosy; "
     "if Python is embedded in another program, such as uWSGI or a frozen application, set sys.executable to such an "
@@ -82,7 +91,12 @@ def child_environment(root: Path = PACKAGE_ROOT) -> dict[str, str]:
     """Return an environment in which `python -m` imports Argosy from `root`, never from the working directory."""
     inherited = os.environ.get("PYTHONPATH")
     path = str(root) if not inherited else os.pathsep.join((str(root), inherited))
-    return {**os.environ, "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
+    return {**without_start_variables(), "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
+
+
+def without_start_variables() -> dict[str, str]:
+    """Return this process's environment without START_VARIABLES."""
+    return {name: value for name, value in os.environ.items() if name not in START_VARIABLES}
 
 
 def exit_with_parent(parent_pid: int) -> None:

@@ -34,6 +34,12 @@ REQUEST_COST_BYTES: Final = 4 << 10
 REPLY_BYTES_PER_CONNECTION_MAX: Final = 8 << 20
 REPLY_BYTES_SOFT_MAX: Final = 32 << 20
 REPLY_BYTES_HARD_MAX: Final = 96 << 20
+# Below this memory scale, a node gives up speed with large values for memory: it sends one snapshot at a time, and
+# malloc keeps no large blocks.
+TIGHT_SCALE: Final = 0.25
+REPLY_SCALE_MIN: Final = 0.25  # A memory budget must leave room for more than one connection's replies.
+# Under a memory budget, the limit for the incomplete requests of all clients (node/transport/input_budget.py).
+INPUT_BYTES_MAX: Final = 256 << 20
 MEMTABLE_BYTES_MAX: Final = 512 << 20
 MEMTABLE_ROWS_MAX: Final = 1_000_000
 # At this load the memtable is flushed without waiting for the writer's timer, which large values would outrun.
@@ -106,6 +112,8 @@ class NodeSettings(RaftSettings):
     deferred_apply_bytes: int = 2048
     log_retained_entries: int = LOG_RETAINED_ENTRIES
     scrub_seconds: float = 3600.0  # The interval between passes of the background scrub (node/raftstore/scrub.py).
+    # The fraction of their default sizes that the node's buffers and caches get (argosy/runtime/memory/budget.py).
+    memory_scale: float = 1.0
 
 
 assert ENTRY_BYTES_MAX < MESSAGE_BYTES_MAX

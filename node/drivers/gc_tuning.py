@@ -6,6 +6,7 @@ process, and leaves these settings alone.
 
 import ctypes
 import gc
+import os
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -20,6 +21,8 @@ TRIM_THRESHOLD_BYTES = 1 << 20  # The free memory that may remain at the top of 
 BULK_MMAP_THRESHOLD_BYTES = 32 << 20
 BULK_TRIM_THRESHOLD_BYTES = 64 << 20
 BULK_SECONDS = 1.0  # The heap is trimmed this long after the last large frame.
+TIGHT_MMAP_THRESHOLD_BYTES = 1 << 20
+_MMAP_THRESHOLD_VARIABLE = "MALLOC_MMAP_THRESHOLD_"
 _TRIM_THRESHOLD, _MMAP_THRESHOLD = -1, -3  # Parameters of glibc's mallopt(3).
 
 
@@ -88,6 +91,16 @@ class MallocTuner:
         else:
             _reset_thresholds()
             trim_heap()
+
+
+def keep_no_large_blocks() -> None:
+    """Have this process and its later children return every large block to the system as soon as it is freed."""
+    os.environ.setdefault(_MMAP_THRESHOLD_VARIABLE, str(TIGHT_MMAP_THRESHOLD_BYTES))
+
+
+def keeps_no_large_blocks() -> bool:
+    """Return whether the environment fixes malloc's threshold, which `MallocTuner` must then leave alone."""
+    return _MMAP_THRESHOLD_VARIABLE in os.environ
 
 
 def trim_heap() -> None:

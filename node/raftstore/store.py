@@ -90,7 +90,7 @@ class Store(StoreContext):
         # Describes the node's gateway processes that do not serve. Heartbeats report them to the placement driver.
         self.gateway_problems: Callable[[], tuple[str, ...]] = tuple
         self.outbox = Outbox(hooks.routes.address, rng)
-        self.admission = RequestAdmission()
+        self.admission = RequestAdmission(settings.memory_scale)
         self.local_reader = LocalReader(self)
         self.coroutines = CoroutineRunner(self._send_request, self.local_reader.try_read)
         self.coroutines.now = now

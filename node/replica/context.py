@@ -49,7 +49,7 @@ class StoreContext:
         self.steps = 0  # The number of the current step.
         self.keys_scanned = 0  # The number of keys that queries have scanned in this step. Each read adds its own.
         # The unsent reply bytes. While its total is 0, reads skip `reject_read_if_over_budget`.
-        self.reply_budget = ReplyBudget()
+        self.reply_budget = ReplyBudget(settings.memory_scale)
         self.observer = ReplicaObserver()  # The node's owner may replace it before the first step.
 
     # -- scheduling ------------------------------------------------------------------------------------------------

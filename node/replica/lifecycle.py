@@ -381,7 +381,8 @@ class ReplicaManager:
             store = self._store
             is_live = any(raft.support.is_live(each.member.node, store.now) for each in followers if each.match < index)
             lagging = self._lagging[is_live]
-            factor = min(LIVE_FOLLOWER_RETENTION_FACTOR if is_live else 1, NODE_RETENTION_FACTOR / (len(lagging) + 1))
+            share = NODE_RETENTION_FACTOR * store.settings.memory_scale / (len(lagging) + 1)
+            factor = min(LIVE_FOLLOWER_RETENTION_FACTOR if is_live else 1, share)
             entries_in_budget = raft.log.count_within_bytes(index, int(factor * LOG_RETAINED_BYTES))
             compact_index = max(
                 compact_index, index - min(int(factor * store.settings.log_retained_entries), entries_in_budget)

@@ -10,6 +10,7 @@ from argosy.node.base.config import (
     REPLY_BYTES_HARD_MAX,
     REPLY_BYTES_PER_CONNECTION_MAX,
     REPLY_BYTES_SOFT_MAX,
+    REPLY_SCALE_MIN,
     SEND_STALL_SECONDS,
 )
 from argosy.node.protocol.events import SendBacklog
@@ -25,9 +26,13 @@ class ReplyBudget:
     2. Above REPLY_BYTES_SOFT_MAX in total, only connections that hold nothing get rows. Clients that read their replies
        are thus served, however many others do not.
     3. Above REPLY_BYTES_HARD_MAX in total, no read gets a large reply.
+
+    A memory budget lowers the last two limits.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, memory_scale: float = 1.0) -> None:
+        scale = max(memory_scale, REPLY_SCALE_MIN)
+        self._soft_limit, self._hard_limit = int(scale * REPLY_BYTES_SOFT_MAX), int(scale * REPLY_BYTES_HARD_MAX)
         self.total = 0
         self._unsent: dict[int, SendBacklog] = {}
         self._step_bytes: dict[int, int] = {}
@@ -40,11 +45,11 @@ class ReplyBudget:
         buffered = self._step_bytes.get(conn_id, 0) + (0 if unsent is None else unsent.size)
         if buffered >= REPLY_BYTES_PER_CONNECTION_MAX or conn_id in self._rejected:
             return False
-        return not buffered or self.total < REPLY_BYTES_SOFT_MAX
+        return not buffered or self.total < self._soft_limit
 
     def try_reserve(self, conn_id: int, size: int, rejectable: bool) -> bool:
         """Count a large reply. Returns False, and counts nothing, if it is `rejectable` and does not fit."""
-        if rejectable and (self.total >= REPLY_BYTES_HARD_MAX or not self.has_capacity(conn_id)):
+        if rejectable and (self.total >= self._hard_limit or not self.has_capacity(conn_id)):
             self._rejected.add(conn_id)
             return False
         self._step_bytes[conn_id] = self._step_bytes.get(conn_id, 0) + size
@@ -63,6 +68,6 @@ class ReplyBudget:
         self.total -= sum(self._step_bytes.values())
         self._step_bytes.clear()
         self._rejected.clear()
-        if self.total < REPLY_BYTES_SOFT_MAX:
+        if self.total < self._soft_limit:
             return []
         return [conn_id for conn_id, unsent in self._unsent.items() if now - unsent.last_sent_at >= SEND_STALL_SECONDS]

@@ -5,15 +5,18 @@ The core then sends a `SnapshotOffer`, and the follower restores the chunks that
 """
 
 from collections import defaultdict, deque
-from dataclasses import dataclass, field
+from collections.abc import Callable
+from dataclasses import dataclass
 
 from argosy.node.base.config import (
     CONCURRENT_SNAPSHOTS_MAX,
     EXPORT_RETRY_SECONDS,
     PD_GROUP_ID,
+    SNAPSHOT_CHUNK_BYTES,
     SNAPSHOT_CHUNK_TIMEOUT_SECONDS,
     SNAPSHOT_CHUNKS_IN_FLIGHT,
     SNAPSHOT_POLL_SECONDS,
+    TIGHT_SCALE,
 )
 from argosy.node.base.coroutine import Coro, Send, Sleep
 from argosy.node.protocol.events import SnapshotExported
@@ -34,6 +37,7 @@ from argosy.node.raft.progress import ProgressState
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.lifecycle import ReplicaManager, initialized_replicas
 from argosy.node.replica.replica import Replica
+from argosy.node.storage.state.chunk_file import ChunkFile
 
 
 @dataclass(eq=False, slots=True)
@@ -54,7 +58,7 @@ class _IncomingSnapshot:
     source: int
     index: int
     last_chunk_at: float  # The arrival time of the latest chunk.
-    chunks: list[bytes] = field(default_factory=list)
+    chunks: list[bytes] | ChunkFile
     replica_state: bytes = b""
 
 
@@ -81,6 +85,7 @@ class SnapshotManager:
         state: StateStorePort,
         hooks: StoreHooks,
     ) -> None:
+        self.new_chunk_list: Callable[[], list[bytes] | ChunkFile] = list  # The node's owner may replace it.
         self._store = store
         self._peers = peers
         self._hooks = hooks
@@ -105,9 +110,8 @@ class SnapshotManager:
     def _start_queued(self, node: int) -> None:
         """Start the queued snapshots for a node, up to the limit. The placement driver's snapshot is exempt from it."""
         queue, store = self._queued[node], self._store
-        while queue and (
-            self._active_nodes.count(node) < CONCURRENT_SNAPSHOTS_MAX or queue[0].replica.group_id == PD_GROUP_ID
-        ):
+        limit = 1 if store.settings.memory_scale < TIGHT_SCALE else CONCURRENT_SNAPSHOTS_MAX
+        while queue and (self._active_nodes.count(node) < limit or queue[0].replica.group_id == PD_GROUP_ID):
             outgoing = queue.popleft()
             replica = outgoing.replica
             if store.settings.leases and not replica.raft.support.is_live(node, store.now):
@@ -160,9 +164,10 @@ class SnapshotManager:
         holds all chunks in memory until they are durable, so the snapshot counts against the limit until then.
         """
         replica, node, peers = outgoing.replica, outgoing.node, self._peers
-        ok, last = True, len(export.chunks)
+        ok, last, chunk, reply = True, len(export.chunks), b"", None
         for count in range(last + 1):
-            if count and count % SNAPSHOT_CHUNKS_IN_FLIGHT == 0:
+            is_window_full = len(chunk) > SNAPSHOT_CHUNKS_IN_FLIGHT * SNAPSHOT_CHUNK_BYTES  # It has a large value.
+            if is_window_full or (count and count % SNAPSHOT_CHUNKS_IN_FLIGHT == 0):
                 reply = yield Send(node, replica.group_id, 0, GetProgress(), SNAPSHOT_CHUNK_TIMEOUT_SECONDS)
                 # A leader of a later term sends its own snapshot.
                 ok = reply is not None and self._is_still_leader(outgoing)
@@ -208,7 +213,9 @@ class SnapshotManager:
             return
         incoming = self._incoming.get(group_id)
         if position == 0 or position == -1:  # This is the first chunk, or a snapshot without rows.
-            incoming = self._incoming[group_id] = _IncomingSnapshot(source, index, self._store.now)
+            incoming = self._incoming[group_id] = _IncomingSnapshot(
+                source, index, self._store.now, self.new_chunk_list()
+            )
             self._store.start_task(self._expire_incoming(group_id, incoming))
         if incoming is None or (incoming.source, incoming.index) != (source, index):
             return

@@ -4,6 +4,7 @@ transport.py          all connections of a process: listening, dialing, handshak
 connection.py         the buffers and TLS state of one connection
 frame.py              the frame format and its decoder
 handshake.py          validation of handshakes, and the choice between duplicate connections
+input_budget.py       the budget for the incomplete messages of clients
 heartbeat.py          detection of failed connections
 redial.py             the delays between dials to a node that does not answer
 sockets.py            sockets, their options and the selector

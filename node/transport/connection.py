@@ -39,6 +39,7 @@ class Connection:
         "established_at",
         "hello",
         "is_local_client",
+        "is_paused",
         "large",
         "last_sent_at",
         "node",
@@ -73,6 +74,7 @@ class Connection:
         self._large_rest: memoryview | None = None  # The unsent part of the first large message, once it is encoded.
         self.backlog: bytes | memoryview = b""
         self.write_events = 0  # The selector events to wait for while there are unsent bytes, or 0.
+        self.is_paused = False  # The connection is not read, because it waits for the input budget.
         self.last_sent_at = 0.0  # The time at which the kernel last accepted bytes.
         self.reported_backlog = 0  # The size in the last `SendBacklog` event.
 

@@ -42,6 +42,8 @@ PAYLOAD_SCHEMAS: Final = {
     FrameKind.HEARTBEAT: UInt,
     FrameKind.RETURNED: bytes,
 }
+_ONE_REQUEST: Final = b"\x91\x94"  # MessagePack's headers of one row of four fields. The request id follows.
+_UINT_BYTES: Final = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8}  # The size of an integer of 128 or more, by its marker.
 _DECODERS: Final[dict[int, Callable[[bytes | memoryview], Any]]] = {
     kind: typed_decoder(schema) for kind, schema in PAYLOAD_SCHEMAS.items()
 }
@@ -116,7 +118,17 @@ class FrameDecoder:
     2. After `Malformed` the stream cannot be decoded further, and its connection must be closed.
     """
 
-    __slots__ = ("_buffer", "_needed_bytes", "defer_batches", "fragments", "kinds", "limit", "single_frame")
+    __slots__ = (
+        "_buffer",
+        "_needed_bytes",
+        "defer_batches",
+        "fragments",
+        "kinds",
+        "limit",
+        "single_frame",
+        "skipped",
+        "skipping",
+    )
 
     def __init__(
         self, kinds: Iterable[int] = tuple(FrameKind), limit: int = FRAME_BYTES_MAX, single_frame: bool = False
@@ -127,8 +139,21 @@ class FrameDecoder:
         self.single_frame = single_frame
         self.defer_batches = False  # Whether a batch of requests is returned as undecoded bytes.
         self.fragments = bytearray()  # The part of a large payload that has arrived.
+        self.skipping: int | None = None  # The id of the request whose remaining fragments are discarded.
+        self.skipped: list[int] = []  # The ids of such requests that have ended. The caller removes them.
         self._buffer = bytearray()
         self._needed_bytes = HEADER.size
+
+    def buffered_bytes(self) -> int:
+        """Return the size of the incomplete frame and the incomplete message."""
+        return len(self._buffer) + len(self.fragments)
+
+    def skip_request(self) -> None:
+        """Discard the message that is arriving in fragments, if it is one request."""
+        head = bytes(self.fragments[:11])
+        if len(head) == 11 and head.startswith(_ONE_REQUEST) and (head[2] < 0x80 or head[2] in _UINT_BYTES):
+            self.skipping = head[2] if head[2] < 0x80 else int.from_bytes(head[3 : 3 + _UINT_BYTES[head[2]]], "big")
+            self.fragments = bytearray()
 
     def finish_handshake(self, kinds: frozenset[int]) -> None:
         """Accept any number of full-size frames of `kinds` from here on."""
@@ -174,6 +199,11 @@ class FrameDecoder:
         if len(fragment) < 2 or len(self.fragments) + len(fragment) > MESSAGE_BYTES_MAX:
             raise Malformed(f"a fragment is empty, or its message exceeds the limit of {MESSAGE_BYTES_MAX} bytes")
         kind = fragment[0]
+        if self.skipping is not None:
+            if kind:
+                self.skipped.append(self.skipping)
+                self.skipping = None
+            return []
         self.fragments += fragment[1:]
         if not kind:
             return []

@@ -102,8 +102,12 @@ def allowed_kinds(local: Hello, remote: Hello) -> frozenset[int]:
 
 
 def _check_inbound(local: Hello, remote: Hello) -> str | None:
-    """Return the reason to refuse a dialer. A misdirected dial would replace the existing connection to its node."""
-    if not local.cluster:
+    """Return the reason to refuse a dialer. A misdirected dial would replace the existing connection to its node.
+
+    A node that is about to create a cluster has that cluster's id, but no node id. Only a dialer with another cluster
+    learns of that id.
+    """
+    if not local.cluster or (not local.node and remote.cluster in (b"", local.cluster)):
         return STARTING_MESSAGE
     if remote.cluster != local.cluster and (remote.cluster or remote.role == PeerRole.NODE):
         return f"this node belongs to cluster {local.cluster.hex()}, not to {remote.cluster.hex()}"

@@ -17,6 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from argosy.node.base.codec import encode
 from argosy.node.base.config import HANDSHAKE_TIMEOUT_SECONDS, SEND_STALL_SECONDS
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.events import (
@@ -30,6 +31,7 @@ from argosy.node.protocol.events import (
     PeerRole,
     SendBacklog,
 )
+from argosy.node.protocol.messages import OVERLOADED
 from argosy.node.transport.address import is_ip_literal
 from argosy.node.transport.connection import Connection
 from argosy.node.transport.descriptor_limits import descriptor_budget
@@ -47,6 +49,7 @@ from argosy.node.transport.handshake import (
     prefer_new_connection,
 )
 from argosy.node.transport.heartbeat import reason_to_close
+from argosy.node.transport.input_budget import InputBudget
 from argosy.node.transport.large_messages import LargeMessageQueue
 from argosy.node.transport.local_socket import LocalListener, connect_local
 from argosy.node.transport.sockets import (
@@ -83,6 +86,7 @@ class Transport:
     5. Only one thread at a time may use the transport, except for `wake` and `wait`.
     6. Clients and incoming handshakes never take the descriptors that are reserved for the node
        (node/transport/descriptor_limits.py).
+    7. With an `input_budget`, a client's incomplete message that does not fit waits, or is skipped and rejected.
     """
 
     def __init__(
@@ -121,6 +125,7 @@ class Transport:
         self._now = 0.0
         self.large_frame_at = float("-inf")  # The last time at which a large frame was being sent or received.
         self.last_error = ""
+        self.input_budget: InputBudget | None = None
         self.foreign_hello: Hello | None = None  # The Hello of the last dialer from another cluster.
 
     # -- driver interface --------------------------------------------------------------------------------------------
@@ -158,6 +163,8 @@ class Transport:
                     self._write(conn)
                 if mask & READ and conn.socket is not None:
                     self._receive(conn)
+        if self.input_budget is not None and self.input_budget.waiting:
+            self._resume_input(self.input_budget)
         while self._resolved:
             self._on_resolved(*self._resolved.popleft())
         if self._handshaking:
@@ -411,6 +418,11 @@ class Transport:
     # -- receiving -------------------------------------------------------------------------------------------------
 
     def _receive(self, conn: Connection) -> None:
+        budget = None if conn.node else self.input_budget
+        if budget is not None and not self._may_read(conn, budget):
+            budget.waiting.add(conn.conn_id)
+            self._watch(conn, conn.write_events, True)
+            return
         try:
             count = conn.socket.recv_into(self._buffer)
         except BlockingIOError:
@@ -420,8 +432,45 @@ class Transport:
             return
         if count:
             self._on_data(conn, self._view[:count])
+            if budget is not None and conn.conn_id in self._clients:
+                budget.update(conn.conn_id, conn.decoder.buffered_bytes(), self._now)
+                while conn.decoder.skipped:
+                    self.send(conn.conn_id, FrameKind.REPLIES, ((conn.decoder.skipped.pop(), encode(OVERLOADED)),))
         else:
             self._drop(conn, "the other side closed it")
+
+    def _may_read(self, conn: Connection, budget: InputBudget) -> bool:
+        """Return whether a client may be read now. Skip its large request if there is no room for that."""
+        if not budget.fits(conn.conn_id):
+            self._drop_stalled(budget)
+        fits, decoder = budget.fits(conn.conn_id), conn.decoder
+        if decoder.fragments and (not fits or budget.is_busy()):
+            decoder.skip_request()
+        return fits or decoder.skipping is not None
+
+    def _drop_stalled(self, budget: InputBudget) -> None:
+        stalled = budget.stalled(self._now)
+        if stalled is not None:
+            self._drop(self._connections[stalled], "its incomplete request has held up those of other clients")
+
+    def _resume_input(self, budget: InputBudget) -> None:
+        """Read the clients again whose turn has come."""
+        self._drop_stalled(budget)
+        for conn_id in budget.take_resumed():
+            conn = self._connections[conn_id]
+            self._watch(conn, conn.write_events, False)
+
+    def _watch(self, conn: Connection, write_events: int, is_paused: bool) -> None:
+        """Change the events for which the selector watches a connected socket."""
+        before = _events_of(conn)
+        conn.write_events, conn.is_paused = write_events, is_paused
+        after = _events_of(conn)
+        if before and after:
+            self._poller.modify(conn.socket, after, conn)
+        elif after:
+            self._poller.register(conn.socket, after, conn)
+        elif before:
+            self._poller.unregister(conn.socket)
 
     def _on_data(self, conn: Connection, received: bytes | memoryview) -> None:
         """Decode received bytes into events, and close the connection if they are malformed."""
@@ -520,8 +569,7 @@ class Transport:
         if has_more or conn.write_events:
             write_events = 0 if not has_more else WRITE if conn.node == 0 and conn.is_full() else READ | WRITE
             if write_events != conn.write_events:
-                conn.write_events = write_events
-                self._poller.modify(conn.socket, write_events or READ, conn)
+                self._watch(conn, write_events, conn.is_paused)
             self._report_unsent(conn)
 
     def _report_unsent(self, conn: Connection) -> None:
@@ -556,6 +604,14 @@ class Transport:
         self._clients.discard(conn.conn_id)
         if self._by_node.get(conn.node) is conn:
             del self._by_node[conn.node]
+        if self.input_budget is not None:
+            self.input_budget.remove(conn.conn_id, self._now)
         if sock is not None:
-            self._poller.unregister(sock)
+            if _events_of(conn):
+                self._poller.unregister(sock)
             sock.close()
+
+
+def _events_of(conn: Connection) -> int:
+    """Return the events that a connected socket waits for. With 0, it is not registered with the selector."""
+    return conn.write_events & WRITE if conn.is_paused else conn.write_events or READ

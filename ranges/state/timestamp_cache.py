@@ -108,6 +108,7 @@ class RangeLeaderState:
     __slots__ = (
         "_extra_weight",
         "_older",
+        "_older_extra_weight",
         "_recent",
         "_spans",
         "in_flight",
@@ -140,7 +141,7 @@ class RangeLeaderState:
         self.live_txns: dict[bytes, Liveness] = {}
         self._recent: dict[bytes, int] = {}
         self._extra_weight = 0  # by how much the weight of the recent keys exceeds their number
-        self._older = _EMPTY
+        self._older, self._older_extra_weight = _EMPTY, 0
         self._spans: SpanTimestampCache | None = None  # created by the first scan
 
     # -- timestamp cache ---------------------------------------------------------------------------------------------
@@ -158,9 +159,17 @@ class RangeLeaderState:
                 self._extra_weight += key_weight(key) - 1
             recent[key] = read_ts
             if len(recent) + self._extra_weight > TS_CACHE_KEYS_MAX:
-                # Evicting a whole generation needs no bookkeeping per read. The low-water mark covers the evicted keys.
-                self.raise_low_water_mark(max(self._older.values(), default=0))
-                self._older, self._recent, self._extra_weight = recent, {}, 0
+                self.evict_older_reads()
+
+    def evict_older_reads(self) -> None:
+        """Evict the older generation of keys, which needs no bookkeeping per read. The low-water mark covers them."""
+        self.raise_low_water_mark(max(self._older.values(), default=0))
+        self._older, self._recent = self._recent, {}
+        self._older_extra_weight, self._extra_weight = self._extra_weight, 0
+
+    def cached_keys(self) -> int:
+        """Return the weight of the keys in both generations."""
+        return len(self._recent) + self._extra_weight + len(self._older) + self._older_extra_weight
 
     def record_span_read(self, start: bytes, end: bytes, read_ts: int) -> None:
         """Record a read of all keys in [start, end), whether or not they exist (rule R2)."""

@@ -8,7 +8,13 @@ from argosy.sql.base.memory import MemoryPool, Reservation
 
 ENTRY_BYTES = 1 << 10
 IDLE_ENTRY_BYTES_MAX = 8 << 20
+SCALE_MIN = 0.125
 _ALL_CACHES = MemoryPool(CACHES_BYTES_MAX, CACHES_BYTES_MAX)
+
+
+def scale_caches(scale: float) -> None:
+    """Give the caches of this process a fraction of their default budget."""
+    _ALL_CACHES.limit = _ALL_CACHES.spilling_limit = int(CACHES_BYTES_MAX * max(scale, SCALE_MIN))
 
 
 class StatementCache(OrderedDict[Any, Any]):

@@ -43,12 +43,14 @@ class MemoryPool:
        half of what it finds, and leaves some for the next.
     2. Any other reservation waits while `used` exceeds `limit`. One transaction at a time, the `borrower`, goes on
        regardless. Otherwise the waiting statements could hold all memory, and none would finish.
+    3. Nothing waits while those other reservations, which are `held`, fit into what `spilling_limit` leaves for them.
+       The minimums of many spilling operators can exceed a small budget for as long as they run.
     """
 
     def __init__(self, limit: int, spilling_limit: int | None = None) -> None:
         self.limit = limit
         self.spilling_limit = int(limit * SPILLING_SHARE) if spilling_limit is None else spilling_limit
-        self.used = 0
+        self.used = self.held = 0
         self.borrower: int | None = None
         self._ended_waits = 0
 
@@ -56,16 +58,23 @@ class MemoryPool:
         """Return the size up to `limit` that a reservation which can spill may now have."""
         return min(limit, max(RESERVATION_BYTES_MIN, self.spilling_limit - self.used))
 
+    @property
+    def has_room(self) -> bool:
+        """Whether a reservation that cannot spill may go on."""
+        return self.used <= self.limit or self.held <= self.limit - self.spilling_limit
+
     def wait_for_room(self, owner: int | None = None) -> Coro[None]:
         """Wait until the budget is not exceeded, or `owner` may borrow.
 
         Raises 53200 if no waiting statement has got room for WAIT_SECONDS_MAX.
         """
         waited, ended = 0.0, self._ended_waits
-        while self.used > self.limit and (owner is None or self.borrower not in (None, owner)):
+        while not self.has_room and (owner is None or self.borrower not in (None, owner)):
             if waited >= WAIT_SECONDS_MAX:
                 message = f"other statements and transactions are holding all {self.limit >> 20} MiB of SQL's memory"
-                raise SqlError("53200", message, hint="try again later, or raise ARGOSY_SQL_TOTAL_MEMORY_MB")
+                raise SqlError(
+                    "53200", message, hint="try again later, or raise --memory or ARGOSY_SQL_TOTAL_MEMORY_MB"
+                )
             yield Sleep(POLL_SECONDS)
             waited, ended = POLL_SECONDS + (waited if ended == self._ended_waits else 0.0), self._ended_waits
         self._ended_waits += waited > 0
@@ -113,6 +122,11 @@ class HeldMemory(Reservation):
         super().__init__(pool, limit)
         self._label, self._owner, self._has_borrowed = label, owner, False
 
+    def add_bytes(self, size: int) -> None:
+        """Account for more memory, or for less if `size` is negative."""
+        super().add_bytes(size)
+        self._pool.held += size
+
     def hold(self, rows: Sequence[Row]) -> Coro[None]:
         """Account for more rows, and `settle`."""
         self.add(rows)
@@ -124,13 +138,14 @@ class HeldMemory(Reservation):
         if self.size > self._limit:
             message = f"{self._label} exceeds the memory limit of {self._limit >> 20} MiB"
             raise SqlError("53200", message, hint="select fewer rows or columns")
-        if pool.used > pool.limit and self.size > RESERVATION_BYTES_MIN and self._owner is not None:
+        if not pool.has_room and self.size > RESERVATION_BYTES_MIN and self._owner is not None:
             yield from pool.wait_for_room(self._owner)
-            if pool.used > pool.limit and pool.borrower is None:
+            if not pool.has_room and pool.borrower is None:
                 pool.borrower, self._has_borrowed = self._owner, True
 
     def release(self) -> None:
         """Return all memory, and the right to borrow."""
+        self._pool.held -= self.size
         super().release()
         if self._has_borrowed:
             self._pool.borrower, self._has_borrowed = None, False

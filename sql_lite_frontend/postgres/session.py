@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import tzinfo
+from sys import maxsize
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
@@ -10,6 +11,7 @@ from argosy.sql.base.datatypes.definition import Reader, Writer
 from argosy.sql.base.datatypes.pg_types import text_decoder, type_of_oid
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import TREE_BYTES_PER_CHAR
+from argosy.sql.base.memory import HeldMemory
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.settings import seconds_of
 from argosy.sql.base.system.backend import Backend
@@ -71,7 +73,7 @@ class PostgresSession:
         self._transactions = Transactions(engine, state)
         self._commands = Commands(engine, self._transactions, state, self._objects)
         self.notices, self.locker, self.usage = state.notices, state.locker, self._transactions.usage
-        self._tree_memory = engine.workspace.reserve()
+        self._tree_memory = HeldMemory(engine.workspace.pool, maxsize, "a syntax tree", None)
         self._start: Start | None = None
         self._drawn = state.drawn_values()
         self._reported: dict[str, str] = {}

@@ -15,14 +15,15 @@ AIRFLOW = Environment(
 )
 NODE = Environment("node", ("pg@8.23.1", "knex@3.3.0", "sequelize@6.37.8"), installer="npm")
 KUBERNETES = Environment("kubernetes", ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3"), installer="micromamba")
+CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubeadm")
 
 
 @dataclass(frozen=True)
 class Application:
     """One check. `programs` are those that the user must install; each is also the key of `INSTALL_HINTS`.
 
-    A check without a `file` is a package in this folder. It starts its own cluster, in a network namespace that has
-    only loopback. The environment is not needed if all programs of `provided` are on the PATH.
+    A check without a `file` is a module or package in this folder. It starts its own cluster, in a network namespace
+    that has only loopback. The environment is not needed if all programs of `provided` are on the PATH.
     """
 
     name: str
@@ -40,6 +41,7 @@ INSTALL_HINTS = {
     "node": "install Node.js 20 or later, for example with `apt-get install nodejs npm` or `brew install node`",
     "npm": "install it with `apt-get install npm` or `brew install node`",
     "unshare": "it is in util-linux, and this check needs Linux",
+    "nsenter": "it is in util-linux, and this check needs Linux",
     "ip": "install it with `apt-get install iproute2`",
     "micromamba": "install it, or put the programs of Kubernetes 1.34 on the PATH",
     "sysbench": "install it with `apt-get install sysbench` or `brew install sysbench`",
@@ -57,4 +59,6 @@ APPLICATIONS = (
     Application(
         "kubernetes", "", KUBERNETES, ("unshare", "ip"), ("kube-apiserver", "kube-controller-manager", "kubeadm")
     ),
+    Application("manifests", "", KUBERNETES, ("unshare", "ip"), CONTROL_PLANE),
+    Application("containers", "", Environment("containers", ()), ("unshare", "nsenter", "ip"), ("sh",)),
 )

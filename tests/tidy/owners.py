@@ -98,6 +98,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/runtime/handles/*",
         "argosy/runtime/shared/standby.py",
         "argosy/cli/dev/node.py",
+        "argosy/cli/init.py",
         "argosy/cli/cores/*",
         "argosy/gateway/postgres/preemption.py",
         "argosy/gateway/process/supervisor.py",

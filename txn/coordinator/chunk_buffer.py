@@ -25,10 +25,15 @@ class _BufferedChunks:
 
 
 class ChunkBuffer:
-    """A size-limited store of chunks, keyed by transaction id."""
+    """A size-limited store of chunks, keyed by transaction id.
 
-    def __init__(self, now: Callable[[], float]) -> None:
-        self._now = now
+    `memory_scale` lowers the limit. The oldest commit may exceed that while no other one is in progress, so that a
+    commit of any size gets its turn.
+    """
+
+    def __init__(self, now: Callable[[], float], memory_scale: float = 1.0) -> None:
+        self._now, self._memory_scale = now, memory_scale
+        self._committing_bytes = 0
         self._buffers: dict[bytes, _BufferedChunks] = {}
         self._size = 0
 
@@ -39,7 +44,8 @@ class ChunkBuffer:
         buffer = self._buffers.get(chunk.txn_id)
         if buffer is not None and chunk.index in buffer.chunks:
             return Done()
-        if self._size + size > BUFFER_BYTES_MAX:
+        has_turn = not self._committing_bytes and next(iter(self._buffers), chunk.txn_id) == chunk.txn_id
+        if self._size + size > BUFFER_BYTES_MAX * (1.0 if has_turn else self._memory_scale):
             return Busy()
         if buffer is None:
             buffer = self._buffers[chunk.txn_id] = _BufferedChunks(updated_at=self._now())
@@ -64,7 +70,9 @@ class ChunkBuffer:
     def execute(self, request: CommitRequest, commit: Callable[[CommitState], Coro[Any]]) -> Coro[Any]:
         """Combine a request with its chunks and commit it. The chunks count against the limit until that ends."""
         buffer = self._buffers.pop(request.txn_id, _BufferedChunks())
+        self._committing_bytes += buffer.size
         reply = yield from self._assemble_and_commit(request, buffer.chunks, commit)
+        self._committing_bytes -= buffer.size
         self._size -= buffer.size
         return reply
 

@@ -78,13 +78,13 @@ class TxnCoordinator:
     4. Once an aborted record has been requested, only the reply to that request decides the outcome (rule F3).
     """
 
-    def __init__(self, router: Router, resolver: IntentResolver) -> None:
+    def __init__(self, router: Router, resolver: IntentResolver, memory_scale: float = 1.0) -> None:
         self._router = router
         self._resolver = resolver
         self._resolve_queue: list[tuple[FinalizedTxn, int]] = []  # each with its remaining attempts
         self._resolving: set[bytes] = set()  # the ids of transactions that are queued or being resolved
         self._resolve_workers = 0
-        self._chunks = ChunkBuffer(router.now)
+        self._chunks = ChunkBuffer(router.now, memory_scale)
         self._conflict_keys: dict[bytes, bytes] = {}  # by transaction id, oldest first
 
     def services(self) -> Mapping[type, Callable[[Request], Coro[Any]]]:

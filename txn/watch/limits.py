@@ -32,9 +32,11 @@ class WatchLimits:
     progress_seconds: float = PROGRESS_SECONDS
 
 
-def limits_for(retention: Retention) -> WatchLimits:
+def limits_for(retention: Retention, memory_scale: float = 1.0) -> WatchLimits:
     """Return the default limits, with progress often enough to stay above the safe point of this retention period."""
-    return WatchLimits(progress_seconds=max(PROGRESS_SECONDS_MIN, min(PROGRESS_SECONDS, retention.seconds / 6)))
+    default, seconds = WatchLimits(), max(PROGRESS_SECONDS_MIN, min(PROGRESS_SECONDS, retention.seconds / 6))
+    node_bytes = max(2 * default.tracker_bytes, int(default.node_bytes * memory_scale))
+    return WatchLimits(node_bytes=node_bytes, progress_seconds=seconds)
 
 
 @dataclass(slots=True)

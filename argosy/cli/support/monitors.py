@@ -77,7 +77,8 @@ class HealthMonitor:
             self._unreachable_nodes = ()
             self._log.info("all Raft groups on this node can reach a majority again")
         foreign_peer = self._foreign_peer()
-        if foreign_peer is not None and not self._foreign_peer_logged:
+        # A peer without a node id has only asked whether it may create a cluster.
+        if foreign_peer is not None and foreign_peer.node and not self._foreign_peer_logged:
             self._foreign_peer_logged = True
             self._log.error(
                 f"{foreign_node_message(foreign_peer)}, but a different cluster runs here; clients may "

@@ -31,6 +31,7 @@ class GatewayConfig:
     postgres_defaults: bool = False
     store: int = 0
     workers: WorkerSlot | None = None
+    memory_scale: float = 1.0  # See argosy/runtime/memory/budget.py.
 
     @property
     def protocols(self) -> str:

@@ -32,6 +32,7 @@ class Services:
     accounts: Accounts
     cluster: Cluster
     responses: Responses
+    memory_scale: float = 1.0
     watches: int = 0
     held_bytes: int = 0
     long_reads: trio.Semaphore = field(default_factory=lambda: trio.Semaphore(LARGE_READS_MAX))

@@ -26,7 +26,7 @@ from argosy.gateway.etcd.meter import UNKNOWN_METHOD, CallMeter
 from argosy.gateway.etcd.methods import GRPC_METHODS, JSON_METHODS, LONG_RANGE, Method, unimplemented_text
 from argosy.gateway.etcd.streams import NO_LEADER
 from argosy.gateway.etcd.unary import reads_many_keys
-from argosy.gateway.rpc.calls import BufferBudget, Call
+from argosy.gateway.rpc.calls import BUFFERED_BYTES_MAX, BufferBudget, Call
 from argosy.gateway.rpc.exchange import Exchange, Peer
 from argosy.gateway.rpc.grpc import GrpcCall, parse_timeout
 from argosy.gateway.rpc.json_calls import JsonCall
@@ -49,7 +49,8 @@ class Dispatcher:
     def __init__(self, services: Services, nursery: trio.Nursery) -> None:
         self._services, self._nursery = services, nursery
         self.meter = CallMeter()
-        self._budget = BufferBudget()
+        self._budget = BufferBudget(int(BUFFERED_BYTES_MAX * services.memory_scale))
+        self._running_bytes_max = int(RUNNING_BYTES_MAX * services.memory_scale)
         self._starts: dict[Call, tuple[str, float | None]] = {}  # the arguments for the meter
         self._calls: dict[Call, CallContext | None] = {}
         self._running = self._running_bytes = self._large_reads = 0
@@ -115,7 +116,7 @@ class Dispatcher:
     def _start(self, method: Method, call: Call, request: Any) -> None:
         call.on_change = self._on_change
         size = call.request_bytes
-        if self._running >= CALLS_MAX or self._running_bytes + size > RUNNING_BYTES_MAX:
+        if self._running >= CALLS_MAX or self._running_bytes + size > self._running_bytes_max:
             raise RpcError(Code.RESOURCE_EXHAUSTED, TOO_MANY_REQUESTS)
         accounts = self._services.accounts
         if method.coroutine is not None and (rules := accounts.logins.current_rules()) is not None:

@@ -37,7 +37,7 @@ class _Response:
         """Read the pages that fit, and return the size of the whole response, or one that is too large to send."""
         services, reader, size = self._services, self._reader, 0
         yield from reader.open()
-        while not reader.is_done and (not size or services.held_bytes < HELD_BYTES_MAX):
+        while not reader.is_done and (not size or services.held_bytes < HELD_BYTES_MAX * services.memory_scale):
             self.parts.append(convert.encode_key_values((yield from reader.next_page())))
             size += len(self.parts[-1])
             services.held_bytes += len(self.parts[-1])

@@ -23,6 +23,7 @@ from argosy.gateway.rpc.json_calls import CONTENT_TYPE, encode_json
 from argosy.gateway.rpc.server import ALPN_PROTOCOLS, serve_rpc
 from argosy.gateway.rpc.status import Code
 
+MEMORY_SCALE_MIN: Final = 0.125  # This leaves room for ten of the largest requests.
 HEALTH_CHECKS_MAX: Final = 1_000  # the requests that wait for the same answer
 
 
@@ -78,7 +79,8 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
     """Serve until cancelled."""
     config, accounts = gateway.config, Accounts(gateway)
     responses = Responses(config.node, config.cluster_id)
-    services = Services(gateway, accounts, Cluster(gateway, accounts.unlimited.store), responses)
+    scale = max(config.memory_scale, MEMORY_SCALE_MIN)
+    services = Services(gateway, accounts, Cluster(gateway, accounts.unlimited.store), responses, scale)
     certificate = None if config.tls_dir is None else ServerCertificate(config.tls_dir, ALPN_PROTOCOLS, clients=True)
     async with trio.open_nursery() as nursery:
         routes = _Routes(services, nursery)

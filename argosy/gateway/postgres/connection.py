@@ -19,6 +19,7 @@ from argosy.gateway.base.log import origin_of
 from argosy.gateway.postgres.activity.monitor import Monitor
 from argosy.gateway.postgres.activity.tracker import Tracker
 from argosy.gateway.postgres.backend import Backend
+from argosy.gateway.postgres.framing import MESSAGE_BYTES_MAX
 from argosy.gateway.postgres.login import Client
 from argosy.gateway.postgres.preemption import Preemption
 from argosy.gateway.postgres.threads import Threads, set_signal
@@ -44,11 +45,13 @@ class Shared:
     gateway: Gateway
     logins: Logins
     input_bytes: int = 0
+    input_limit: float = field(init=False)
     threads: Threads = field(init=False)
     monitor: Monitor = field(init=False)
     preemption: Preemption = field(default_factory=Preemption)
 
     def __post_init__(self) -> None:
+        self.input_limit = max(INPUT_BYTES_MAX * self.gateway.config.memory_scale, MESSAGE_BYTES_MAX)
         self.threads = Threads(self.gateway.runner)
         self.monitor = Monitor(self.gateway.config.node, self.gateway.log, Clock().now, wall_time)
 
@@ -171,7 +174,7 @@ class Connection:
 
     def _feed(self, data: bytes) -> None:
         queue = self._backend.input
-        queue.feed(data, self._shared.input_bytes < INPUT_BYTES_MAX)
+        queue.feed(data, self._shared.input_bytes < self._shared.input_limit)
         self._count_input()
         self.check_access()
         self._start_worker()

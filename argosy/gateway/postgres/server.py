@@ -85,7 +85,7 @@ class _Server:
         self._shared, self._is_public = Shared(gateway, Logins(gateway)), is_public
         self._certificate = None if tls_dir is None else ServerCertificate(tls_dir, [ALPN_PROTOCOL])
         self.siblings = Siblings(gateway.config.workers)
-        self._workspace = system_workspace(self.siblings.count)
+        self._workspace = system_workspace(self.siblings.count, gateway.config.memory_scale)
         self._workspace.clock, self._workspace.run_in_thread = Clock().now, self._shared.threads.run
         self._started_at = wall_time()
         self._databases = Databases(gateway.config.postgres_defaults)

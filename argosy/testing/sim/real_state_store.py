@@ -33,12 +33,12 @@ WRITER_KILL_PROBABILITY = 0.05  # fraction of commits during which the writer is
 class GatedWriterClient(WriterClient):
     """A `WriterClient` that holds back commit commands, and all that follows them, once `gate_closed` is set."""
 
-    def __init__(self, path: Path) -> None:
-        super().__init__(path)
+    def __init__(self, path: Path, memory_scale: float) -> None:
+        super().__init__(path, memory_scale)
         self.gate_closed = False
-        self._gated_frames: deque[tuple[int, bytes]] = deque()
+        self._gated_frames: deque[tuple[int, bytes | memoryview]] = deque()
 
-    def push(self, sequence: int, data: bytes) -> None:
+    def push(self, sequence: int, data: bytes | memoryview) -> None:
         """Pass a frame to the writer, or hold it behind the gate."""
         if not self.gate_closed:
             super().push(sequence, data)

@@ -68,15 +68,16 @@ def open_state_store(
     find_affected: FindAffected,
     inspect_first: bool = False,
     meanwhile: Callable[[], None] | None = None,
+    memory_scale: float = 1.0,
 ) -> StateStore:
     """Open a state store, after an upgrade or a repair if it needs one. Raises `DiskError`."""
     if not (inspect_first or is_suspect(path)):
         try:
-            return StateStore(path, notify, meanwhile=meanwhile)
+            return StateStore(path, notify, meanwhile=meanwhile, memory_scale=memory_scale)
         except UpgradeNeeded:
             pass
     repair_or_upgrade(path, find_affected)
-    return StateStore(path, notify)
+    return StateStore(path, notify, memory_scale=memory_scale)
 
 
 def repair_or_upgrade(path: Path, find_affected: FindAffected) -> None:

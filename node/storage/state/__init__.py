@@ -11,6 +11,7 @@ kind and version).
 - `writer_process`: the child process that commits to LMDB.
 - `snapshot_export`: copies a span into chunks for a Raft snapshot.
 - `export_client`: the socket to the child process that does so for large spans.
+- `chunk_file`: the chunks of a snapshot in a temporary file.
 - `format`: the LMDB trees and the encoding of a row.
 - `long_keys`: stores the keys that are too long for LMDB, and presents them in order.
 - `digests`: the per-segment digests that reveal missing rows.

@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from operator import itemgetter
 from pathlib import Path
-from typing import IO, overload
+from typing import IO
 from zlib import crc32
 
 from argosy.node.base.child_process import exit_with_parent
@@ -25,6 +25,7 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.config import SNAPSHOT_CHUNK_BYTES
 from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
+from argosy.node.storage.state.chunk_file import ChunkFile
 from argosy.node.storage.state.digests import DigestingRowWriter
 from argosy.node.storage.state.export_client import ExportClient
 from argosy.node.storage.state.format import (
@@ -45,43 +46,6 @@ JOB_BYTES_MAX = 32 << 10  # A job holds the two bounds of a span, each of up to 
 FOOTER_BYTES = 8  # The length and checksum of the footer, at the very end of the file.
 ROW_OVERHEAD_BYTES = 16
 INLINE_EXPORT_BYTES_MAX = 64 * 1024  # Exporting this much takes about 1 ms, and starting a child takes about 100 ms.
-
-
-class ChunkFile(Sequence[bytes]):
-    """The chunks of a finished export, read from its file on demand."""
-
-    def __init__(self, file: IO[bytes], sizes: Sequence[int]) -> None:
-        self._file = file
-        self._extents: list[tuple[int, int]] = []
-        offset = 0
-        for size in sizes:
-            self._extents.append((offset, size))
-            offset += size
-
-    def __len__(self) -> int:
-        return len(self._extents)
-
-    @overload
-    def __getitem__(self, index: int) -> bytes: ...
-    @overload
-    def __getitem__(self, index: slice) -> list[bytes]: ...
-    def __getitem__(self, index: int | slice) -> bytes | list[bytes]:
-        if isinstance(index, slice):
-            return [self[each] for each in range(*index.indices(len(self)))]
-        offset, size = self._extents[index]
-        chunk = os.pread(self._file.fileno(), size, offset)
-        if len(chunk) != size:
-            raise DiskError(f"the file of a snapshot export is truncated at byte {offset + len(chunk)}, inside a chunk")
-        return chunk
-
-    def close(self) -> None:
-        """Close the file, which frees its disk space."""
-        self._file.close()
-
-    def __del__(self) -> None:
-        self._file.close()
-
-
 EMPTY_EXPORT: tuple[int, bytes, Sequence[bytes]] = (0, b"", ())
 
 
@@ -144,7 +108,7 @@ class SnapshotExport:
         if crc32(footer) != int.from_bytes(end[4:], "big"):
             raise DiskError(f"the snapshot export of {self._path} has a corrupt footer")
         index, replica_state, sizes = decode_plain(footer)
-        return index, replica_state, ChunkFile(self._file, sizes)
+        return index, replica_state, ChunkFile(self._path, self._file, sizes)
 
     def cancel(self) -> None:
         """Kill the child if this export was started, and discard its file."""

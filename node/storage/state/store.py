@@ -22,6 +22,7 @@ from argosy.node.protocol.events import DigestComputed, DiskFailed, SnapshotExpo
 from argosy.node.storage.disk.lmdb_environment import measure_usage
 from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage
 from argosy.node.storage.disk.suspect_marker import mark_suspect
+from argosy.node.storage.state.chunk_file import ChunkFile, new_chunk_list
 from argosy.node.storage.state.export_client import ExportClient
 from argosy.node.storage.state.format import StateTrees, corruption_error
 from argosy.node.storage.state.memtable import NO_LOOKUP, ROW_MEMORY_BYTES
@@ -29,13 +30,20 @@ from argosy.node.storage.state.reader import CORRUPTION_ERRORS, StateReader
 from argosy.node.storage.state.snapshot_export import EMPTY_EXPORT, SnapshotExport, export_inline
 from argosy.node.storage.state.verify import StateVerifier
 from argosy.node.storage.state.writer_client import WriterClient
-from argosy.node.storage.state.writer_process import ERROR_TYPES, WriterCommand, WriterResponse, encode_pipe_frame
+from argosy.node.storage.state.writer_process import (
+    ERROR_TYPES,
+    WriterCommand,
+    WriterResponse,
+    encode_pipe_frame,
+    rows_per_commit,
+)
 
 FLUSH_ROWS = 100_000  # A memtable with this many rows is flushed, unless the previous flush is still running.
 # Large rows are flushed at a quarter of a full WAL, so that their log entries are compacted before a checkpoint has to
 # copy them. Small rows share pages, which frequent commits would rewrite at the cost of all that this saves.
 EARLY_FLUSH_BYTES = 4 << 20
 EARLY_FLUSH_ROW_BYTES = 2 << 10
+URGENT_FLUSH_LOAD = 0.25  # A small memtable can fill before the node's next flush is due.
 FRAME_ROWS = 1024  # The number of rows collected for one frame. A memtable's first rows are sent immediately.
 RELEASE_ROWS = 2000  # The number of retired rows that one `pump` frees, in about 0.3 ms.
 CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # The files that node/storage/integrity/repair.py has replaced.
@@ -57,6 +65,7 @@ class StateStore(StateReader):
         notify: Callable[[object], None],
         writer_class: type[WriterClient] = WriterClient,
         meanwhile: Callable[[], None] | None = None,
+        memory_scale: float = 1.0,
     ) -> None:
         """Create or open the state store in `path`, and start its writer. Raises `DiskError`.
 
@@ -64,8 +73,8 @@ class StateStore(StateReader):
         `writer_class` is `WriterClient` or a subclass of it. `meanwhile` is called while the new writer starts.
         """
         super().__init__()
-        self._notify = notify
-        self._path = Path(path)
+        self._notify, self._path = notify, Path(path)
+        self._memory_scale, self._commit_rows = memory_scale, rows_per_commit(memory_scale)
         self.space = DiskSpaceMonitor(self._path, owner=self)
         self._retry_at = float("inf")
         self._commit_requested = False
@@ -86,7 +95,7 @@ class StateStore(StateReader):
         self._export_client = ExportClient(self._path)
         try:
             make_directory(self._path)
-            self._writer = writer_class(self._path)
+            self._writer = writer_class(self._path, memory_scale)
         except OSError as error:
             raise DiskError(f"the state store {self._path} cannot be opened: {error}") from error
         fork_registry.add(self)  # From here on, a forked child would keep the writer's pipe open.
@@ -147,8 +156,8 @@ class StateStore(StateReader):
     def _update_load(self) -> None:
         rows = self.row_count()
         # The unacknowledged frames hold a second copy of the keys and values.
-        size = 2 * self._writer.unacked_bytes + ROW_MEMORY_BYTES * rows
-        self._load = max(rows / MEMTABLE_ROWS_MAX, size / MEMTABLE_BYTES_MAX)
+        size = 2 * (self._writer.unacked_bytes - self._writer.mapped_bytes) + ROW_MEMORY_BYTES * rows
+        self._load = max(rows / MEMTABLE_ROWS_MAX, size / MEMTABLE_BYTES_MAX) / self._memory_scale
 
     def usage(self) -> LmdbUsage:
         """Return the use of the LMDB file. Each uncommitted row is assumed to copy one page."""
@@ -244,7 +253,9 @@ class StateStore(StateReader):
 
     def _is_worth_flushing(self) -> bool:
         rows, size = self.active_row_count(), self._writer.unacked_bytes
-        return rows >= FLUSH_ROWS or (size >= EARLY_FLUSH_BYTES and 0 < rows * EARLY_FLUSH_ROW_BYTES <= size)
+        if rows >= min(FLUSH_ROWS, self._commit_rows) or (rows > 0 and self._load >= URGENT_FLUSH_LOAD):
+            return True
+        return size >= EARLY_FLUSH_BYTES and 0 < rows * EARLY_FLUSH_ROW_BYTES <= size
 
     def _push_rows_frame(self) -> None:
         """Queue the finished batches for the writer as one frame."""
@@ -337,6 +348,10 @@ class StateStore(StateReader):
 
     # -- snapshots ----------------------------------------------------------------------------------------------
 
+    def new_chunk_list(self) -> list[bytes] | ChunkFile:
+        """Return an empty list for the chunks of a snapshot that arrives."""
+        return new_chunk_list(self._path, self._memory_scale)
+
     def restore(
         self, group_id: int, index: int, replica_state: bytes, start: bytes, end: bytes, chunks: Sequence[bytes],
         tombstones: Sequence[tuple[int, bytes]] = (),
@@ -356,8 +371,11 @@ class StateStore(StateReader):
             len(chunks),
         )
         self._writer.push(sequence, encode_pipe_frame(command))
+        frames = self.new_chunk_list()
         for chunk in chunks:
-            self._writer.push(sequence, encode_pipe_frame((WriterCommand.CHUNK, chunk)))
+            frames.append(encode_pipe_frame((WriterCommand.CHUNK, chunk)))
+        for frame in frames.views() if isinstance(frames, ChunkFile) else frames:
+            self._writer.push(sequence, frame)
         self._pending_commits.append((sequence, SnapshotRestored(group_id)))
 
     def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:

@@ -37,17 +37,18 @@ class WriterClient:
        that no earlier writer is still running.
     """
 
-    def __init__(self, path: Path) -> None:
-        self._path = path
+    def __init__(self, path: Path, memory_scale: float = 1.0) -> None:
+        self._path, self._memory_scale = path, memory_scale
         lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         self._lock = os.fdopen(private_descriptor(lock), "rb", buffering=0)
         # This waits only for the writer of a killed node, which exits at the end of its pipe after at most one commit.
         fcntl.flock(self._lock, fcntl.LOCK_EX)
-        self._unacked: deque[tuple[int, bytes]] = deque()
+        self._unacked: deque[tuple[int, bytes | memoryview]] = deque()
         self._outgoing: deque[bytes | memoryview] = deque()
         self._hello_received = False
         self._crash_count = 0
         self.unacked_bytes = 0
+        self.mapped_bytes = 0  # The part of `unacked_bytes` that is in files.
         self._clock = Clock()
         self._ever_started = False
         # The node must map as much as the writer does, or it could not read what the writer appends.
@@ -71,7 +72,9 @@ class WriterClient:
             os.fdopen(self._read_fd, "rb", buffering=0),
         )
         try:
-            arguments = [str(each) for each in (self._path, os.getpid(), self.map_bytes, commands, responses)]
+            arguments = [
+                str(each) for each in (self._path, os.getpid(), self.map_bytes, commands, responses, self._memory_scale)
+            ]
             self._child = start_child(
                 "argosy.node.storage.state.writer_process", arguments, (self._lock.fileno(), commands, responses)
             )
@@ -103,10 +106,11 @@ class WriterClient:
         """Return whether data is waiting for space in the pipe."""
         return bool(self._outgoing)
 
-    def push(self, sequence: int, data: bytes) -> None:
-        """Queue a frame, which `poll` then writes."""
+    def push(self, sequence: int, data: bytes | memoryview) -> None:
+        """Queue a frame, which `poll` then writes. A view must be that of a mapped file."""
         self._unacked.append((sequence, data))
         self.unacked_bytes += len(data)
+        self.mapped_bytes += len(data) if isinstance(data, memoryview) else 0
         if self._hello_received:
             self._outgoing.append(data)
 
@@ -182,7 +186,9 @@ class WriterClient:
     def _acknowledge(self, sequence: int) -> None:
         unacked = self._unacked
         while unacked and unacked[0][0] <= sequence:
-            self.unacked_bytes -= len(unacked.popleft()[1])
+            data = unacked.popleft()[1]
+            self.unacked_bytes -= len(data)
+            self.mapped_bytes -= len(data) if isinstance(data, memoryview) else 0
 
     def _write(self) -> bool:
         """Write as much queued data as the pipe takes. Returns False if the writer has exited."""

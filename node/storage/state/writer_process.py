@@ -28,6 +28,7 @@ from argosy.node.base.errors import CorruptionError, DiskError, Malformed, Upgra
 from argosy.node.storage.disk.integrity import check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import convert_format, describe_error
 from argosy.node.storage.disk.space import DiskFullGuard, disk_full_message
+from argosy.node.storage.state.chunk_file import new_chunk_list
 from argosy.node.storage.state.digests import EMPTY_DIGEST, DigestingRowWriter, encode_digest
 from argosy.node.storage.state.format import (
     FORMAT_KEY,
@@ -43,6 +44,7 @@ from argosy.node.storage.state.format import (
 from argosy.node.storage.state.verify import StateVerifier
 
 ROWS_PER_COMMIT = 100_000
+ROWS_PER_COMMIT_MIN = 12_000
 COMMIT_DUE_SECONDS = 3.0  # The time from the first buffered row until the writer asks the node for a commit.
 READ_BYTES = 1 << 20
 FRAME_HEADER_BYTES = 4
@@ -134,6 +136,11 @@ def decode_chunk(chunk: bytes, first: bytes, last: bytes) -> tuple[bytes, tuple[
 # -- commits -------------------------------------------------------------------------------------------------------
 
 
+def rows_per_commit(memory_scale: float) -> int:
+    """Return the rows after which the writer commits. Until then, LMDB may keep a page in memory for each of them."""
+    return min(ROWS_PER_COMMIT, max(ROWS_PER_COMMIT_MIN, int(ROWS_PER_COMMIT * memory_scale)))
+
+
 def _encode_uint64(value: int) -> bytes:
     return value.to_bytes(8, "big")
 
@@ -152,7 +159,8 @@ class StateCommitter:
        preserved.
     """
 
-    def __init__(self, path: str | Path, map_bytes: int = 0) -> None:
+    def __init__(self, path: str | Path, map_bytes: int = 0, memory_scale: float = 1.0) -> None:
+        self._memory_scale = memory_scale
         expected_id = check_environment(Path(path), check_leaves=False)
         if expected_id:
             with open(Path(path) / "data.mdb", "rb") as file, StateVerifier(path, file.fileno()) as verifier:
@@ -245,7 +253,7 @@ class StateCommitter:
             if replica_state is not None
         )
         self._buffered_sequence = sequence
-        return self._on_commit(sequence) if len(self._rows) >= ROWS_PER_COMMIT else []
+        return self._on_commit(sequence) if len(self._rows) >= rows_per_commit(self._memory_scale) else []
 
     def _on_commit(self, sequence: int) -> list[tuple[Any, ...]]:
         return self._commit(partial(self._commit_rows, sequence))
@@ -284,7 +292,7 @@ class StateCommitter:
     def _on_restore(self, *fields: Any) -> list[tuple[Any, ...]]:
         assert not self._restoring, "another restore is in progress"
         assert not self.has_uncommitted, "the node must flush its memtable before a restore"
-        self._restoring = [fields, []]
+        self._restoring = [fields, new_chunk_list(Path(self._trees.path), self._memory_scale)]
         return self._commit(self._restore) if fields[-1] == 0 else []
 
     def _on_chunk(self, chunk: bytes) -> list[tuple[Any, ...]]:
@@ -366,16 +374,17 @@ def _serve(committer: StateCommitter, commands: int, responses: int) -> None:
 def main(arguments: Sequence[str]) -> int:
     """Serve a node. Returns the exit status.
 
-    The arguments are the environment's path, the node's process id, the map size, and the descriptors of the two pipes.
+    The arguments are the environment's path, the node's process id, the map size, the descriptors of the two pipes, and
+    the memory scale.
     """
     path = arguments[0]
-    parent, map_bytes, commands, responses = map(int, arguments[1:])
+    parent, map_bytes, commands, responses = map(int, arguments[1:5])
     exit_with_parent(parent)
     gc.disable()  # This process creates no reference cycles, and collections would scan all its buffered rows.
     try:
         _send_responses(responses, [(WriterResponse.STARTED,)])
         convert_format(Path(path), TREES)
-        committer = StateCommitter(path, map_bytes)
+        committer = StateCommitter(path, map_bytes, float(arguments[5]))
         _send_responses(responses, [(WriterResponse.HELLO, committer.sequence)])
         _serve(committer, commands, responses)
         committer.close()

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from io import BytesIO
+from sys import maxsize
 from typing import IO, Protocol, TypeVar
 
 from argosy.node.base.coroutine import Coro, Sleep
@@ -55,6 +56,7 @@ class Workspace:
         self.pool = pool or MemoryPool(TOTAL_MEMORY_MAX)
         self.disk_limit = disk_limit
         self.disk_used = 0
+        self.held_limit = maxsize  # A memory budget lowers the limit for the rows of one operator that cannot spill.
         self.clock: Callable[[], float] | None = None
         self.run_in_thread: RunElsewhere | None = None
         self._work = 0
@@ -72,7 +74,9 @@ class Workspace:
     def hold(self, label: str, transaction: KvTransaction, limit: int | None = None) -> HeldMemory:
         """Return an empty reservation for rows that cannot spill. It waits only in a host that serves others."""
         owner = loading.inner if (loading := as_loading(transaction)) else transaction
-        return HeldMemory(self.pool, limit or OPERATOR_MEMORY_MAX, label, None if self.clock is None else id(owner))
+        if limit != maxsize:  # Buffered writes have a limit of their own.
+            limit = min(limit or OPERATOR_MEMORY_MAX, self.held_limit)
+        return HeldMemory(self.pool, limit, label, None if self.clock is None else id(owner))
 
     def start_turn(self) -> None:
         """Note that a statement has just got the CPU, so that a short one never pauses."""

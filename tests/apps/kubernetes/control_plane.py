@@ -122,13 +122,21 @@ def api_server(store: Store, *flags: str) -> Iterator[None]:
         yield
 
 
-def controller_manager(controllers: str):
-    """Return a context in which the named controllers run."""
+def _kubeconfig_flag() -> str:
     cluster = {"server": f"https://127.0.0.1:{PORT}", "certificate-authority": f"{PKI}/ca.crt"}
     user = dict(zip(("client-certificate", "client-key"), map(str, USER_CERTIFICATE), strict=True))
     parts = {"cluster": cluster, "user": user, "context": {"cluster": "test", "user": "test"}}
     lists = {f"{kind}s": [{"name": "test", kind: value}] for kind, value in parts.items()}
-    Path("kubeconfig").write_text(json.dumps(lists | {"current-context": "test"}))
-    return _running(
-        "kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0", f"--controllers={controllers}"
-    )
+    if not Path("kubeconfig").exists():
+        Path("kubeconfig").write_text(json.dumps(lists | {"current-context": "test"}))
+    return "--kubeconfig=kubeconfig"
+
+
+def controller_manager(controllers: str):
+    """Return a context in which the named controllers run."""
+    return _running("kube-controller-manager", _kubeconfig_flag(), "--secure-port=0", f"--controllers={controllers}")
+
+
+def scheduler():
+    """Return a context in which the scheduler runs."""
+    return _running("kube-scheduler", _kubeconfig_flag(), "--secure-port=0")

@@ -90,6 +90,13 @@ def test_overloaded_node_returns_batch_without_decoding_it(network: LoopbackNetw
     assert server.step(Frame(1, FrameKind.REQUESTS, batch[:-1])).disconnects == [1]
 
 
+def test_small_memory_budget_admits_one_of_the_largest_requests_and_still_small_ones() -> None:
+    rows = [(1, GROUP, 4, bytes(16 * MIB))] * 5
+    admission = RequestAdmission(1 / 32)
+    assert (RequestAdmission().admit(1, rows, 100.0), admission.admit(1, rows, 100.0)) == (3, 1)
+    assert (admission.admit(2, rows, 100.0), admission.admit(3, [(1, GROUP, 4, b"small")], 100.0)) == (0, 1)
+
+
 def test_large_requests_hold_budget_until_answered_or_expired() -> None:
     admission, rows = RequestAdmission(), [(request_id, GROUP, 4, bytes(MIB)) for request_id in range(100)]
     assert admission.admit(1, rows, 100.0) == ADMITTED_BYTES_MAX // MIB

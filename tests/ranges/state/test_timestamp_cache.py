@@ -43,6 +43,11 @@ class LeaderStateModel(RuleBasedStateMachine):
         self.leader_state.record_span_read(start, end, ts)
         self.reads.append((start, end, ts))
 
+    @rule()
+    def evict_older_reads(self) -> None:
+        if len(KEYS) > self.KEYS_MAX:  # The unbounded model must stay exact.
+            self.leader_state.evict_older_reads()
+
     @rule(ts=timestamp_values)
     def raise_low_water_mark(self, ts: int) -> None:
         self.leader_state.raise_low_water_mark(ts)

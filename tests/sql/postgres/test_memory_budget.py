@@ -78,6 +78,25 @@ def test_large_transaction_waits_until_another_has_ended(pg, pool):
     assert (events, pg.value("SELECT count(*) FROM t"), pool.used) == (["committing", "written"], 141, 0)
 
 
+def test_many_spilling_operators_do_not_starve_a_write(pg, pool, monkeypatch):
+    monkeypatch.setattr(memory, "WAIT_SECONDS_MAX", 0.0)
+    pg("CREATE TABLE t (k integer PRIMARY KEY, s text)")
+    operators = pg.engine.workspace.reserve()
+    operators.add_bytes(2 * BUDGET)
+    pg("INSERT INTO t SELECT n, repeat('x', 100000) FROM generate_series(1, 10) n")
+    assert (pg.value("SELECT count(*) FROM t"), pool.held) == (10, 0)
+
+
+def test_memory_budget_lowers_the_pool_and_what_cannot_spill(pg, monkeypatch):
+    monkeypatch.setattr(sql_workspace, "scale_caches", lambda scale: None)
+    workspace = sql_workspace.system_workspace(memory_scale=1 / 1024)
+    assert workspace.pool.limit == workspace.held_limit == 1 << 20
+    monkeypatch.setattr(pg.engine.workspace, "held_limit", workspace.held_limit)
+    pg("CREATE TABLE t (k integer PRIMARY KEY, s text)")
+    pg(f"INSERT INTO t SELECT * FROM {WIDE}")
+    assert pg.error("DELETE FROM t RETURNING s").state == "53200"
+
+
 def test_wait_for_memory_ends_with_an_error(pg, pool, monkeypatch):
     monkeypatch.setattr(memory, "WAIT_SECONDS_MAX", 2 * memory.POLL_SECONDS)
     pg("CREATE TABLE t (k integer PRIMARY KEY, s text)")
@@ -90,7 +109,7 @@ def test_wait_for_memory_ends_with_an_error(pg, pool, monkeypatch):
 
 
 def test_default_budget_follows_the_limits_of_the_process(monkeypatch, tmp_path):
-    monkeypatch.setattr(sql_workspace, "CGROUPS", tmp_path)
+    monkeypatch.setattr("argosy.runtime.memory.limits.CGROUPS", tmp_path)
     monkeypatch.setattr(resource, "getrlimit", lambda kind: (800 << 20 if kind == resource.RLIMIT_DATA else -1, -1))
     assert sql_workspace.system_workspace().pool.limit == 200 << 20
     (tmp_path / "memory.max").write_text(f"{400 << 20}\n")

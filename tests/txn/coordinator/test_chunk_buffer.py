@@ -12,6 +12,8 @@ from argosy.node.transport.frame import encode_frame
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.routing.batching import BATCH_BYTES_MAX
 from argosy.txn.coordinator import chunk_buffer
+from argosy.txn.coordinator.coordinator import TxnCoordinator
+from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.replies import Committed, PrewriteResponse
@@ -80,6 +82,17 @@ def test_buffer_is_bounded_and_chunks_expire(monkeypatch):
     harness.network.run_until_idle()
     assert harness.serve(chunk(1, B)) == Done()
     assert type(harness.serve(commit_request(1, Z))) is Refused
+
+
+def test_only_the_oldest_commit_may_exceed_a_memory_budget():
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((COMMIT_TS, COMMIT_TS)), PrewriteZ=PrewriteResponse((COMMIT_TS,))
+    )
+    harness.coordinator = TxnCoordinator(harness.network.router, IntentResolver(harness.network.router), 1e-9)
+    later = chunk(0, A).replace(txn_id=b"p" * 16)
+    assert [harness.serve(each) for each in (chunk(0, A), later, chunk(1, B))] == [Done(), Busy(), Done()]
+    assert harness.serve(commit_request(2, Z)) == Committed(COMMIT_TS)
+    assert harness.serve(later) == Done()
 
 
 def test_each_new_chunk_extends_the_expiry():

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Collection, Mapping
+from itertools import count
 from typing import Any, Literal, Protocol
 
 from argosy.node.base.codec import decode_object, encode_object
@@ -82,15 +83,20 @@ def choose_codec(choice: CodecChoice) -> Codec:
 
 def _check_nesting(value: object) -> None:
     """Raise ValueError if encoding would overflow the stack, or would visit more elements than a value can hold."""
-    pending, element_count = [(value, 1)], 0
-    while pending:
-        each, depth = pending.pop()
-        if not isinstance(each, Collection) or isinstance(each, str | bytes | bytearray):
-            continue
-        if depth > DEPTH_MAX:
-            raise ValueError(f"it contains itself, or is nested more than {DEPTH_MAX} deep")
-        element_count += len(each)
-        if element_count > VALUE_BYTES_MAX:
-            raise ValueError(f"value too large (the limit is {VALUE_BYTES_MAX} bytes)")
-        children = [*each, *each.values()] if isinstance(each, Mapping) else each
-        pending += [(child, depth + 1) for child in children if type(child) not in _COMMON_SCALARS]
+    # Each level has its containers by id, with how often they occur. A shared one is thus visited once per level.
+    level, element_count = {id(value): (value, 1)}, 0
+    for depth in count(1):
+        below: dict[int, tuple[object, int]] = {}
+        for each, times in level.values():
+            if not isinstance(each, Collection) or isinstance(each, str | bytes | bytearray):
+                continue
+            if depth > DEPTH_MAX:
+                raise ValueError(f"it contains itself, or is nested more than {DEPTH_MAX} deep")
+            element_count += times * len(each)
+            if element_count > VALUE_BYTES_MAX:
+                raise ValueError(f"value too large (the limit is {VALUE_BYTES_MAX} bytes)")
+            for child in [*each, *each.values()] if isinstance(each, Mapping) else each:
+                if type(child) not in _COMMON_SCALARS:
+                    below[id(child)] = (child, times + below.get(id(child), (child, 0))[1])
+        if not (level := below):
+            return

@@ -17,7 +17,7 @@ from argosy.sql.functions.registry import in_argosy, in_both
 _UNICODE_ESCAPE = re.compile(r"\\(?:\\|u?([0-9a-fA-F]{4})|\+([0-9a-fA-F]{6})|U([0-9a-fA-F]{8})|)")
 _FORMAT_FIELD = re.compile(
     r"%(?:(?P<position>[1-9][0-9]{0,3})\$)?(?P<flags>[-+ 0#,]*+)"
-    r"(?P<width>[0-9]{0,7})(?:\.(?P<places>[0-9]{0,7}))?l*(?P<code>.?)",
+    r"(?P<width>[0-9]{0,8})(?:\.(?P<places>[0-9]{0,8}))?l*(?P<code>.?)",
     re.DOTALL,
 )
 _ENCODINGS: dict[str, tuple[Callable[[bytes], str], Callable[[str], bytes]]] = {

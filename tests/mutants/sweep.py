@@ -16,10 +16,11 @@ from collections.abc import Sequence
 from types import FrameType
 
 from argosy.testing.runner.simulation import Simulation
-from tests.simulator import load_scenarios, test_large_transactions, test_pins, upgrade_scenario
+from tests.simulator import load_scenarios, test_counts, test_large_transactions, test_pins, upgrade_scenario
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS
+SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
 FIRST_SEED = 1000
 SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
 

@@ -70,7 +70,7 @@ def _as_lists(value: Any) -> Any:
 
 
 def frames(rng: Random, _: Path) -> None:
-    kinds = rng.choices(list(FrameKind), k=rng.randint(1, 3))
+    kinds = rng.choices([each for each in FrameKind if each is not FrameKind.FRAGMENT], k=rng.randint(1, 3))
     sent = [
         (kind, typed(rng, type_info(frame.PAYLOAD_SCHEMAS[kind])) if kind in frame.PAYLOAD_SCHEMAS else plain(rng))
         for kind in kinds
@@ -80,6 +80,11 @@ def frames(rng: Random, _: Path) -> None:
     with suppress(Malformed):
         assert all(each in sent for each in _feed_in_parts(rng, mutate(rng, stream)))
     kind, payload = sent[0]
+    fragment, _ = frame.encode_fragment(kind, memoryview(frame.encode_payload(kind, payload)))
+    body = mutate(rng, fragment[frame.HEADER.size :])
+    with suppress(Malformed):
+        header = frame.HEADER.pack(frame.VERSION, FrameKind.FRAGMENT, len(body), crc32(body, FrameKind.FRAGMENT))
+        _feed_in_parts(rng, header + body)
     for body in (
         mutate(rng, frame.encode_payload(kind, payload)),
         frame.encode_payload(kind, mutate_tree(rng, payload)),

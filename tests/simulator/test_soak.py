@@ -126,7 +126,8 @@ def test_runs_cycle_through_workloads_and_some_are_long():
 
 
 def test_every_workload_gets_every_kind_of_run():
-    runs = [run for run, _ in zip(generate_runs(7, SECONDS), range(FILES_EVERY * len(WORKLOADS)), strict=False)]
+    cycle = len(WORKLOADS) + 3  # Up to three workloads are repeated, so that the cycle shares no factor with a period.
+    runs = [run for run, _ in zip(generate_runs(7, SECONDS), range(FILES_EVERY * cycle), strict=False)]
     kinds = (lambda run: run.seconds > SECONDS, lambda run: run.files, lambda run: run.wild_clocks)
     for kind in (*kinds, lambda run: not run.leases):
         assert {run.workload for run in runs if kind(run)} == set(WORKLOADS)

@@ -15,6 +15,7 @@ from argosy.backup.manifest import DataFile
 from argosy.backup.repository import Repository
 from argosy.backup.selection import select_target
 from argosy.node.base.codec import encode
+from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples
 
 FIXTURE = Path(__file__).parents[2] / "compat" / "backup1"
@@ -72,13 +73,13 @@ def test_a_broken_chain_is_refused_but_spares_earlier_backups(backups):
 @pytest.mark.parametrize(
     "body",
     [
-        lambda ts: bytes(100 * BLOCK_BYTES_MAX // 10),
+        lambda ts: bytes(2 * BLOCK_BYTES_MAX),
         lambda ts: encode("rows"),
         lambda ts: encode([(b"\x10b", ts, b""), (b"\x10a", ts, b"")]),
         lambda ts: encode([(b"\x10a", ts, b""), (b"\x10b", ts + 1, b"")]),
         lambda ts: encode([(b"\x00c", ts, b""), (b"\x10b", ts, b"")]),
-        lambda ts: encode([(b"\x10a", ts, b""), (b"\x10" + bytes(300), ts, b"")][::-1]),
-        lambda ts: encode([(b"\x10a", ts, b""), (b"\x10b", ts, bytes(2 << 20))]),
+        lambda ts: encode([(b"\x10a", ts, b""), (b"\x10" + bytes(KEY_BYTES_MAX + 1), ts, b"")][::-1]),
+        lambda ts: encode([(b"\x10a", ts, b""), (b"\x10b", ts, bytes(VALUE_BYTES_MAX + 1))]),
     ],
 )
 def test_invalid_content_with_correct_checksums_is_refused(backups, body):

@@ -22,6 +22,7 @@ from argosy.node.protocol.messages import (
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.versions import VersionGate
 from argosy.node.raft.messages import Member
 from argosy.node.raftstore import dispatcher
 from argosy.node.raftstore.dispatcher import Dispatcher
@@ -69,7 +70,7 @@ class DispatcherStore(FakeStore):
         self.by_group: dict[int, Any] = {group_id: FakeReplica(group_id, self.delivered) for group_id in (0, 5, 6)}
         self.replicas = self.hooks = self.routes = self.outbox = self.liveness = self.table = self
         self.members: tuple[tuple[int, str], ...] = ((1, "n1"), (3, "n3"), (4, "n4"))
-        self.service_signal = Signal()
+        self.service_signal, self.versions = Signal(), VersionGate()
         self.local_ts: int | None = None
         self.timestamp_requests: list[tuple[int, Signal]] = []
         self.dispatcher = Dispatcher(

@@ -3,7 +3,7 @@
 import pytest
 
 from argosy.sql.base.memory import estimate_row_bytes
-from argosy.sql.executor import join
+from argosy.sql.executor import join, scan
 
 
 @pytest.fixture
@@ -21,6 +21,7 @@ def tables(run):
 def lookups(monkeypatch):
     """Return a list that records the number of keys in each lookup."""
     counts = []
+    monkeypatch.setattr(scan, "FIRST_LOOKUP_KEYS", scan.LOOKUP_KEYS)  # The left rows then come in equal batches.
 
     def counting(method):
         def count(self, execution, keys):

@@ -46,7 +46,7 @@ def test_update_and_delete_use_an_index(table):
 
 
 def test_index_lookup_rechecks_rows_that_changed_after_the_scan(table, monkeypatch):
-    monkeypatch.setattr(scan, "LOOKUP_KEYS", 2)
+    monkeypatch.setattr(scan, "FIRST_LOOKUP_KEYS", 2)
     table("BEGIN")
     result = table._run(table.session.execute("SELECT * FROM t WHERE a = 3"))
     assert len(table._run(result.next())) == 2

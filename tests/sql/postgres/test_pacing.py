@@ -13,6 +13,7 @@ from argosy.sql.executor import scan
 from argosy.sql.executor.pushed import operators as pushed_operators
 from argosy.sql.executor.spill.workspace import FIRST_SLICE_ROWS, TURN_SECONDS, Workspace
 from argosy.sql.postgres.engine import KEPT_LITERAL_CHARS
+from argosy.txn.client.spill import writes
 from tests.sql.support.postgres_client import simple_query
 
 
@@ -105,6 +106,7 @@ def test_memory_of_aggregates_and_writes_is_limited_before_their_input_ends(pg, 
     rows = "(SELECT g, repeat('x', 900000 + 1 / (200 - g)) AS x FROM generate_series(1, 200) g OFFSET 0) r"
     pg("CREATE TABLE t (k integer PRIMARY KEY, x text)")
     assert pg.error(f"SELECT array_agg(x) FROM {rows}").state == "53200"
+    monkeypatch.setattr(writes, "LARGE_TRANSACTION_BYTES_MAX", 64 << 20)
     assert pg.error(f"INSERT INTO t SELECT * FROM {rows}").state == "54000"
 
 

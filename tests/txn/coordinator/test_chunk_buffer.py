@@ -5,10 +5,10 @@ from sys import getrefcount
 import pytest
 
 from argosy.node.base.codec import encode
-from argosy.node.base.config import ENTRY_BYTES_MAX
+from argosy.node.base.config import ENTRY_BYTES_MAX, MESSAGE_BYTES_MAX
 from argosy.node.protocol.events import FrameKind
 from argosy.node.protocol.messages import Busy, Done, Refused
-from argosy.node.transport.frame import encode_frame
+from argosy.node.transport.frame import encode_payload
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.routing.batching import BATCH_BYTES_MAX
 from argosy.txn.coordinator import chunk_buffer
@@ -63,14 +63,14 @@ def test_chunks_exceeding_the_key_bytes_limit_are_refused(monkeypatch):
 
 
 @pytest.mark.parametrize("values", [(bytes(VALUE_BYTES_MAX),), (b"v" * 8,) * (BATCH_BYTES_MAX // 60)])
-def test_largest_prewrite_fits_in_an_entry_and_a_frame(values):
+def test_largest_prewrite_fits_in_an_entry_and_a_message(values):
     """The primary's prewrite lists the whole write set."""
     keys = tuple(b"\x10" + b"%d" % index for index in range(100_000, 100_000 + TRANSACTION_KEYS_MAX))
     keys = tuple(key.ljust(WRITE_SET_KEY_BYTES_MAX // TRANSACTION_KEYS_MAX, b".") for key in keys)
     writes = tuple((key, value, True) for key, value in zip(keys, values, strict=False))
     body = encode(Prewrite(TXN_ID, START_TS, START_TS, START_TS, writes, keys[0], keys, False))
     assert len(body) < ENTRY_BYTES_MAX
-    encode_frame(FrameKind.REQUESTS, ((1, 2, 3, body),))
+    assert len(encode_payload(FrameKind.REQUESTS, ((1, 2, 3, body),))) <= MESSAGE_BYTES_MAX
 
 
 def test_buffer_is_bounded_and_chunks_expire(monkeypatch):

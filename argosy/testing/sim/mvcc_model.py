@@ -21,6 +21,7 @@ from typing import Any, cast
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.proxy import ProxyRequest
+from argosy.ranges.base.config import READ_BYTES_MAX
 from argosy.ranges.base.keys import INTENT_SUFFIX, VERSION_SUFFIX, decode_key, version_commit_ts
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE, decode_intent
@@ -253,7 +254,8 @@ class MvccModel:
         history = _VersionHistory(versions)
         for message, response in self._reads:
             if type(message) is ReadRequest:
-                history.check_values(zip(message.keys, response.values, strict=True), response.read_ts)
+                is_full = sum(len(each or b"") for each in response.values) >= READ_BYTES_MAX  # It may then end early.
+                history.check_values(zip(message.keys, response.values, strict=not is_full), response.read_ts)
             elif type(message) is ScanRequest:
                 first, last = message.start, message.end
                 if response.resume_key is not None:

@@ -51,6 +51,7 @@ from argosy.txn.protocol.errors import ClusterTooOld, Unavailable
 STARTING_MAX: Final = 1_000  # With this many connections not logged in, a new one displaces the oldest.
 STARTUP_SECONDS: Final = 20.0
 ACCESS_CHECK_SECONDS: Final = 1.0
+REMOTE_CANCELS_MAX: Final = 16  # They need no login, so they must not crowd out the requests of users.
 ENGINES_MAX: Final = 32  # At most this many engines keep their caches without a connection.
 
 
@@ -91,6 +92,7 @@ class _Server:
         self._databases = Databases(gateway.config.postgres_defaults)
         # By user number and database id, the most recently used last.
         self._engines: dict[tuple[int | None, int], PostgresEngine] = {}
+        self._remote_cancels = trio.CapacityLimiter(REMOTE_CANCELS_MAX)
         self._starting: dict[trio.CancelScope, None] = {}  # oldest first
         self._connections: dict[bytes, Connection] = {}  # by process id
 
@@ -166,8 +168,9 @@ class _Server:
             return
         gateway = self._shared.gateway
         with suppress(ClusterTooOld, Unavailable):
-            gateways = await gateway.run(find_gateways(gateway.database.router))
-            await gateway.run(gateways.signal(int.from_bytes(key[:PID_BYTES]), False, key[PID_BYTES:]))
+            async with self._remote_cancels:
+                gateways = await gateway.run(find_gateways(gateway.database.router))
+                await gateway.run(gateways.signal(int.from_bytes(key[:PID_BYTES]), False, key[PID_BYTES:]))
 
     def answer(self, question: Question) -> Answer:
         """Answer a request that the node has passed on. A node has checked that its sender may name its `user`."""

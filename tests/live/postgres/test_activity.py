@@ -160,6 +160,12 @@ def test_cancel_request_crosses_nodes_only_with_its_secret(scene):
         assert b"57014" in connection.recv(1 << 16)
 
 
+def test_client_that_does_not_read_is_seen_and_ended(scene):
+    scene.victim.pgconn.send_query(b"SELECT repeat('x', 100000) FROM generate_series(1, 1000000)")
+    wait_for("the full socket", lambda: scene.row().wait_event == "ClientWrite")
+    assert scene.row().state == "active" and scene.value(f"pg_terminate_backend({scene.pid}, 60000)") is True
+
+
 def test_statistics_add_up_over_the_nodes(scene):
     scene.create_table()
     scene.observer.execute("CREATE EXTENSION IF NOT EXISTS pg_stat_statements; SELECT pg_stat_statements_reset()")

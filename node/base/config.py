@@ -107,6 +107,7 @@ class NodeSettings(RaftSettings):
     """The settings that may differ from node to node: those of its Raft cores, and the following."""
 
     support_interval_seconds: float = 0.2
+    short_support_seconds: float = 0.4  # The duration that a node requests from a peer that answers promptly (rule P8).
     clock_rate_error: float = 0.001  # ρ in docs/internals/lease-protocol.md.
     # Applying this much takes about a millisecond, so it is deferred until the step's log write has started.
     deferred_apply_bytes: int = 2048

@@ -5,16 +5,18 @@ second, idle groups send nothing, and every leader can still compute the end of 
 
     requester (has the leaders)                  supporter (has their followers)
       SupportRequest(sent_at, echo, checksum) ->   supports for D from the arrival, on its own clock
-      counts until sent_at + D(1-ρ)/(1+ρ)     <-   SupportGrant(sent_at, support_epoch)
+      counts until sent_at + d(1-ρ)/(1+ρ)     <-   SupportGrant(sent_at, support_epoch)
 
-D is `NodeSettings.support_seconds`, and ρ is `clock_rate_error`, the bound on each clock's rate error. Readings of
-different clocks are never compared.
+D is `NodeSettings.support_seconds`, d is the part of it that was requested, and ρ is `clock_rate_error`, the bound on
+each clock's rate error. Readings of different clocks are never compared.
 
 This module implements the node-level parts of the protocol:
 
 - It grants support (rule P1), numbers each unbroken period of support with an epoch, and withdraws it (rule P2).
 - It counts a grant from the time at which the request was sent (rule P4), and reports its expiry (rule Z6).
 - It grants nothing just after a restart (rule P6), or to a node that has not heard from this one recently (rule P7).
+- It requests less than D from a prompt peer, and supports a peer whose connection has closed only for as long as that
+  peer requested (rule P8).
 - It compares checksums of the quiesced groups with each peer (rule Z3).
 - After a pause of this process, it lets queued messages arrive before it withdraws support (rule Z7).
 - It measures the pauses of this node and of its peers, and waits longer for nodes that are short of CPU (rule Z8).
@@ -36,6 +38,7 @@ from argosy.node.raft.messages import SupportGranted, SupportWithdrawn
 
 ECHO_AGE_FACTOR = 1.5  # An echo is recent if it is at most this many support durations old (rule P7).
 PAUSE_GRACE_SECONDS = 0.01  # The delay between detecting a pause and acting on expired support (rule Z7).
+FULL_REQUESTS_SECONDS = 5.0  # After a late grant, requests to its sender are for all of D for this long (rule P8).
 INCARNATION_SHIFT = 32  # An epoch has the incarnation in its upper bits, so it is never reused after a restart.
 
 
@@ -110,8 +113,11 @@ class _Peer:
     incarnation: int = 0  # The newest incarnation seen in the peer's requests.
     last_sent_at: float = 0.0  # The newest `sent_at` in those requests, which this node echoes.
     supporting_until: float = inf  # The end of this node's support for the peer, or inf if there is none.
+    promised_until: float = -inf  # The end of the part of that support on which the peer may base a lease.
     withdrawing: bool = False  # Some groups have not seen the withdrawal yet, so no new epoch may start.
     last_requested_at: float = -inf  # The `sent_at` of this node's latest request to the peer.
+    # The requests that are sent strictly between these times are for all of D. A grant does not state its duration.
+    full_requests: tuple[float, float] = (-inf, -inf)
     supported_until: float = inf  # The end of the peer's support, or inf if there is no expiry left to report.
     query_id: int = 0  # The id of the outstanding GetQuiesced, or 0.
     queried_checksums: tuple[int, int] = (0, 0)  # The (peer, local) checksums that caused that query.
@@ -147,8 +153,8 @@ class SupportManager:
         self._table = table
         self._duration = settings.support_seconds
         self._interval = settings.support_interval_seconds
-        error = settings.clock_rate_error
-        self._lease_seconds = self._duration * (1 - error) / (1 + error)
+        self._short_duration = min(settings.short_support_seconds, self._duration)
+        self._lease_fraction = (1 - settings.clock_rate_error) / (1 + settings.clock_rate_error)
         self._peers: dict[int, _Peer] = {}
         self._request_targets: tuple[int, ...] = ()
         self._next_request_at = now
@@ -244,8 +250,9 @@ class SupportManager:
         peer.last_sent_at = max(peer.last_sent_at, request.sent_at)
         self._compare_checksums(source, peer, request.quiesced_checksum)
         has_echo = self._has_recent_echo(request, now)
-        if not has_echo and now - peer.last_requested_at > self._duration / 2:
-            # The peer needs a recent `sent_at` to echo, and may not be a regular target of requests.
+        if now - peer.last_requested_at > (self._duration if has_echo else self._duration / 2):
+            # The peer needs a recent `sent_at` to echo, and may not be a regular target of requests. It gets one before
+            # its echo is too old, because a short lease does not outlast a refused request.
             self._request_support(source, now)
         if now < self.grace_until or not request.duration <= self._duration or not has_echo:
             return
@@ -255,8 +262,19 @@ class SupportManager:
             self._epoch_counter += 1
             supporting[source] = (self.incarnation << INCARNATION_SHIFT) + self._epoch_counter
         peer.supporting_until = now + self._duration
+        peer.promised_until = max(peer.promised_until, now + request.duration)
         self.wake_at = min(self.wake_at, peer.supporting_until)
         self._send(source, SupportGrant(request.incarnation, request.sent_at, supporting[source]))
+
+    def on_disconnected(self, node: int) -> None:
+        """Support a node only for as long as it has requested, unless it requests again (rule P8).
+
+        A closed connection suggests that the process has ended, but does not prove it. No lease depends on the guess.
+        """
+        peer = self._peers.get(node)
+        if peer is not None and node in self._table.supporting:
+            peer.supporting_until = peer.promised_until
+            self.wake_at = min(self.wake_at, peer.supporting_until)
 
     def _has_recent_echo(self, request: SupportRequest, now: float) -> bool:
         """Return whether the request echoes a recent time of this node's own clock (rule P7)."""
@@ -278,9 +296,19 @@ class SupportManager:
         peer = self._peer(node)
         peer.last_requested_at = now
         checksum = self.quiesced.leader_checksum(node)
-        self._send(
-            node, SupportRequest(self.incarnation, now, self._duration, peer.last_sent_at, peer.incarnation, checksum)
-        )
+        duration = self._requested_duration(peer, now)
+        self._send(node, SupportRequest(self.incarnation, now, duration, peer.last_sent_at, peer.incarnation, checksum))
+
+    def _requested_duration(self, peer: _Peer, sent_at: float) -> float:
+        """Return the duration of the request that is sent at this time. For an old request it may be too short."""
+        start, end = peer.full_requests
+        return self._duration if start < sent_at < end else self._short_duration
+
+    def _note_lateness(self, peer: _Peer, sent_at: float, now: float) -> None:
+        """Request all of D for a while if a short grant for the request at `sent_at` has expired by now (rule P8)."""
+        if sent_at + self._short_duration * self._lease_fraction <= now:
+            start, end = peer.full_requests
+            peer.full_requests = start if now < end else now, now + FULL_REQUESTS_SECONDS
 
     def on_grant(self, source: int, grant: SupportGrant, now: float) -> None:
         """Record a grant, counted from the request's send time (rule P4).
@@ -289,18 +317,21 @@ class SupportManager:
         Z8). Groups are notified only if the epoch is new or the peer was not live.
         """
         peer, table = self._peer(source), self._table
-        until = grant.request_sent_at + self._lease_seconds
-        if grant.requester_incarnation != self.incarnation or not grant.request_sent_at <= peer.last_requested_at:
+        sent_at, full_seconds = grant.request_sent_at, self._duration * self._lease_fraction
+        until = sent_at + self._requested_duration(peer, sent_at) * self._lease_fraction
+        if grant.requester_incarnation != self.incarnation or not sent_at <= peer.last_requested_at:
             return
-        peer.delays.record(now, now - grant.request_sent_at)
+        peer.delays.record(now, now - sent_at)
         margin = max(table.own_margin, peer.delays.margin(now))
         epoch, was_live = table.supported_by.get(source, (0, -inf))[0], table.is_live(source, now)
-        if until + margin <= now or grant.support_epoch < epoch:
+        if sent_at + full_seconds + margin <= now or grant.support_epoch < epoch:
             return  # The grant is too old, or from an earlier epoch.
+        previous = table.live_until.get(source, -inf)
+        self._note_lateness(peer, previous - full_seconds if was_live else sent_at, now)
         table.record_grant(source, grant.support_epoch, until)
         table.margins[source] = margin
-        peer.supported_until = table.supported_by[source][1]
-        self.wake_at = min(self.wake_at, until + margin)
+        peer.supported_until = table.live_until[source] = max(previous, sent_at + full_seconds)
+        self.wake_at = min(self.wake_at, peer.supported_until + margin)
         if not was_live or grant.support_epoch != epoch:
             self._ready.inputs.append(SupportGranted(source, grant.support_epoch))
 

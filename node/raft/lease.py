@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from argosy.node.raft.progress import Progress
 
 NEVER = -inf  # All cores share this float object, which saves memory.
+CAMPAIGN_JITTER_SECONDS = 0.04
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +44,7 @@ class SupportTable:
         "active_groups",
         "expected_pause",
         "grace_until",
+        "live_until",
         "margins",
         "own_margin",
         "supported_by",
@@ -52,6 +54,7 @@ class SupportTable:
 
     def __init__(self) -> None:
         self.supported_by: dict[int, tuple[int, float]] = {}  # Maps a node to (epoch, expiry time).
+        self.live_until: dict[int, float] = {}  # Maps a node to the expiry that a grant of D would have (rule P8).
         self.supporting: dict[int, int] = {}  # Maps a node to the epoch.
         self.version = 0  # Each grant increases this, which invalidates the cached leases.
         self.active_groups = 0  # The number of groups on this node that are not quiesced.
@@ -74,8 +77,9 @@ class SupportTable:
         return grant is not None and grant[1] > now
 
     def is_live(self, node: int, now: float) -> bool:
-        """Return whether the latest grant from `node` is valid, or has expired within the node's margin (rule Z8)."""
-        return self.is_supported_by(node, now - self.margins.get(node, 0.0))
+        """Return whether the latest grant from `node` would be valid if it lasted for D and the margin (P8, Z8)."""
+        now -= self.margins.get(node, 0.0)
+        return self.is_supported_by(node, now) or self.live_until.get(node, NEVER) > now
 
 
 def on_support_withdrawn(raft: "Raft", event: SupportWithdrawn) -> None:
@@ -122,7 +126,10 @@ def campaign_delay(raft: "Raft", old_leader: int = 0, group_count: int = 0) -> f
     spread = max(settings.election_spread_seconds, group_count * len(voters) / settings.campaigns_per_second_max)
     if raft.replica_id not in voters:
         return spread
-    return spread * (voters.index(raft.replica_id) + raft.rng()) / len(voters)
+    slot = width = spread / len(voters)
+    if group_count:  # After a withdrawal, a few groups need only the start of the slot.
+        width = min(slot, max(CAMPAIGN_JITTER_SECONDS, group_count / settings.campaigns_per_second_max))
+    return slot * voters.index(raft.replica_id) + width * raft.rng()
 
 
 def is_fortifying(raft: "Raft", candidate: int) -> bool:

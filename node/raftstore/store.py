@@ -352,6 +352,8 @@ class Store(StoreContext):
         node = self.outbox.on_disconnected(event.conn_id, event.node, self.now, event.rejected)
         if node:
             self.coroutines.on_disconnect(node)
+            if node not in self.outbox.connection_by_node:
+                self.liveness.on_disconnected(node)
         elif event.conn_id >= 0:
             self.access.user_by_connection.pop(event.conn_id, None)
             self.dispatcher.on_client_closed(event.conn_id)

@@ -68,6 +68,11 @@ class ReplicaLiveness:
             for message in messages:
                 self._support.receive(source, message, now)
 
+    def on_disconnected(self, node: int) -> None:
+        """Note that the connection to a node has closed (rule P8)."""
+        self._support.on_disconnected(node)
+        self.wake_at = min(self.wake_at, self._support.wake_at)
+
     def margin(self, node: int) -> float:
         """Return the seconds by which to lengthen the timeout of a request to a node, or to this one (rule Z8)."""
         table = self.table

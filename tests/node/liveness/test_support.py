@@ -22,6 +22,7 @@ from argosy.node.raft.messages import SupportGranted, SupportWithdrawn
 
 SETTINGS = NodeSettings(support_seconds=0.7, support_interval_seconds=0.2, clock_rate_error=0.05)
 LEASE_SECONDS = 0.7 * 0.95 / 1.05
+SHORT_LEASE_SECONDS = 0.4 * 0.95 / 1.05
 
 
 class SupportNode:
@@ -226,8 +227,8 @@ def test_p4_grant_counts_from_send_time_less_clock_error(pair: Pair) -> None:
     for source, target, body in requests:
         pair.deliver(source, target, body)
     until = pair.members[1].table.supported_by[2][1]
-    assert until == pytest.approx(sent_at + LEASE_SECONDS)
-    assert until < pair.clock(1) + 0.7 - 0.3 + 1e-9
+    assert until == pytest.approx(sent_at + SHORT_LEASE_SECONDS)
+    assert until < pair.clock(1) + 0.4 - 0.3 + 1e-9
 
 
 def last_sent_at(pair: Pair, node: int) -> float:
@@ -263,7 +264,7 @@ def test_p4_unsolicited_or_expired_grant_is_ignored(pair: Pair, grant: SupportGr
 def test_p4_expiry_never_decreases_within_epoch(pair: Pair) -> None:
     member = pair.members[1]
     epoch, until = member.table.supported_by[2]
-    member.support.receive(2, SupportGrant(1, until - LEASE_SECONDS - 0.05, epoch), pair.clock(1))
+    member.support.receive(2, SupportGrant(1, until - SHORT_LEASE_SECONDS - 0.05, epoch), pair.clock(1))
     assert member.table.supported_by[2] == (epoch, until)
 
 
@@ -330,6 +331,57 @@ def test_request_for_longer_duration_is_not_granted(pair: Pair) -> None:
         now += 0.01
     member.support.receive(1, SupportRequest(3, 1.0, 0.7, now, 1, 0), now)
     assert 1 in member.table.supporting
+
+
+def request_from_node_1(pair: Pair, duration: float) -> None:
+    """Let the support for node 1 run from now, and let no further request arrive."""
+    pair.cut = {(1, 2)}
+    pair.deliver(1, 2, encode(SupportRequest(1, pair.clock(1), duration, pair.clock(2), 1, 0)))
+
+
+@pytest.mark.parametrize(("requested", "closes", "seconds"), [(0.4, True, 0.4), (0.4, False, 0.7), (0.7, True, 0.7)])
+def test_p8_only_a_closed_connection_shortens_support_and_only_to_the_request(
+    pair: Pair, requested: float, closes: bool, seconds: float
+) -> None:
+    request_from_node_1(pair, requested)
+    if closes:
+        pair.members[2].support.on_disconnected(1)
+    pair.run(seconds - 0.05)
+    assert 1 in pair.members[2].table.supporting
+    pair.run(0.1)
+    assert 1 not in pair.members[2].table.supporting
+
+
+def test_p8_shorter_request_keeps_the_earlier_promise(pair: Pair) -> None:
+    request_from_node_1(pair, 0.7)
+    request_from_node_1(pair, 0.4)
+    pair.members[2].support.on_disconnected(1)
+    pair.run(0.65)
+    assert 1 in pair.members[2].table.supporting
+
+
+def test_p8_reconnection_continues_the_epoch(pair: Pair) -> None:
+    pair.members[2].support.on_disconnected(1)
+    pair.run(2.0)
+    assert SupportWithdrawn(1) not in pair.members[2].inputs
+
+
+def test_p8_late_grant_ends_no_liveness_and_makes_requests_long_for_a_while(pair: Pair) -> None:
+    member = pair.members[1]
+
+    def lease_seconds() -> float:
+        return member.table.supported_by[2][1] - last_sent_at(pair, 1)
+
+    member.inputs.clear()
+    pair.cut = {(2, 1)}
+    while pair.is_supported(1, 2):
+        pair.run(0.01, step=0.01)
+    assert member.table.is_live(2, pair.clock(1))
+    pair.cut = set()
+    pair.run(1.0)
+    assert lease_seconds() == pytest.approx(LEASE_SECONDS) and member.inputs == []
+    pair.run(6.0, step=0.01)
+    assert lease_seconds() == pytest.approx(SHORT_LEASE_SECONDS)
 
 
 def test_z6_grant_expiry_is_reported_once(pair: Pair) -> None:

@@ -84,6 +84,8 @@ class Schedule:
         if self.should_fail() and self.rng.random() < 0.2:
             self.members[node] = self.start_node(node, self.members[node].incarnation + 1)
         member = self.members[node]
+        if self.should_fail():
+            member.support.on_disconnected(self.rng.choice(NODES))
         member.support.tick(member.clock(self.now))
         pause = self.rng.uniform(0.0, 2.0) if self.should_fail() else self.rng.uniform(0.0, 0.1)
         self.enqueue(pause, node, node, None)

@@ -77,7 +77,9 @@ def require_still(simulation: Simulation, seconds: float) -> None:
 
 def uneven_zones(seed: int) -> None:
     """Check that the counts of replicas yield to the spread, and that a bad move by hand is undone."""
-    zoned = ZonedCluster(seed, ZoneLayout(parse_sites("east/a east/a east/a east/b east/c")))
+    zoned = ZonedCluster(seed, ZoneLayout(parse_sites("east/a east/a east/a east/b east/c")), ranges=1)
+    for key in KEYS[1:]:
+        zoned.order(AdminSplit(USER_SPACE + key))
     require_spread(zoned, SETTLE_SECONDS)
     require_still(zoned, SETTLE_SECONDS)
     zoned.require_survives("zone")

@@ -8,6 +8,7 @@ the following bugs, which a client history shows only after a crash at the worst
 - A leader commits without a durable majority (sections 5.3 and 5.4.2).
 - A membership change starts before the previous one is committed (Raft thesis, section 4.1).
 - A replica votes against a leader whose lease relies on its support (rule P1).
+- A node withdraws support on which the requester still relies (rules P2 and P8).
 - A leader is elected, or gets a lease, before an older lease has expired (rules L2 and P1 to P6).
 - A leader announces a commit index that it has not applied (rule M2).
 - A leader redirects a request that it has already proposed (rule F3).
@@ -51,6 +52,12 @@ class DurabilityLeaseChecker:
         self._commits: dict[int, tuple[int, int]] = {}  # group -> (term, commit index) last seen on its leader
         self._votes: dict[tuple[int, int, int], int] = {}  # (group, replica, term) -> candidate
         self._leaseholders: dict[int, tuple[SimNode, Any, Any]] = {}  # group -> (node, store, replica)
+        self._supporting: dict[SimNode, tuple[int, dict[int, int]]] = {}  # the incarnation and epochs last seen
+
+    def observe_steps(self) -> None:
+        """Have the cluster call this checker after each step of a node."""
+        self._cluster.leader_observers.append(self.after_step)
+        self._cluster.step_observers.append(self.check_withdrawals)
 
     def attach(self, process: SimNode, store: Any) -> None:
         """Intercept the Raft messages and replies of a newly started `ObservedStore`."""
@@ -164,6 +171,20 @@ class DurabilityLeaseChecker:
                 f"{process} backed replica {candidate} of group {replica.group_id}, but the leader {leader} "
                 f"relies on its support for another {remaining:.3f} s"
             )
+
+    def check_withdrawals(self, process: SimNode, _: Sequence[Any]) -> None:
+        """Check that no node still counts on an epoch of support that this one has ended (rules P2 and P8)."""
+        current = process.incarnation, process.store.liveness.table.supporting
+        before = self._supporting.get(process, (0, {}))
+        if before == current:
+            return
+        self._supporting[process] = current[0], dict(current[1])
+        for node, epoch in before[1].items() if self.check_leases and before[0] == current[0] else ():
+            requester = self._cluster.nodes[node - 1]
+            if current[1].get(node) != epoch and requester.up:
+                grant = requester.store.liveness.table.supported_by.get(process.node, (0, 0.0))
+                if grant[0] == epoch and grant[1] > requester.clock:
+                    raise Violation(f"{process} withdrew its support {grant[1] - requester.clock:.3f} s too early")
 
     def after_step(self, process: SimNode, replicas: Sequence[Any]) -> None:
         """Check these replicas, which are leaders on this node.

@@ -148,7 +148,7 @@ class Simulation:
         rng = self.world.rng
         self.seconds, self.cluster = seconds, SimCluster(self.world, self._build_store)
         self.durability_checker = DurabilityLeaseChecker(self.cluster, check_leases=not wild_clocks)
-        self.cluster.leader_observers.append(self.durability_checker.after_step)
+        self.durability_checker.observe_steps()
         self.cluster.changes_addresses = Random(f"homes of {seed}").random() < ADDRESS_CHANGE_PROBABILITY
         self.settings = _random_settings(rng, configured_rate_error, seed, leases)
         self._intent_wait_seconds = Random(f"patience of {seed}").choice(INTENT_WAIT_SECONDS)

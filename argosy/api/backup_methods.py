@@ -35,22 +35,26 @@ class BackupMethods:
         keep_history: float = 0,
         throttle: bool = True,
         progress: ProgressCallback = None,
+        passphrase: str | bytes | None = None,
+        retain: float | None = None,
     ) -> "BackupInfo":
-        """Write a consistent backup of all data to the directory `destination`, and return its summary.
+        """Write a consistent backup of all data to `destination`, a directory or an S3 URL, and return its summary.
 
-        The first backup in a directory is full, and later ones are incremental unless `full` is set.
+        The first backup there is full, and later ones are incremental unless `full` is set.
 
         - `keep_history` is the number of seconds for which the cluster keeps what the next incremental backup needs,
           if that is longer than its retention period.
         - `throttle` makes the backup pause while other clients are busy.
         - `progress` is called with the name of the stage, the bytes done, and the total bytes or 0 if they are unknown.
+        - `passphrase` encrypts the backup.
+        - `retain` removes the chains that are needed only to restore a time more than that many seconds ago.
 
-        Raises `BackupError` or `Unavailable`. The earlier backups in the directory are never changed.
+        Raises `BackupError` or `Unavailable`.
         """
         from argosy.backup.create import BackupOptions, backup_job
         from argosy.backup.jobs import ignore_progress, run_job
 
-        options = BackupOptions(full, keep_history, throttle, progress or ignore_progress)
+        options = BackupOptions(full, keep_history, throttle, progress or ignore_progress, passphrase, retain)
         return run_job(backup_job(self._core, destination, options), self._runner.run)
 
     def restore(
@@ -62,12 +66,14 @@ class BackupMethods:
         timestamp_gap: int = TIMESTAMP_GAP,
         keep_settings: bool = False,
         progress: ProgressCallback = None,
+        passphrase: str | bytes | None = None,
     ) -> "RestoreInfo":
-        """Load the newest backup in the directory `source` into this database, which must be empty.
+        """Load the newest backup in `source` into this database, which must be empty.
 
         - `at` selects a timestamp or a wall-clock time instead, and `backup` the number of a backup.
         - `timestamp_gap` is the number of timestamps that the database skips after the newest backup.
         - `keep_settings` leaves the cluster settings as they are.
+        - `passphrase` is that of an encrypted backup.
 
         Raises `BackupError` before anything is written if the backup is damaged or the database has data. An
         interrupted restore can be repeated. To restore into a new directory, use `argosy.restore`.
@@ -75,7 +81,7 @@ class BackupMethods:
         from argosy.backup.jobs import ignore_progress, run_job
         from argosy.backup.restore import RestoreOptions, restore_job
 
-        options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress)
+        options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase)
         return run_job(restore_job(self._core, source, options), self._runner.run)
 
 
@@ -93,12 +99,14 @@ class AsyncBackupMethods:
         keep_history: float = 0,
         throttle: bool = True,
         progress: ProgressCallback = None,
+        passphrase: str | bytes | None = None,
+        retain: float | None = None,
     ) -> "BackupInfo":
-        """Write a consistent backup to the directory `destination`, as `Database.backup` does."""
+        """Write a consistent backup to `destination`, as `Database.backup` does."""
         from argosy.backup.create import BackupOptions, backup_job
         from argosy.backup.jobs import ignore_progress, run_job_async
 
-        options = BackupOptions(full, keep_history, throttle, progress or ignore_progress)
+        options = BackupOptions(full, keep_history, throttle, progress or ignore_progress, passphrase, retain)
         job = backup_job(self._core, destination, options)
         return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
 
@@ -111,11 +119,12 @@ class AsyncBackupMethods:
         timestamp_gap: int = TIMESTAMP_GAP,
         keep_settings: bool = False,
         progress: ProgressCallback = None,
+        passphrase: str | bytes | None = None,
     ) -> "RestoreInfo":
         """Load a backup into this database, which must be empty, as `Database.restore` does."""
         from argosy.backup.jobs import ignore_progress, run_job_async
         from argosy.backup.restore import RestoreOptions, restore_job
 
-        options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress)
+        options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase)
         job = restore_job(self._core, source, options)
         return await run_job_async(job, self._runner.run, self._runner.run_in_thread)

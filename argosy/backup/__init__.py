@@ -11,8 +11,10 @@ ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/`
 - `export`: the cluster's side of a backup: its hold, its pages, its pace and its timeline.
 - `leases`: the restore of keys with a TTL or a lease.
 - `merge`: the rows that a chain of backups holds at one timestamp.
-- `repository`: the directory of backups.
+- `repository`: the backups in one place, and the one that is being written.
+- `storage/`: those places, which are directories and S3-compatible storage.
 - `blocks`: the data files.
 - `manifest`: the description of one backup, and `BackupError`.
+- `encryption`: the keys and the cipher.
 - `scope`: the keys that belong in a backup.
 """

@@ -1,11 +1,12 @@
 """Data files, which are series of compressed blocks of versions. Reading one trusts nothing in it."""
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from hashlib import sha256
 from struct import Struct
 from typing import IO, Final
 
+from argosy.backup.encryption import OVERHEAD_BYTES, Cipher
 from argosy.backup.manifest import DataFile, damaged
 from argosy.node.base.codec import encode, typed_decoder
 from argosy.node.base.errors import Malformed
@@ -29,10 +30,10 @@ _decode_versions: Final = typed_decoder(list[tuple[bytes, int, bytes | None]])
 
 
 class BlockWriter:
-    """The writer of one data file. Methods raise `OSError`."""
+    """The writer of the data file `name`, which `append` adds to. Methods raise `OSError`."""
 
-    def __init__(self, stream: IO[bytes]) -> None:
-        self.stream = stream
+    def __init__(self, append: Callable[[bytes], object], cipher: Cipher | None = None, name: str = "") -> None:
+        self._append, self._cipher, self._name = append, cipher, name
         self._hash = sha256()
         self._size = self._rows = 0
 
@@ -42,11 +43,13 @@ class BlockWriter:
             return
         body = encode(versions)
         frame = zstd.compress(body, options=_OPTIONS)
-        assert max(len(body), len(frame)) <= BLOCK_BYTES_MAX, "a block must be small enough to be read again"
-        for part in (_HEADER.pack(len(frame)), frame):
-            self.stream.write(part)
-            self._hash.update(part)
-            self._size += len(part)
+        assert max(len(body), len(frame) + OVERHEAD_BYTES) <= BLOCK_BYTES_MAX, "a block must be readable again"
+        if self._cipher is not None:
+            frame = self._cipher.seal(frame, _position(self._name, self._size))
+        block = _HEADER.pack(len(frame)) + frame
+        self._append(block)
+        self._hash.update(block)
+        self._size += len(block)
         self._rows += len(versions)
 
     def describe(self) -> DataFile:
@@ -54,7 +57,13 @@ class BlockWriter:
         return DataFile(self._size, self._rows, self._hash.hexdigest())
 
 
-def read_blocks(stream: IO[bytes], expected: DataFile, path: object) -> Iterator[tuple[list[Version], int]]:
+def _position(name: str, offset: int) -> bytes:
+    return f"{name} {offset}".encode()
+
+
+def read_blocks(
+    stream: IO[bytes], expected: DataFile, path: object, cipher: Cipher | None = None, name: str = ""
+) -> Iterator[tuple[list[Version], int]]:
     """Yield the versions and the stored size of each block. Raises `BackupError`, at the latest after the last one."""
     digest, remaining, rows = sha256(), expected.size, 0
     while remaining:
@@ -64,7 +73,8 @@ def read_blocks(stream: IO[bytes], expected: DataFile, path: object) -> Iterator
             raise damaged(path, f"the block at offset {expected.size - remaining} has an invalid length")
         frame = stream.read(length)
         try:
-            versions = _decode_block(frame)
+            plain = frame if cipher is None else cipher.unseal(frame, _position(name, expected.size - remaining))
+            versions = _decode_block(plain)
         except (zstd.ZstdError, Malformed) as error:
             raise damaged(path, f"the block at offset {expected.size - remaining} is invalid ({error})") from error
         digest.update(header)

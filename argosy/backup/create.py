@@ -3,14 +3,15 @@
 import os
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
-from math import ceil
+from math import ceil, inf
 
 from argosy.backup.export import Exporter, GcHold, call_pd, closed_timestamp, fetch_timeline, plan_streams
 from argosy.backup.jobs import Job, Progress
 from argosy.backup.manifest import BackupError, BackupInfo, Manifest, stored_users
-from argosy.backup.repository import Repository, Staging, StrPath
+from argosy.backup.repository import Repository, Secret, Staging
+from argosy.backup.storage.base import StrPath, Unreachable
 from argosy.node.base.clock import wall_time
 from argosy.node.base.errors import ArgosyError
 from argosy.ranges.placement.protocol.access import GetAccessRules
@@ -22,6 +23,10 @@ from argosy.txn.protocol.errors import BadInput, HistoryCollected
 FULL_ADVICE = "start a new chain with --full (full=True in Python)"
 
 
+class ChainEnded(BackupError):
+    """The last backup cannot be extended, but a full one can follow it."""
+
+
 @dataclass(frozen=True, slots=True)
 class BackupOptions:
     """The arguments of `Database.backup`."""
@@ -30,38 +35,58 @@ class BackupOptions:
     keep_history: float
     throttle: bool
     progress: Progress
+    passphrase: Secret = field(repr=False)
+    retain: float | None
 
     def __post_init__(self) -> None:
         if not isinstance(self.keep_history, (int, float)) or not 0 <= self.keep_history <= HOLD_SECONDS_MAX:
             raise BadInput(f"keep_history must be 0 to {HOLD_SECONDS_MAX} seconds, not {self.keep_history!r}")
+        if self.retain is not None and not (isinstance(self.retain, (int, float)) and 0 <= self.retain < inf):
+            raise BadInput(f"retain must be None or a number of seconds, not {self.retain!r}")
 
 
 def backup_job(database: KvDatabase, destination: StrPath, options: BackupOptions) -> Job[BackupInfo]:
-    """Add a backup to the directory `destination`, and return its summary."""
+    """Add a backup to `destination`, remove those that have expired, and return its summary."""
+    repository = Repository(destination, options.passphrase)
     status: ClusterStatusResponse = yield call_pd(database, GetClusterStatus())
     if status.restore_marker:
         raise BackupError("this cluster holds an unfinished restore; run `argosy restore` again before backing it up")
-    repository, backup_id = Repository(destination), os.urandom(16).hex()
-    hold = GcHold(database, backup_id)
     with closing(Staging(repository)) as staging:
-        yield staging.open
-        number, previous = yield partial(_find_previous, repository, database.router.cluster.hex(), options.full)
-        base = None if options.full else previous
         try:
-            manifest = yield from _write(database, staging, hold, (backup_id, number), base, options)
+            manifest = yield from _add(database, repository, staging, options)
         except GeneratorExit:
             raise
         except BaseException:
-            with suppress(ArgosyError):
-                yield hold.release()
+            yield staging.close  # Removing an upload may block.
             raise
+        if options.retain is not None:
+            yield partial(staging.remove_expired, manifest.cluster_id, manifest.time - options.retain)
+    return manifest.info()
+
+
+def _add(database: KvDatabase, repository: Repository, staging: Staging, options: BackupOptions) -> Job[Manifest]:
+    """Write the next backup under a hold, and end the hold of the previous one."""
+    backup_id = os.urandom(16).hex()
+    hold = GcHold(database, backup_id)
+    yield staging.open
+    number, previous = yield partial(_find_previous, repository, database.router.cluster.hex(), options.full)
+    try:
+        manifest = yield from _write(
+            database, staging, hold, (backup_id, number), None if options.full else previous, options
+        )
+    except GeneratorExit:
+        raise
+    except BaseException:
+        with suppress(ArgosyError):
+            yield hold.release()
+        raise
     if not options.keep_history:
         yield hold.release()
     elif not (yield hold.take(manifest.timestamp, ceil(options.keep_history))):
         raise BackupError(f"backup {number} is complete, but the cluster did not confirm that it keeps its history")
     if previous is not None:
         yield GcHold(database, previous.id).release()  # It may have been taken with `keep_history`.
-    return manifest.info()
+    return manifest
 
 
 def _find_previous(repository: Repository, cluster_id: str, full: bool) -> tuple[int, Manifest | None]:
@@ -70,10 +95,12 @@ def _find_previous(repository: Repository, cluster_id: str, full: bool) -> tuple
     if not numbers:
         return 1, None
     try:
-        previous = repository.chain(numbers[-1])[-1]
+        previous = repository.manifest(numbers[-1]) if full else repository.chain(numbers[-1])[-1]
+    except Unreachable:
+        raise
     except BackupError as error:
         if not full:
-            raise BackupError(f"the last backup cannot be extended, so {FULL_ADVICE}: {error}") from error
+            raise ChainEnded(f"the last backup cannot be extended, so {FULL_ADVICE}: {error}") from error
         return numbers[-1] + 1, None
     if previous.cluster_id != cluster_id and not full:
         raise BackupError(
@@ -104,7 +131,7 @@ def _write(
     periods = yield fetch_timeline(database, after, read_ts, wall_time)  # This also logs the backup for audits.
     timeline = periods if after else ()
     streams = yield plan_streams(database)
-    yield partial(staging.create_files, len(streams))
+    yield partial(staging.create_files, len(streams), *identity, base)
     try:
         yield from _copy(Exporter(database, streams, after, read_ts, hold, options.throttle), staging, options.progress)
     except HistoryCollected as error:
@@ -113,7 +140,7 @@ def _write(
     cluster_id, base_id = database.router.cluster.hex(), None if base is None else base.id
     manifest = Manifest(
         *identity, cluster_id, base_id, after, read_ts, time, settings, rules.enabled, stored_users(rules),
-        tuple(files), timeline, version, leases, status.leader_preferences,
+        tuple(files), timeline, version, leases, status.leader_preferences, staging.salt,
     )  # fmt: skip
     yield partial(staging.commit, manifest)
     return manifest
@@ -137,7 +164,7 @@ def _history_error(base: Manifest | None, safe_point: int) -> BackupError:
             "garbage collection overtook the backup, which could not renew its hold because it was suspended or the "
             "cluster took no writes; run it again"
         )
-    return BackupError(
+    return ChainEnded(
         f"backup {base.number} (timestamp {base.timestamp}) is older than the GC safe point ({safe_point}), so an "
         f"incremental backup would miss deletes; {FULL_ADVICE}. To keep more history, give each backup --keep-history "
         "with the seconds until the next one, or start the nodes with a larger --retention-seconds"

@@ -1,5 +1,6 @@
 """The manifest, which describes one backup and completes it, and the error for every problem with a backup."""
 
+from base64 import b64decode, b64encode
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
@@ -7,13 +8,15 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 
-from argosy.node.base.errors import ArgosyError, public
+from argosy.backup.encryption import Cipher
+from argosy.node.base.errors import ArgosyError, Malformed, public
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, User
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings, SetLeaderPreferences
 
 FORMAT_VERSION: Final = 2
+ENCRYPTED_FORMAT: Final = 3  # Other backups keep FORMAT_VERSION, which earlier releases can restore.
 MANIFEST_BYTES_MAX: Final = 16 << 20
 FILES_MAX: Final = 64
 _MAGIC: Final = b"argosy backup "
@@ -51,6 +54,7 @@ class BackupInfo:
     rows: int
     size: int
     cluster_id: str
+    encrypted: bool = False
 
 
 class DataFile(msgspec.Struct, frozen=True):
@@ -91,7 +95,7 @@ class Manifest(msgspec.Struct, frozen=True):
     """The description of one backup. `base_id` is None and `after` is 0 for a full backup.
 
     `cluster_version` was read after the timestamp was chosen, so no row is of a later version. `leases` describes the
-    file of lease records, which format 1 lacks.
+    file of lease records, which format 1 lacks. Only an encrypted backup has a `salt`.
     """
 
     id: Id
@@ -109,6 +113,7 @@ class Manifest(msgspec.Struct, frozen=True):
     cluster_version: Count = 1
     leases: DataFile | None = None
     leader_preferences: tuple[Locality, ...] = ()
+    salt: bytes = b""
 
     @property
     def size(self) -> int:
@@ -118,7 +123,8 @@ class Manifest(msgspec.Struct, frozen=True):
     def info(self) -> BackupInfo:
         """Return the summary for users."""
         base, rows = None if self.base_id is None else self.number - 1, sum(each.rows for each in self.files)
-        return BackupInfo(self.number, base, self.timestamp, as_datetime(self.time), rows, self.size, self.cluster_id)
+        time = as_datetime(self.time)
+        return BackupInfo(self.number, base, self.timestamp, time, rows, self.size, self.cluster_id, bool(self.salt))
 
     def cluster_settings(self) -> ClusterSettings:
         """Return the settings, with the defaults for those that the backup lacks. Raises ValueError."""
@@ -147,10 +153,13 @@ class Manifest(msgspec.Struct, frozen=True):
         """Return a copy that is small enough to keep for every backup of a long chain."""
         return msgspec.structs.replace(self, timeline=())
 
-    def encode(self) -> bytes:
-        """Return the content of the file."""
-        body = msgspec.json.encode(self) + b"\n"
-        return b"%s%d %s\n%s" % (_MAGIC, FORMAT_VERSION, sha256(body).hexdigest().encode(), body)
+    def encode(self, cipher: Cipher | None = None) -> bytes:
+        """Return the content of the file. A cipher moves the users to a second line, which authenticates the first."""
+        body = msgspec.json.encode(self if cipher is None else msgspec.structs.replace(self, users=())) + b"\n"
+        if cipher is not None:
+            body += b64encode(cipher.seal(msgspec.json.encode(self.users), body)) + b"\n"
+        version = FORMAT_VERSION if cipher is None else ENCRYPTED_FORMAT
+        return b"%s%d %s\n%s" % (_MAGIC, version, sha256(body).hexdigest().encode(), body)
 
 
 def decode_manifest(content: bytes, path: object) -> Manifest:
@@ -159,15 +168,16 @@ def decode_manifest(content: bytes, path: object) -> Manifest:
     version, _, checksum = header.removeprefix(_MAGIC).partition(b" ")
     if not header.startswith(_MAGIC) or not version.isdigit() or len(version) > 9:
         raise damaged(path, "it is not the manifest of an Argosy backup")
-    if version not in [b"%d" % each for each in range(1, FORMAT_VERSION + 1)]:
+    if version not in [b"%d" % each for each in range(1, ENCRYPTED_FORMAT + 1)]:
         raise BackupError(
             f"{escape_control_chars(str(path))} has backup format {int(version)}, but this version of Argosy reads "
-            f"formats 1 to {FORMAT_VERSION}; use the version that wrote it, or a newer one"
+            f"formats 1 to {ENCRYPTED_FORMAT}; use the version that wrote it, or a newer one"
         )
     if checksum != sha256(body).hexdigest().encode():
         raise damaged(path, "its checksum is wrong")
+    is_encrypted = int(version) == ENCRYPTED_FORMAT
     try:
-        manifest = msgspec.json.decode(body, type=Manifest)
+        manifest = msgspec.json.decode(body.partition(b"\n")[0] if is_encrypted else body, type=Manifest)
         manifest.cluster_settings()
         SetLeaderPreferences(manifest.leader_preferences).check()
         manifest.added_to(AccessRules())
@@ -175,7 +185,19 @@ def decode_manifest(content: bytes, path: object) -> Manifest:
         raise damaged(path, error) from error
     if manifest.after >= manifest.timestamp or (manifest.base_id is None) != (manifest.after == 0):
         raise damaged(path, "its timestamps contradict each other")
+    if is_encrypted != bool(manifest.salt):
+        raise damaged(path, "its salt contradicts its format")
     return manifest
+
+
+def unseal_manifest(manifest: Manifest, content: bytes, cipher: Cipher) -> Manifest:
+    """Authenticate the `content` of an encrypted manifest, and return it with its users. Raises `BackupError`."""
+    try:
+        _, body, sealed, _ = content.split(b"\n")
+        users = msgspec.json.decode(cipher.unseal(b64decode(sealed), body + b"\n"), type=tuple[StoredUser, ...])
+    except (Malformed, ValueError, msgspec.MsgspecError):
+        raise BackupError(f"the passphrase does not open backup {manifest.number}, or that was altered") from None
+    return msgspec.structs.replace(manifest, users=users)
 
 
 def as_datetime(seconds: float) -> datetime:

@@ -26,7 +26,8 @@ class Spool:
     """Versions in an anonymous temporary file, which lives until `resources` is closed. Methods raise `OSError`."""
 
     def __init__(self, resources: ExitStack) -> None:
-        self._writer = BlockWriter(resources.enter_context(tempfile.TemporaryFile(prefix="argosy-")))  # noqa: SIM115
+        self._file = resources.enter_context(tempfile.TemporaryFile(prefix="argosy-"))  # noqa: SIM115
+        self._writer = BlockWriter(self._file.write)
         self._block: list[Version] = []
         self._size = 0
 
@@ -45,7 +46,7 @@ class Spool:
     def read(self) -> Iterator[Version]:
         """Yield all versions in the order in which they were added, and then remove the file."""
         self.flush()
-        with self._writer.stream as stream:
+        with self._file as stream:
             stream.seek(0)
             for versions, _ in read_blocks(stream, self._writer.describe(), "a temporary file"):
                 yield from versions

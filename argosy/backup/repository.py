@@ -1,206 +1,234 @@
-"""The directory of backups, in which each one is a numbered subdirectory. An incremental backup extends the one before.
+"""The backups in one place. An incremental backup extends the one that is numbered just below it.
 
-A backup is written under another name, synced, and then renamed, so an interrupted one is never listed. No path comes
-from the content of a file.
+Apart from a backup's id, which has only hexadecimal digits, no path comes from the content of a file.
 """
 
-import fcntl
 import os
 import re
-import shutil
-import stat
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
-from os import PathLike
-from pathlib import Path
-from typing import IO, Final
+from contextlib import ExitStack
+from functools import cached_property
+from importlib.util import find_spec
+from typing import Final
 
 from argosy.backup.blocks import BlockWriter, read_blocks
-from argosy.backup.manifest import MANIFEST_BYTES_MAX, BackupError, DataFile, Manifest, damaged, decode_manifest
-from argosy.node.base.files import make_directory, sync_directory, sync_file, write_atomic
+from argosy.backup.encryption import SALT_BYTES, Cipher, Passphrase
+from argosy.backup.manifest import (
+    MANIFEST_BYTES_MAX,
+    BackupError,
+    DataFile,
+    Manifest,
+    damaged,
+    decode_manifest,
+    unseal_manifest,
+)
+from argosy.backup.storage.base import MANIFEST_FILE, Storage, StrPath, file_errors, folder_name, skipping_damage
+from argosy.backup.storage.directory import Directory
 from argosy.node.base.terminal import escape_control_chars
 from argosy.txn.evaluation.export import Version
 
-MANIFEST_FILE: Final = "manifest"
 LEASES_FILE: Final = "leases"
-LOCK_FILE: Final = "backup.lock"
-STAGING_DIRECTORY: Final = "unfinished"
-WRITEBACK_BYTES: Final = 16 << 20
-_BACKUP_NAME: Final = re.compile(r"[0-9]{6}|[1-9][0-9]{6,11}")
+_URL_START: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://")
+_S3_URL: Final = re.compile(r"s3://([A-Za-z0-9._-]{1,255})(?:/([^?#@\x00-\x1f]{0,900}))?")
 
-StrPath = str | PathLike[str]
+Secret = str | bytes | None
 
 
-@contextmanager
-def file_errors(action: str, path: object) -> Iterator[None]:
-    """Turn an `OSError` into a `BackupError` that says which `action` failed."""
-    try:
-        yield
-    except OSError as error:
-        text = f"cannot {action} {error.filename or path}: {error.strerror or error}"
-        raise BackupError(escape_control_chars(text)) from error
-
-
-def _open_regular(path: Path) -> IO[bytes]:
-    """Open a file for reading, without waiting for a pipe or reading a device that stands in its place."""
-    stream = open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK))  # noqa: SIM115
-    if not stat.S_ISREG(os.fstat(stream.fileno()).st_mode):
-        stream.close()
-        raise damaged(path, "it is not a regular file")
-    return stream
+def bucket_of(place: StrPath) -> tuple[str, str] | None:
+    """Return the bucket and the key prefix of an S3 URL, or None for a path. Raises `BackupError`."""
+    text = os.fspath(place)
+    if not text:
+        raise BackupError("the path of the backup directory is empty")
+    if not _URL_START.match(text):
+        return None
+    if (match := _S3_URL.fullmatch(text)) is None:  # The message omits the URL, which may hold a password.
+        raise BackupError(
+            "the URL of backups must have the form s3://BUCKET/PREFIX; pass the endpoint and the credentials as "
+            "AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+        )
+    if find_spec("boto3") is None:
+        raise BackupError("backups in S3 need the `s3` extra: run pip install '.[s3]' in a clone of Argosy")
+    return match[1], "".join(f"{part}/" for part in (match[2] or "").split("/") if part)
 
 
 class Repository:
-    """The reading side of a directory of backups. Methods raise `BackupError`."""
+    """The reading side of a place with backups. Methods may block, and raise `BackupError`."""
 
-    def __init__(self, path: StrPath) -> None:
-        if not os.fspath(path):
-            raise BackupError("the path of the backup directory is empty")
-        self.path = Path(path).absolute()
-        self.name = escape_control_chars(os.fspath(path))
+    def __init__(self, place: StrPath, passphrase: Secret = None) -> None:
+        self._bucket = bucket_of(place)
+        self._place, self.name = place, escape_control_chars(os.fspath(place))
+        self.passphrase = None if passphrase is None else Passphrase(passphrase)
 
-    def directory(self, number: int) -> Path:
-        """Return the directory of one backup."""
-        return self.path / f"{number:06d}"
+    @cached_property
+    def storage(self) -> Storage:
+        """The directory or the bucket."""
+        if self._bucket is None:
+            return Directory(self._place)
+        from argosy.backup.storage.bucket import Bucket
+
+        with file_errors("reach", self.name):
+            return Bucket(*self._bucket)
+
+    def directory(self, number: int) -> str:
+        """Return the path or URL of one backup."""
+        return self.storage.path(folder_name(number))
 
     def numbers(self) -> list[int]:
         """Return the numbers of the finished backups in ascending order."""
-        with file_errors("read", self.path):
-            return sorted(int(name) for name in os.listdir(self.path) if _BACKUP_NAME.fullmatch(name))
+        with file_errors("read", self.storage.path()):
+            return self.storage.numbers()
 
     def require_numbers(self) -> list[int]:
         """Return `numbers`, of which there must be at least one."""
         if numbers := self.numbers():
             return numbers
-        if os.path.exists(self.path / MANIFEST_FILE):
+        if self._has(MANIFEST_FILE):
             raise BackupError(f"{self.name} is a single backup; name the directory that contains it")
-        interrupted = os.path.exists(self.path / STAGING_DIRECTORY)
-        advice = "the first one is still running or was interrupted" if interrupted else "check the path"
+        advice = (
+            "the first one is still running or was interrupted" if self.storage.is_unfinished() else "check the path"
+        )
         raise BackupError(f"there is no complete backup in {self.name}; {advice}")
 
+    def _has(self, name: str) -> bool:
+        with file_errors("read", self.storage.path()):
+            return self.storage.has(name)
+
     def manifest(self, number: int) -> Manifest:
-        """Read and validate the manifest of one backup."""
-        path = self.directory(number) / MANIFEST_FILE
-        if not os.path.exists(path.parent):
+        """Read and validate the manifest of one backup. If that is encrypted, the result lacks its users."""
+        return self._read_manifest(number)[0]
+
+    def intact_manifests(self) -> Iterator[Manifest]:
+        """Yield the intact manifests, newest first. A damaged backup must not prevent the restore of an earlier one."""
+        for number in reversed(self.numbers()):
+            with skipping_damage():
+                yield self.manifest(number)
+
+    def _read_manifest(self, number: int) -> tuple[Manifest, bytes]:
+        name = f"{folder_name(number)}/{MANIFEST_FILE}"
+        path = self.storage.path(name)
+        if not self._has(folder_name(number)):
             raise BackupError(f"there is no backup {number} in {self.name}; `argosy backup list` shows the backups")
-        with file_errors("read", path), _open_regular(path) as stream:
-            manifest = decode_manifest(stream.read(MANIFEST_BYTES_MAX), path)
+        with file_errors("read", path), self.storage.open(name) as stream:
+            content = stream.read(MANIFEST_BYTES_MAX)
+        manifest = decode_manifest(content, path)
         if manifest.number != number:
             raise damaged(path, f"it belongs to backup {manifest.number}")
-        return manifest
+        return manifest, content
+
+    def _whole_manifest(self, number: int) -> Manifest:
+        """Return a manifest with its users and without its timeline. With a passphrase, it must be authentic."""
+        manifest, content = self._read_manifest(number)
+        if (cipher := self._cipher(manifest)) is not None:
+            manifest = unseal_manifest(manifest, content, cipher)
+        return manifest.without_timeline()
+
+    def _cipher(self, manifest: Manifest) -> Cipher | None:
+        if bool(manifest.salt) != (self.passphrase is not None):
+            problem = "is encrypted; give its passphrase with --passphrase-file (passphrase= in Python)"
+            problem = problem if manifest.salt else "is not encrypted, but a passphrase was given"
+            raise BackupError(f"backup {manifest.number} in {self.name} {problem}")
+        return None if self.passphrase is None else self.passphrase.cipher(manifest.salt, manifest.id)
 
     def chain(self, number: int) -> list[Manifest]:
         """Return a backup and those that it depends on, oldest first. Their files must have the right sizes."""
-        chain = [self.manifest(number).without_timeline()]
+        chain, root = [self._whole_manifest(number)], self.storage.path()
         while (later := chain[-1]).base_id is not None:
-            if not os.path.exists(self.directory(later.number - 1)):
-                raise damaged(self.path, f"backup {later.number} extends backup {later.number - 1}, which is missing")
-            base = self.manifest(later.number - 1)
+            if not self._has(folder_name(later.number - 1)):
+                raise damaged(root, f"backup {later.number} extends backup {later.number - 1}, which is missing")
+            base = self._whole_manifest(later.number - 1)
             if (base.id, base.timestamp, base.cluster_id) != (later.base_id, later.after, later.cluster_id):
-                raise damaged(self.path, f"backup {base.number} is not the one that backup {later.number} extends")
-            chain.append(base.without_timeline())
+                raise damaged(root, f"backup {base.number} is not the one that backup {later.number} extends")
+            chain.append(base)
         for manifest in chain:
-            for path, file in (*self._data_files(manifest), *self._lease_files(manifest)):
-                with file_errors("read", path):
-                    if (size := path.stat().st_size) != file.size:
+            for name, file in (*self._data_files(manifest), *self._lease_files(manifest)):
+                with file_errors("read", path := self.storage.path(name)):
+                    if (size := self.storage.size(name)) != file.size:
                         raise damaged(path, f"it has {size} bytes instead of {file.size}")
         return chain[::-1]
 
     def blocks(self, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
         """Yield the versions and the stored size of each block of a backup's data files, in key order."""
-        return _read_files(self._data_files(manifest))
+        return self._read_files(manifest, self._data_files(manifest))
 
     def lease_blocks(self, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
         """Yield the versions and the stored size of each block of a backup's lease file, if it has one."""
-        return _read_files(self._lease_files(manifest))
+        return self._read_files(manifest, self._lease_files(manifest))
 
-    def _data_files(self, manifest: Manifest) -> list[tuple[Path, DataFile]]:
-        return [(_data_path(self.directory(manifest.number), index), file) for index, file in enumerate(manifest.files)]
+    def _folder(self, manifest: Manifest) -> str:
+        """Return the folder of a backup's files. A bucket, and a copy of one, has them under the backup's id."""
+        folder = folder_name(manifest.number)
+        return f"{folder}/{manifest.id}" if self._has(f"{folder}/{manifest.id}") else folder
 
-    def _lease_files(self, manifest: Manifest) -> list[tuple[Path, DataFile]]:
-        return [] if manifest.leases is None else [(self.directory(manifest.number) / LEASES_FILE, manifest.leases)]
+    def _data_files(self, manifest: Manifest) -> list[tuple[str, DataFile]]:
+        folder = self._folder(manifest)
+        return [(f"{folder}/{_data_name(index)}", file) for index, file in enumerate(manifest.files)]
+
+    def _lease_files(self, manifest: Manifest) -> list[tuple[str, DataFile]]:
+        return [] if manifest.leases is None else [(f"{self._folder(manifest)}/{LEASES_FILE}", manifest.leases)]
+
+    def _read_files(self, manifest: Manifest, files: list[tuple[str, DataFile]]) -> Iterator[tuple[list[Version], int]]:
+        for name, file in files:
+            with file_errors("read", path := self.storage.path(name)), self.storage.open(name) as stream:
+                yield from read_blocks(stream, file, path, self._cipher(manifest), name.rpartition("/")[2])
 
 
-def _read_files(files: list[tuple[Path, DataFile]]) -> Iterator[tuple[list[Version], int]]:
-    for path, file in files:
-        with file_errors("read", path), _open_regular(path) as stream:
-            yield from read_blocks(stream, file, path)
-
-
-def _data_path(directory: Path, index: int) -> Path:
-    return directory / f"data-{index + 1}"
+def _data_name(index: int) -> str:
+    return f"data-{index + 1}"
 
 
 class Staging:
-    """The backup that is being written. It holds the repository's lock from `open` until `close`."""
+    """The backup that is being written, from `open` until `close`."""
 
     def __init__(self, repository: Repository) -> None:
         self._repository = repository
-        self._path = repository.path / STAGING_DIRECTORY
         self._resources = ExitStack()
+        self._cipher: Cipher | None = None
+        self.salt = b""
         self.writers: list[BlockWriter] = []
 
     def open(self) -> None:
-        """Lock the repository, creating it if needed, and remove what an interrupted backup has left."""
-        root, name = self._repository.path, self._repository.name
-        with file_errors("write", root):
-            make_directory(root)
-            names = set(os.listdir(root)) - {"lost+found"}
-            if names and LOCK_FILE not in names and not any(root.glob(f"[0-9]*/{MANIFEST_FILE}")):
-                raise BackupError(f"{name} contains {min(names)!r} and no backup; use a new or empty directory")
-            lock = os.open(root / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
-            self._resources.callback(os.close, lock)
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                raise BackupError(f"another backup is being written to {name}; wait for it to end") from None
-            self._resources.callback(fcntl.flock, lock, fcntl.LOCK_UN)  # A forked child may share the descriptor.
-            with suppress(FileNotFoundError):
-                shutil.rmtree(self._path)
-            self._path.mkdir(mode=0o700)
-            self._resources.callback(shutil.rmtree, self._path, ignore_errors=True)
+        """Check that the place is meant for backups, and lock it if it has locks."""
+        with file_errors("write", self._repository.storage.path()):
+            self._repository.storage.begin(self._resources)
 
-    def create_files(self, count: int) -> None:
+    def create_files(self, count: int, backup_id: str, number: int, base: Manifest | None) -> None:
         """Create `count` data files and then the lease file, and fill `writers`."""
-        with file_errors("write", self._path):
-            for path in (*(_data_path(self._path, index) for index in range(count)), self._path / LEASES_FILE):
-                stream = open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600))  # noqa: SIM115
-                self._resources.callback(_discard, stream)
-                self.writers.append(BlockWriter(stream))
+        storage, passphrase = self._repository.storage, self._repository.passphrase
+        if passphrase is not None:
+            self.salt = os.urandom(SALT_BYTES) if base is None else base.salt
+            self._cipher = passphrase.cipher(self.salt, backup_id)
+        with file_errors("write", storage.path()):
+            for name in (*map(_data_name, range(count)), LEASES_FILE):
+                append = storage.create(number, backup_id, name, self._resources)
+                self.writers.append(BlockWriter(append, self._cipher, name))
 
     def write(self, pages: list[tuple[int, tuple[Version, ...]]]) -> None:
         """Append each page to the file with its index."""
-        with file_errors("write", self._path):
+        with file_errors("write", self._repository.storage.path()):
             for index, versions in pages:
                 self.writers[index].write(versions)
-                _start_writeback(self.writers[index].stream)
 
     def commit(self, manifest: Manifest) -> None:
-        """Make the data files durable, then the manifest, and then the backup's final name."""
-        root = self._repository.path
-        with file_errors("write", self._path):
-            for writer in self.writers:
-                writer.stream.flush()
-                sync_file(writer.stream.fileno())
-            write_atomic(self._path, MANIFEST_FILE, manifest.encode())
-            self._path.rename(self._repository.directory(manifest.number))
-            sync_directory(root)
-            with suppress(PermissionError):  # The repository may be new, in a directory that the user cannot list.
-                sync_directory(root.parent)
+        """Finish the backup."""
+        with file_errors("write", self._repository.storage.path()):
+            self._repository.storage.commit(manifest, manifest.encode(self._cipher))
+
+    def remove_expired(self, cluster_id: str, cutoff: float) -> None:
+        """Remove the cluster's chains that no restore to the time `cutoff` or later needs."""
+        repository, boundary, kept = self._repository, 0, set[int]()
+        for number in repository.numbers():
+            manifest = None
+            with skipping_damage():
+                manifest = repository.manifest(number)
+            if manifest is None or manifest.cluster_id != cluster_id:
+                kept.add(number)
+            elif manifest.time > cutoff:
+                break
+            elif manifest.base_id is None:
+                boundary = number
+        with file_errors("remove expired backups from", repository.storage.path()):
+            repository.storage.remove_below(boundary, kept)
 
     def close(self) -> None:
         """Remove the backup unless it was committed, and release the lock."""
         self._resources.close()
-
-
-def _start_writeback(stream: IO[bytes]) -> None:
-    """Have the end of a file written in the background, which shortens the final sync and spares the page cache."""
-    if hasattr(os, "posix_fadvise"):
-        with suppress(OSError):
-            start = max(0, stream.tell() - WRITEBACK_BYTES)
-            os.posix_fadvise(stream.fileno(), start, WRITEBACK_BYTES, os.POSIX_FADV_DONTNEED)
-
-
-def _discard(stream: IO[bytes]) -> None:
-    with suppress(OSError):  # `commit` has flushed everything that matters.
-        stream.close()

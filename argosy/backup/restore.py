@@ -8,7 +8,7 @@ import os
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
 from typing import Final
@@ -18,9 +18,10 @@ from argosy.backup.jobs import Job, Progress
 from argosy.backup.leases import LeaseLoader, live_ttls, under_lease
 from argosy.backup.manifest import BackupError, Manifest
 from argosy.backup.merge import ROW_OVERHEAD_BYTES, Sorter, Spool, merge_streams, visible_versions, with_attachments
-from argosy.backup.repository import Repository, StrPath, file_errors
+from argosy.backup.repository import Repository, Secret
 from argosy.backup.scope import ATTACHMENTS, NOT_RESTORED, spans_without
 from argosy.backup.selection import RestoreTarget, select_target
+from argosy.backup.storage.base import StrPath, file_errors
 from argosy.backup.verify import checked_blocks
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import CLUSTER_VERSIONS
@@ -78,6 +79,7 @@ class RestoreOptions:
     timestamp_gap: int
     keep_settings: bool
     progress: Progress
+    passphrase: Secret = field(repr=False)
 
     def __post_init__(self) -> None:
         if type(self.timestamp_gap) is not int or self.timestamp_gap < 0:
@@ -100,7 +102,7 @@ class Restore:
     _target: RestoreTarget
 
     def __init__(self, source: StrPath, options: RestoreOptions, resources: ExitStack) -> None:
-        self._repository, self._options, self._resources = Repository(source), options, resources
+        self._repository, self._options, self._resources = Repository(source, options.passphrase), options, resources
         self._attachments = Sorter(resources)  # the attached key, the timestamp and the key of each attachment row
         self._expiring = Sorter(resources)
         self._ttls: dict[int, float] = {}

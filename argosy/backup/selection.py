@@ -1,7 +1,6 @@
 """The choice of the chain and the timestamp that a restore uses."""
 
-from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from collections.abc import Iterable
 from datetime import datetime
 from typing import NamedTuple
 
@@ -39,19 +38,12 @@ def select_target(repository: Repository, at: object, backup: object) -> Restore
     else:
         number = numbers[-1] if backup is None else check_number(backup)
     chain = repository.chain(number)
-    newest_ts = max(each.timestamp for each in _readable(repository) if each.cluster_id == chain[-1].cluster_id)
+    newest_ts = max(each.timestamp for each in repository.intact_manifests() if each.cluster_id == chain[-1].cluster_id)
     return RestoreTarget(chain, timestamp or chain[-1].timestamp, precision, newest_ts)
 
 
-def _readable(repository: Repository) -> Iterator[Manifest]:
-    """Yield the intact manifests, newest first. A damaged backup must not prevent the restore of an earlier one."""
-    for number in reversed(repository.numbers()):
-        with suppress(BackupError):
-            yield repository.manifest(number)
-
-
 def _find_timestamp(repository: Repository, timestamp: int) -> int:
-    for each in _readable(repository):
+    for each in repository.intact_manifests():
         if timestamp == each.timestamp or 0 < each.after < timestamp < each.timestamp:
             return each.number
     raise _not_covered(repository, f"timestamp {timestamp}")
@@ -64,7 +56,7 @@ def _find_time(repository: Repository, at: datetime) -> tuple[int, int, float]:
     except (ValueError, OverflowError):
         time = -1.0
     later: Manifest | None = None
-    for each in _readable(repository):
+    for each in repository.intact_manifests():
         if abs(time - each.time) < 0.0011:  # Listings show whole milliseconds.
             return each.number, each.timestamp, 0.0
         if later is not None and later.base_id == each.id and each.time < time < later.time:

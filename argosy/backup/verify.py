@@ -4,8 +4,9 @@ from collections.abc import Iterator, Sequence
 
 from argosy.backup.jobs import Progress, ignore_progress
 from argosy.backup.manifest import BackupInfo, Manifest, damaged
-from argosy.backup.repository import Repository, StrPath
+from argosy.backup.repository import Repository, Secret
 from argosy.backup.scope import LEASE_RECORDS
+from argosy.backup.storage.base import StrPath
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, is_valid_key
 from argosy.txn.evaluation.export import Version
@@ -13,7 +14,7 @@ from argosy.txn.protocol.errors import BadType
 
 
 def list_backups(source: StrPath) -> list[BackupInfo]:
-    """Return the backups in the directory `source`, oldest first. Only their manifests are read.
+    """Return the backups in `source`, a directory or an S3 URL, oldest first. Only their manifests are read.
 
     Raises `BackupError` if there is none, or if a manifest is damaged.
     """
@@ -21,12 +22,14 @@ def list_backups(source: StrPath) -> list[BackupInfo]:
     return [repository.manifest(number).info() for number in repository.require_numbers()]
 
 
-def verify_backup(source: StrPath, *, backup: int | None = None, progress: Progress | None = None) -> list[BackupInfo]:
-    """Check all backups in the directory `source`, or the one numbered `backup` and those that it depends on.
+def verify_backup(
+    source: StrPath, *, backup: int | None = None, progress: Progress | None = None, passphrase: Secret = None
+) -> list[BackupInfo]:
+    """Check all backups in `source`, or the one numbered `backup` and those that it depends on.
 
     Returns the checked backups, oldest first. Raises `BackupError` for the first damage. No cluster is needed.
     """
-    repository = Repository(source)
+    repository = Repository(source, passphrase)
     numbers = repository.require_numbers()
     manifests: list[Manifest] = []
     for number in reversed(numbers) if backup is None else [check_number(backup)]:

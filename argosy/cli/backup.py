@@ -11,6 +11,7 @@ import click
 
 import argosy
 from argosy.api.backup_methods import TIMESTAMP_GAP
+from argosy.backup.encryption import read_passphrase
 from argosy.backup.manifest import BackupError, BackupInfo, format_time
 from argosy.cli.support import output
 from argosy.cli.support.options import (
@@ -18,6 +19,7 @@ from argosy.cli.support.options import (
     ID_TYPE,
     OPEN_DATA_HELP,
     StrictFloatRange,
+    duration,
     json_option,
     target_options,
 )
@@ -52,6 +54,17 @@ class _BackupGroup(click.Group):
         return super().parse_args(ctx, args)
 
 
+passphrase_option = click.option(
+    "--passphrase-file",
+    "passphrase",
+    type=click.Path(exists=True, dir_okay=False),
+    envvar="ARGOSY_BACKUP_PASSPHRASE_FILE",
+    show_envvar=True,
+    callback=lambda _, __, path: path and read_passphrase(path),
+    help="Encrypt or decrypt with the passphrase in this file.",
+)
+
+
 @contextmanager
 def _one_line_errors() -> Iterator[None]:
     try:
@@ -65,16 +78,16 @@ def backup_command() -> None:
     """Back up a cluster or a data directory, and list or verify backups.
 
     `argosy backup DEST` is short for `argosy backup create DEST`. The first backup in DEST is full, and later ones are
-    incremental.
+    incremental. DEST is a directory, or s3://BUCKET/PREFIX with AWS's environment variables.
 
     \b
       argosy backup /backups/main --connect 10.0.0.1:4480
-      argosy backup /backups/main --data ./data --full
+      argosy backup s3://backups/main --data ./data --full
       argosy backup verify /backups/main
     """
 
 
-@backup_command.command("create", short_help="Write a backup to the directory DEST.")
+@backup_command.command("create", short_help="Write a backup to DEST.")
 @click.argument("destination", metavar="DEST", type=DIRECTORY_TYPE)
 @click.option("--full", is_flag=True, help="Start a new chain, even if DEST has a backup to extend.")
 @click.option(
@@ -85,17 +98,38 @@ def backup_command() -> None:
     help="Keep what the next incremental backup needs for this long, even beyond the retention period.",
 )
 @click.option("--no-throttle", is_flag=True, help="Read at full speed even while other clients are busy.")
+@click.option(
+    "--retain",
+    type=duration,
+    help="Afterwards, remove the chains that are needed only to restore a time longer ago than this, such as 7d.",
+)
+@passphrase_option
 @json_option
 @target_options(OPEN_DATA_HELP)
 def create_command(
-    target: Target, destination: str, full: bool, keep_history: int, no_throttle: bool, as_json: bool
+    target: Target,
+    destination: str,
+    full: bool,
+    keep_history: int,
+    no_throttle: bool,
+    retain: float | None,
+    passphrase: bytes | None,
+    as_json: bool,
 ) -> None:
-    """Write a consistent backup of all keys, SQL tables and settings to the directory DEST.
+    """Write a consistent backup of all keys, SQL tables and settings to DEST.
 
     The database stays in use. The first backup in DEST is full, and each later one holds the changes since the last.
     """
     with _one_line_errors(), target.open_database(collect=False) as db, stage_progress(output.format_size) as progress:
-        info = db.backup(destination, full=full, keep_history=keep_history, throttle=not no_throttle, progress=progress)
+        info = db.backup(
+            destination,
+            full=full,
+            keep_history=keep_history,
+            throttle=not no_throttle,
+            progress=progress,
+            passphrase=passphrase,
+            retain=retain,
+        )
     if as_json:
         output.print_json(_backup_json(info))
     else:
@@ -107,7 +141,7 @@ def create_command(
 @click.argument("source", type=DIRECTORY_TYPE)
 @json_option
 def list_command(source: str, as_json: bool) -> None:
-    """List the backups in the directory SOURCE."""
+    """List the backups in SOURCE."""
     with _one_line_errors():
         backups = argosy.list_backups(source)
     if as_json:
@@ -116,7 +150,7 @@ def list_command(source: str, as_json: bool) -> None:
     rows = [
         (
             each.number,
-            _kind(each),
+            f"{_kind(each)}, encrypted" if each.encrypted else _kind(each),
             format_time(each.time),
             each.timestamp,
             each.rows,
@@ -128,14 +162,15 @@ def list_command(source: str, as_json: bool) -> None:
     output.console().print(output.make_table(output.format_count(len(backups), "backup"), COLUMNS, rows))
 
 
-@backup_command.command("verify", short_help="Check the backups in the directory SOURCE.")
+@backup_command.command("verify", short_help="Check the backups in SOURCE.")
 @click.argument("source", type=DIRECTORY_TYPE)
 @click.option("--backup", metavar="NUMBER", type=ID_TYPE, help="Check only this backup and those that it extends.")
+@passphrase_option
 @json_option
-def verify_command(source: str, backup: int | None, as_json: bool) -> None:
+def verify_command(source: str, backup: int | None, passphrase: bytes | None, as_json: bool) -> None:
     """Check every checksum and row of the backups in SOURCE. The exit status is 1 if one is damaged."""
     with _one_line_errors(), stage_progress(output.format_size) as progress:
-        backups = argosy.verify_backup(source, backup=backup, progress=progress)
+        backups = argosy.verify_backup(source, backup=backup, progress=progress, passphrase=passphrase)
     if as_json:
         output.print_json([_backup_json(each) for each in backups])
     else:
@@ -162,6 +197,7 @@ def _backup_json(info: BackupInfo) -> dict[str, Any]:
         "rows": info.rows,
         "bytes": info.size,
         "cluster_id": info.cluster_id,
+        "encrypted": info.encrypted,
     }
 
 
@@ -190,10 +226,11 @@ def _parse_time(context: click.Context, option: click.Parameter, text: str | Non
     help="Skip this many timestamps after the newest backup.",
 )
 @click.option("--keep-settings", is_flag=True, help="Keep the target's cluster settings instead of the backup's.")
+@passphrase_option
 @json_option
 @target_options("Create this data directory, or restore into the empty node that is running on it.")
 def restore_command(target: Target, source: str, as_json: bool, **options: Any) -> None:
-    """Restore a backup from the directory SOURCE into an empty cluster or a new data directory.
+    """Restore a backup from SOURCE into an empty cluster or a new data directory.
 
     The backup is verified before anything is written, and a target that holds data is refused. After an interruption,
     run the same command again.

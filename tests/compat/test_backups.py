@@ -9,6 +9,7 @@ from tests.argosy.backup.test_expiring_keys import ttls_in_hours
 from tests.compat import dataset8, dataset9
 
 FIXTURE = Path(__file__).with_name("backup1")
+PASSPHRASE = "the passphrase of backup3"
 
 
 def test_format_1_restores(tmp_path):
@@ -30,6 +31,13 @@ def test_format_2_restores(tmp_path):
     with argosy.open(tmp_path) as db:
         assert dict(db.scan()) == {b"kept": b"1", b"day": b"2", b"year": b"3"}
         assert ttls_in_hours(db) == {b"day": 24, b"year": 365 * 24}
+
+
+def test_format_3_restores(tmp_path):
+    argosy.restore(FIXTURE.with_name("backup3"), tmp_path, passphrase=PASSPHRASE)
+    with argosy.open(tmp_path) as db:
+        assert dict(db.scan()) == {b"kept": b"1", b"changed": b"2", b"year": b"3"}
+        assert ttls_in_hours(db) == {b"year": 365 * 24}
 
 
 def test_etcd_keys_postgres_objects_and_long_keys_survive_a_restore(tmp_path):

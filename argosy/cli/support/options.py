@@ -1,5 +1,6 @@
 """Option types and decorators that several commands share."""
 
+import re
 from collections.abc import Callable
 from functools import wraps
 from math import isnan
@@ -31,6 +32,13 @@ class StrictFloatRange(click.FloatRange):
         """Convert the value, and fail if it is NaN or out of range."""
         number = super().convert(value, parameter, context)
         return self.fail("nan is not a number", parameter, context) if isnan(number) else number
+
+
+def duration(value: object) -> float:
+    """Return the seconds of an option such as 90, 90s, 15m, 6h or 7d."""
+    if (match := re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]+)?)([smhd]?)", str(value))) is None:
+        raise click.BadParameter(f"{value!r} is not a duration such as 90s, 15m, 6h or 7d")
+    return float(match[1]) * {"m": 60, "h": 3_600, "d": 86_400}.get(match[2], 1)
 
 
 class OrderedOptionsCommand(click.Command):

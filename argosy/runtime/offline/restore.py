@@ -17,8 +17,8 @@ from typing import Any, Final
 from argosy.api.backup_methods import TIMESTAMP_GAP, ProgressCallback
 from argosy.backup.jobs import ignore_progress, run_job
 from argosy.backup.manifest import BackupError
-from argosy.backup.repository import StrPath, file_errors
 from argosy.backup.restore import Restore, RestoreInfo, RestoreOptions
+from argosy.backup.storage.base import StrPath, file_errors
 from argosy.node.base.files import make_directory, sync_directory
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.storage.disk.data_dir import RESTORE_DIRECTORY
@@ -39,6 +39,7 @@ def restore(
     timestamp_gap: int = TIMESTAMP_GAP,
     keep_settings: bool = False,
     progress: ProgressCallback = None,
+    passphrase: str | bytes | None = None,
 ) -> RestoreInfo:
     """Create the data directory `directory` from a backup in `source`. The options are those of `Database.restore`.
 
@@ -48,7 +49,7 @@ def restore(
     if directory in ("", MEMORY_PATH) or is_address(directory):
         raise BackupError(f"{directory!r} is not a directory; to restore into a cluster, connect to it first")
     root = Path(directory).absolute()
-    options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress)
+    options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase)
     with ExitStack() as resources:
         job = Restore(source, options, resources)
         run_job(job.select(), _without_database)

@@ -1,0 +1,157 @@
+"""The requests to S3-compatible storage. botocore finds the credentials, signs and retries.
+
+Its errors can quote a header, a URL with a password or the output of a credential helper. Each therefore becomes an
+`OSError` with a fixed text and no cause.
+"""
+
+import io
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from itertools import count
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+import boto3
+from botocore import exceptions
+from botocore.config import Config
+
+from argosy.backup.storage.base import RequestFailed
+
+if TYPE_CHECKING:
+    import types_boto3_s3
+    from types_boto3_s3.type_defs import CompletedPartTypeDef
+
+Client: TypeAlias = "types_boto3_s3.S3Client"
+
+PART_BYTES: Final = 8 << 20
+PARTS_PER_DOUBLING: Final = 1_000  # An object has at most 10,000 parts, so the later ones must be larger.
+READ_BYTES: Final = 4 << 20
+LIST_PAGE_KEYS: Final = 1_000
+ATTEMPTS: Final = 5
+CONNECT_SECONDS: Final = 5
+READ_SECONDS: Final = 60
+
+_CREDENTIALS_ADVICE: Final = "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile or role"
+_ADVICE_BY_STATUS: Final = {
+    301: "set AWS_DEFAULT_REGION to the bucket's region",
+    401: _CREDENTIALS_ADVICE,
+    403: f"{_CREDENTIALS_ADVICE}, and its permissions on the bucket",
+    404: "check that the bucket exists",
+}
+_ERROR_BY_STATUS: Final[dict[int, type[OSError]]] = {404: FileNotFoundError, 412: FileExistsError}
+_TRANSFER_ERRORS: Final = (exceptions.HTTPClientError, exceptions.IncompleteReadError)
+
+
+@contextmanager
+def translated_errors() -> Iterator[None]:
+    """Turn botocore's errors into `OSError`. A missing object or a failed condition gets the matching subclass."""
+    try:
+        yield
+    except exceptions.ClientError as error:
+        status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
+        code = re.match("[A-Za-z]{0,60}", error.response.get("Error", {}).get("Code") or "")
+        answer = f"the server answered {status} {code[0] if code else ''}".strip()
+        text = "; ".join(filter(None, (answer, _ADVICE_BY_STATUS.get(status))))
+        raise _ERROR_BY_STATUS.get(status, RequestFailed)(text) from None
+    except exceptions.SSLError:
+        raise RequestFailed(
+            "the server's certificate is not trusted; set AWS_CA_BUNDLE to that of its authority"
+        ) from None
+    except (exceptions.ConnectionError, *_TRANSFER_ERRORS) as error:
+        raise RequestFailed(
+            f"the request failed ({type(error).__name__}); check AWS_ENDPOINT_URL and the network"
+        ) from None
+    except (exceptions.BotoCoreError, ValueError) as error:
+        raise RequestFailed(f"the S3 settings are not usable ({type(error).__name__}); {_CREDENTIALS_ADVICE}") from None
+
+
+def new_client() -> Client:
+    """Return a client that is configured by AWS's environment variables and files."""
+    config = Config(
+        connect_timeout=CONNECT_SECONDS,
+        read_timeout=READ_SECONDS,
+        retries={"mode": "standard", "total_max_attempts": ATTEMPTS},
+        # Backups have their own checksums, and many servers reject the newer ones of S3.
+        request_checksum_calculation="when_required",
+        response_checksum_validation="when_required",
+    )
+    with translated_errors():
+        return boto3.Session().client("s3", config=config)
+
+
+class Download(io.RawIOBase):
+    """An object, read with one request per part. A slow reader thus holds no connection that could time out."""
+
+    def __init__(self, client: Client, bucket: str, key: str, size: int) -> None:
+        self._client, self._bucket, self._key, self._size = client, bucket, key, size
+        self._offset = 0
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: memoryview) -> int:  # type: ignore[override]
+        length = min(len(buffer), self._size - self._offset)
+        with translated_errors():
+            data = self._fetch(length) if length else b""
+        buffer[: len(data)] = data
+        self._offset += len(data)
+        return len(data)
+
+    def _fetch(self, length: int) -> bytes:
+        span = f"bytes={self._offset}-{self._offset + length - 1}"
+        for attempt in count(1):
+            body = self._client.get_object(Bucket=self._bucket, Key=self._key, Range=span)["Body"]
+            try:
+                with body:
+                    data = body.read(length)
+                    body.read(1)  # This checks the length, and frees the connection.
+                    return data
+            except _TRANSFER_ERRORS:  # botocore retries a request only until its headers have arrived.
+                if attempt == ATTEMPTS:
+                    raise
+        raise AssertionError("unreachable")
+
+
+class Upload:
+    """An object that is being written. It appears with `finish`, and a small one needs only that request."""
+
+    def __init__(self, client: Client, bucket: str, key: str) -> None:
+        self._client, self._bucket, self.key = client, bucket, key
+        self._buffer = bytearray()
+        self._parts: list[CompletedPartTypeDef] = []
+        self._id = ""
+
+    def write(self, data: bytes) -> None:
+        """Append to the object."""
+        self._buffer += data
+        if len(self._buffer) >= PART_BYTES << (len(self._parts) // PARTS_PER_DOUBLING):
+            with translated_errors():
+                self._send_part()
+
+    def _send_part(self) -> None:
+        client, number = self._client, len(self._parts) + 1
+        self._id = self._id or client.create_multipart_upload(Bucket=self._bucket, Key=self.key)["UploadId"]
+        body, self._buffer = bytes(self._buffer), bytearray()
+        reply = client.upload_part(Bucket=self._bucket, Key=self.key, UploadId=self._id, PartNumber=number, Body=body)
+        self._parts.append({"PartNumber": number, "ETag": reply["ETag"]})
+
+    def finish(self) -> None:
+        """Send the rest, and complete the object."""
+        with translated_errors():
+            if not self._id:
+                self._client.put_object(Bucket=self._bucket, Key=self.key, Body=bytes(self._buffer))
+                return
+            if self._buffer:
+                self._send_part()
+        with suppress(FileNotFoundError), translated_errors():  # A retry finds no upload if its first attempt worked.
+            self._client.complete_multipart_upload(
+                Bucket=self._bucket, Key=self.key, UploadId=self._id, MultipartUpload={"Parts": self._parts}
+            )
+        self._id = ""
+
+    def discard(self) -> None:
+        """Remove the parts, and the object if it exists."""
+        with translated_errors():
+            if self._id:
+                self._client.abort_multipart_upload(Bucket=self._bucket, Key=self.key, UploadId=self._id)
+            self._client.delete_object(Bucket=self._bucket, Key=self.key)

@@ -1,0 +1,68 @@
+"""Encrypted backups, which reveal no row or user, and refuse every change."""
+
+import shutil
+from hashlib import sha256
+
+import pytest
+from click.testing import CliRunner
+
+import argosy
+from argosy.backup.blocks import zstd
+from argosy.backup.repository import Repository
+from argosy.cli import main
+from argosy.ranges.placement.protocol.access import ADMIN, AccessRules, GetAccessRules, SetAccessRules, User
+from tests.argosy.backup.test_backup import ask
+from tests.compat.test_backups import FIXTURE, PASSPHRASE
+
+
+@pytest.fixture
+def backups(tmp_path):
+    return shutil.copytree(FIXTURE.with_name("backup3"), tmp_path / "backups")
+
+
+def test_a_chain_hides_its_rows_and_users_and_restores_them(tmp_path):
+    (tmp_path / "passphrase").write_text(PASSPHRASE + "\n")
+    with argosy.open(tmp_path / "data") as db:
+        ask(db, SetAccessRules(AccessRules(1, False, (User("treasurer", 1, (ADMIN,), ""),), 1)))
+        db["secret"] = "one"
+        db.backup(tmp_path / "backups", passphrase=PASSPHRASE)
+        db["secret"] = "two"
+        command = f"backup {tmp_path}/backups --data {tmp_path}/data --passphrase-file {tmp_path}/passphrase"
+    assert "incremental" in CliRunner().invoke(main, command).output
+    stored = b"".join(each.read_bytes() for each in tmp_path.glob("backups/*/*"))
+    assert not [each for each in (b"secret", b"treasurer", zstd.compress(b"")[:4]) if each in stored]
+    assert [each.encrypted for each in argosy.list_backups(tmp_path / "backups")] == [True, True]
+    with argosy.open(":memory:") as db:
+        db.restore(tmp_path / "backups", passphrase=PASSPHRASE)
+        assert db["secret"] == b"two"
+        assert [each.name for each in ask(db, GetAccessRules()).users] == ["treasurer"]
+
+
+def test_the_passphrase_must_match(backups):
+    for source, passphrase, problem in (
+        (backups, None, "is encrypted"),
+        (backups, PASSPHRASE + "!", "does not open"),
+        (FIXTURE, PASSPHRASE, "is not encrypted"),
+    ):
+        with pytest.raises(argosy.BackupError, match=problem):
+            argosy.verify_backup(source, passphrase=passphrase)
+    with pytest.raises(argosy.BadInput, match="12 to 4,096 bytes"):
+        argosy.verify_backup(backups, passphrase="short")
+
+
+def test_a_forged_manifest_is_refused(backups):
+    path = backups / "000002" / "manifest"
+    body = path.read_bytes().partition(b"\n")[2].replace(b'"replicas":3', b'"replicas":1')
+    path.write_bytes(b"argosy backup 3 %s\n%s" % (sha256(body).hexdigest().encode(), body))
+    assert Repository(backups).manifest(2).settings["replicas"] == 1
+    with pytest.raises(argosy.BackupError, match="was altered"):
+        argosy.verify_backup(backups, passphrase=PASSPHRASE)
+
+
+def test_a_changed_block_is_refused_before_its_rows_are_used(backups):
+    path = backups / "000001" / "data-1"
+    content = path.read_bytes()
+    path.write_bytes(content[:20] + bytes((content[20] ^ 1,)) + content[21:])
+    repository = Repository(backups, PASSPHRASE)
+    with pytest.raises(argosy.BackupError, match="fails authentication"):
+        next(repository.blocks(repository.manifest(1)))

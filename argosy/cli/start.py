@@ -19,13 +19,14 @@ import trio
 
 from argosy.cli.cores.link import SupervisorLink
 from argosy.cli.cores.supervisor import run_stores
+from argosy.cli.support.backup_schedule import backup_options, backup_schedule
 from argosy.cli.support.event_log import EventLog
 from argosy.cli.support.event_observer import EventObserver
 from argosy.cli.support.memory_option import choose_budget
 from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
 from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, StrictFloatRange
 from argosy.cli.support.variables import VariableOption
-from argosy.gateway.base.config import GatewayConfig
+from argosy.gateway.base.config import BackupSchedule, GatewayConfig
 from argosy.gateway.base.log import node_log
 from argosy.gateway.process.listeners import Listeners, bound_addresses, local_address, open_listeners
 from argosy.gateway.process.protocols import PROTOCOLS
@@ -128,6 +129,7 @@ option = partial(click.option, cls=VariableOption)
     "host in place of a wildcard.",
 )
 @option("--postgres-defaults", is_flag=True, help=POSTGRES_DEFAULTS_HELP)
+@backup_options
 @option("--log-json", is_flag=True, help="Write the log as JSON lines.")
 def start_command(**options: Any) -> None:
     """Run a node until SIGINT or SIGTERM.
@@ -147,6 +149,7 @@ def start_command(**options: Any) -> None:
     node_options = _node_options(**options)
     validate_options(node_options)
     require_cores(node_options)
+    backup_schedule(options)
     _raise_file_limit()
     addresses = {name: options[name] for name in PROTOCOLS}
     with node_log(options["log_json"]) as log, _open_listeners(node_options, addresses) as listeners:
@@ -185,8 +188,9 @@ def run(
         node_log(log_json, 0 if link is None else link.number) as log,
         _open_listeners(options, addresses) if link is None else nullcontext(link.listeners) as listeners,
     ):
+        backups = backup_schedule(arguments) if link is None or link.number == 1 else None
         run_gateway = partial(
-            _run_gateway, options, listeners, addresses, etcd_advertise, log_json, postgres_defaults, link, log
+            _run_gateway, options, listeners, addresses, etcd_advertise, log_json, postgres_defaults, backups, link, log
         )
         return _run_node(options, NodeSettings(memory_scale=memory_scale), seeds, log, run_gateway, link)
 
@@ -246,6 +250,7 @@ def _run_gateway(
     etcd_advertise: str | None,
     log_json: bool,
     postgres_defaults: bool,
+    backups: BackupSchedule | None,
     link: SupervisorLink | None,
     log: Any,
     node: LocalNode,
@@ -255,7 +260,7 @@ def _run_gateway(
         node.store.start_task(_turn_postgres_defaults_on(node, log.warning))
     if addresses["http"] is not None:
         monitoring_of(node.store).start()  # The first scrape then covers the node's whole life.
-    if not listeners:
+    if not listeners and backups is None:
         return nullcontext()
     log.info("starting the gateway", **bound_addresses(listeners))
     etcd = addresses["etcd"] if "etcd" in listeners else None
@@ -277,6 +282,7 @@ def _run_gateway(
         store=0 if link is None else link.number,
         workers=None if link is None else link.workers,
         memory_scale=node.store.settings.memory_scale,
+        backups=backups,
     )
     gateways = Gateways(config, log)
     node.store.gateway_problems, monitoring_of(node.store).gateway_metrics = gateways.problems, gateways.metrics

@@ -8,6 +8,7 @@ the listening sockets and passes them on, so they survive a restart of the gatew
     http/      `--http`: health checks, metrics and the console
     postgres/  `--pg-listen`: PostgreSQL's protocol
     etcd/      `--etcd-listen`: etcd's v3 API
+    backups/   `--backup-to`: scheduled backups, in a third process
     rpc/       a server for gRPC and its JSON form
     access/    password logins, and operations with the rights of a user
     base/      what every protocol gets: the configuration, the connection to the cluster, the handling of

@@ -16,6 +16,7 @@ AIRFLOW = Environment(
 NODE = Environment("node", ("pg@8.23.1", "knex@3.3.0", "sequelize@6.37.8"), installer="npm")
 KUBERNETES = Environment("kubernetes", ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3"), installer="micromamba")
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubeadm")
+SEAWEEDFS = Environment("seaweedfs", ("seaweedfs=4.18",), installer="micromamba")
 
 
 @dataclass(frozen=True)
@@ -43,7 +44,7 @@ INSTALL_HINTS = {
     "unshare": "it is in util-linux, and this check needs Linux",
     "nsenter": "it is in util-linux, and this check needs Linux",
     "ip": "install it with `apt-get install iproute2`",
-    "micromamba": "install it, or put the programs of Kubernetes 1.34 on the PATH",
+    "micromamba": "install it, or put the programs of this check on the PATH",
     "sysbench": "install it with `apt-get install sysbench` or `brew install sysbench`",
 }
 APPLICATIONS = (
@@ -55,6 +56,7 @@ APPLICATIONS = (
     Application("sequelize", "sequelize_locks.js", NODE, ("node", "npm")),
     Application("sysbench", "sysbench_load.py", LIBRARIES, ("sysbench",)),
     Application("dbt", "dbt_build.py", DBT),
+    Application("seaweedfs", "", SEAWEEDFS, ("unshare", "ip"), ("weed",)),
     Application("airflow", "airflow_setup.py", AIRFLOW),
     Application(
         "kubernetes", "", KUBERNETES, ("unshare", "ip"), ("kube-apiserver", "kube-controller-manager", "kubeadm")

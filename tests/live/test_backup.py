@@ -3,11 +3,14 @@
 import threading
 from contextlib import closing, suppress
 from random import Random
+from urllib.request import urlopen
 
 import argosy
 from argosy import dbapi
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.processes import free_ports
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
+from tests.compat.cluster import Cluster
 
 ACCOUNTS = [b"%s/account%d" % (prefix, number) for prefix in (b"a", b"z") for number in range(5)]
 FILLER = [(b"m%03d" % number, bytes(100_000)) for number in range(40)]  # several pages between the accounts
@@ -78,3 +81,29 @@ def test_a_backup_under_transfers_survives_a_killed_node(tmp_path):
             wait_for("a write", lambda: db.run(lambda transaction: transaction.put("m", "") or True))
             assert sum(map(int, db.get_many(ACCOUNTS))) == 100 * len(ACCOUNTS)
             assert not cluster.request(GetClusterStatus()).quarantined
+
+
+def test_a_node_follows_its_schedule_and_reports_it(tmp_path):
+    (port,), destination = free_ports(1), tmp_path / "backups"
+
+    def metric(name):
+        with urlopen(f"http://127.0.0.1:{port}/metrics") as page:
+            lines = page.read().decode().splitlines()
+        return sum(float(line.split()[1]) for line in lines if line.startswith(f"argosy_backup_{name} "))
+
+    destination.mkdir()
+    (destination / "notes.txt").touch()
+    with Cluster(tmp_path) as cluster:
+        cluster.start(1, f"--backup-to={destination}", "--backup-every=1s", f"--http=127.0.0.1:{port}")
+        wait_for("a failure", lambda: metric("failures_total"))
+        assert (metric("timestamp_seconds"), metric("interval_seconds")) == (0, 1)
+        with argosy.connect(cluster.address) as db:
+            db["key"] = "value"
+        (destination / "notes.txt").unlink()
+        reported = wait_for("a backup", lambda: metric("timestamp_seconds"))
+        assert cluster.stop(1) == [0]
+    assert reported in [int(each.time.timestamp()) for each in argosy.list_backups(destination)]
+    assert "use a new or empty directory" in (tmp_path / "1.log").read_text()
+    argosy.restore(destination, tmp_path / "restored")
+    with argosy.open(tmp_path / "restored") as db:
+        assert db["key"] == b"value"

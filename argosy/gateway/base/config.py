@@ -2,8 +2,19 @@
 
 import json
 from dataclasses import asdict, dataclass
+from typing import NamedTuple
 
 from argosy.gateway.base.workers import WorkerSlot
+
+
+class BackupSchedule(NamedTuple):
+    """The options `--backup-*` of `argosy start`. The times are in seconds."""
+
+    destination: str
+    interval: float
+    full_interval: float
+    retain: float
+    passphrase_file: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +43,7 @@ class GatewayConfig:
     store: int = 0
     workers: WorkerSlot | None = None
     memory_scale: float = 1.0  # See argosy/runtime/memory/budget.py.
+    backups: BackupSchedule | None = None
 
     @property
     def protocols(self) -> str:
@@ -46,4 +58,5 @@ class GatewayConfig:
     def from_json(cls, text: str) -> "GatewayConfig":
         """Decode the result of `to_json`."""
         fields = json.loads(text)
+        fields["backups"] = fields["backups"] and BackupSchedule(*fields["backups"])
         return cls(**fields | {"workers": fields["workers"] and WorkerSlot(*fields["workers"])})

@@ -32,6 +32,12 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} gateway processes do not respond, or keep stopping."}
+      - alert: ArgosyBackupTooOld
+        expr: >-
+          time() - max by (job) (argosy_backup_timestamp_seconds) > 2 * max by (job) (argosy_backup_interval_seconds)
+        for: 30m
+        labels: {severity: warning}
+        annotations: {summary: "The newest complete backup is older than two intervals of the schedule."}
       - alert: ArgosyManyAborts
         expr: >-
           sum by (job) (rate(argosy_aborts_total[5m]))

@@ -52,6 +52,7 @@ COUNTERS: Final = {
     "leases_revoked": "TTL leases that were revoked on this node.",
     "gateway_restarts": "Gateway processes of this node that have exited or were killed.",
     "gateway_hangs": "Gateway processes that this node has killed because they were hung.",
+    "backup_failures": "Attempts of this node to check or take a scheduled backup that have failed.",
 }
 GAUGES: Final = {
     "replicas": "Replicas on this node, including that of the placement driver.",
@@ -65,6 +66,8 @@ GAUGES: Final = {
     "watch_buffer_bytes": "Recent versions that this node keeps in memory for watches.",
     "leases": "TTL leases in the ranges that this node leads.",
     "gateways_failing": "Gateways of this node that do not respond, are being restarted, or keep stopping.",
+    "backup_timestamp_seconds": "Unix time of the newest complete backup that this node has seen at --backup-to, or 0.",
+    "backup_interval_seconds": "The time between scheduled backups.",
 }
 
 

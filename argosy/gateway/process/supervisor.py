@@ -1,6 +1,7 @@
 """The supervision of child processes, such as a node's gateways. A thread watches each, outside any event loop."""
 
 import os
+import re
 import socket
 import subprocess
 import threading
@@ -11,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from argosy.gateway.base.config import GatewayConfig
+from argosy.gateway.base.config import BackupSchedule, GatewayConfig
 from argosy.gateway.base.log import Log
 from argosy.gateway.base.workers import ABSENT
 from argosy.gateway.process.protocols import PROTOCOLS
@@ -20,6 +21,7 @@ from argosy.node.base.child_process import private_descriptor, start_child, stop
 from argosy.node.base.clock import Clock
 
 CHILD_MODULE: Final = "argosy.gateway.process.child"
+BACKUP_MODULE: Final = "argosy.gateway.backups.child"
 _RECEIVE_BYTES: Final = 4096
 
 
@@ -34,6 +36,8 @@ class Gateways:
             _GatewaySupervisor(replace(config, listeners=each, workers=config.workers if "pg" in each else None), log)
             for each in by_process.values()
         ]
+        self._backups = None if config.backups is None else _BackupSupervisor(config, config.backups, log)
+        self._supervisors += [] if self._backups is None else [self._backups]
 
     @contextmanager
     def running(self) -> Iterator[None]:
@@ -60,7 +64,7 @@ class Gateways:
             "gateway_restarts": sum(each.watchdog.exits for each in self._supervisors),
             "gateway_hangs": sum(each.watchdog.hangs for each in self._supervisors),
             "gateways_failing": len(self.problems()),
-        }
+        } | ({} if self._backups is None else self._backups.metrics)
 
 
 class ProcessSupervisor(ABC):
@@ -142,6 +146,8 @@ class ProcessSupervisor(ABC):
 class _GatewaySupervisor(ProcessSupervisor):
     """The supervisor of one gateway."""
 
+    module = CHILD_MODULE
+
     def __init__(self, config: GatewayConfig, log: Log) -> None:
         super().__init__("gateway", log.bind(protocols=config.protocols))
         self._config = config
@@ -149,17 +155,36 @@ class _GatewaySupervisor(ProcessSupervisor):
     def problem(self) -> str:
         """Return what is wrong with the gateway as a sentence, or an empty string."""
         problem = self.watchdog.problem(self._clock.now())
-        options = " and ".join(PROTOCOLS[name].option for name in self._config.listeners)
+        options = " and ".join(PROTOCOLS[name].option for name in self._config.listeners) or "--backup-to"
         return problem and f"the gateway for {options} on node {self._config.node} {problem}"
 
     def _start(self, heartbeats: int) -> subprocess.Popen[bytes]:
         config = self._config
         descriptors = [*config.listeners.values(), heartbeats, *(config.workers.descriptors if config.workers else ())]
-        return start_child(CHILD_MODULE, [config.to_json(), str(heartbeats)], descriptors)
+        return start_child(self.module, [config.to_json(), str(heartbeats)], descriptors)
 
     def _on_exit(self, why: str) -> None:
         if self._config.workers is not None:
             self._config.workers.publish(ABSENT)
+
+
+class _BackupSupervisor(_GatewaySupervisor):
+    """The supervisor of the process that takes scheduled backups, whose heartbeats carry its metrics."""
+
+    module = BACKUP_MODULE
+
+    def __init__(self, config: GatewayConfig, schedule: BackupSchedule, log: Log) -> None:
+        super().__init__(replace(config, listeners={}, workers=None), log)
+        self.metrics = {
+            "backup_interval_seconds": schedule.interval,
+            "backup_timestamp_seconds": 0.0,
+            "backup_failures": 0.0,
+        }
+
+    def _on_heartbeat(self, data: bytes) -> None:
+        super()._on_heartbeat(data)
+        for time, failures in re.findall(rb"<(\d+) (\d+)>", data)[-1:]:
+            self.metrics.update(backup_timestamp_seconds=float(time), backup_failures=float(failures))
 
 
 def cpu_usage(pid: int) -> CpuUsage | None:

@@ -14,6 +14,9 @@ tests:
       - {series: 'argosy_cluster_inconsistent_ranges{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_cluster_broken_links{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_cluster_failing_gateways{job="argosy", instance="a"}', values: 0x40}
+      - {series: 'argosy_backup_timestamp_seconds{job="argosy", instance="a"}', values: 0x40}
+      - {series: 'argosy_backup_timestamp_seconds{job="argosy", instance="b"}', values: 0+60x40}
+      - {series: 'argosy_backup_interval_seconds{job="argosy", instance="a"}', values: 120x40}
       - {series: 'argosy_aborts_total{job="argosy", instance="a", cause="read_conflict"}', values: 0+60x40}
       - {series: 'argosy_requests_total{job="argosy", instance="a", kind="commit", outcome="ok"}', values: 0+600x40}
       - {series: 'argosy_gc_failed_passes_total{job="argosy", instance="a"}', values: 0+1x40}
@@ -50,6 +53,8 @@ tests:
       - {series: 'argosy_cluster_inconsistent_ranges{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_cluster_broken_links{job="argosy", instance="a"}', values: 1x40}
       - {series: 'argosy_cluster_failing_gateways{job="argosy", instance="a"}', values: 1x40}
+      - {series: 'argosy_backup_timestamp_seconds{job="argosy", instance="a"}', values: 0x40}
+      - {series: 'argosy_backup_interval_seconds{job="argosy", instance="a"}', values: 120x40}
       - {series: 'argosy_aborts_total{job="argosy", instance="a", cause="read_conflict"}', values: 0+300x40}
       - {series: 'argosy_requests_total{job="argosy", instance="a", kind="commit", outcome="ok"}', values: 0+600x40}
       - {series: 'argosy_gc_failed_passes_total{job="argosy", instance="a"}', values: 0+1x40}
@@ -63,6 +68,7 @@ tests:
           - {labels: '{alertname="ArgosyCorruptReplicas"}', value: 1}
           - {labels: '{alertname="ArgosyBrokenLink"}', value: 1}
           - {labels: '{alertname="ArgosyGatewayFailing"}', value: 1}
+          - {labels: '{alertname="ArgosyBackupTooOld"}', value: 1}
           - {labels: '{alertname="ArgosyManyAborts"}', value: 1}
           - {labels: '{alertname="ArgosyGarbageCollectionFailing"}', value: 1}
 

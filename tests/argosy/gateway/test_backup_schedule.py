@@ -1,0 +1,81 @@
+"""The schedule of backups and their retention, on a clock of the test."""
+
+import shutil
+from unittest.mock import Mock
+
+import pytest
+
+import argosy
+from argosy.backup import create
+from argosy.gateway.backups.scheduler import RETRY_SECONDS, Scheduler
+from argosy.gateway.base.config import BackupSchedule
+
+HOUR = 3_600.0
+
+
+class Site:
+    """A database with hourly backups, a new chain every three hours, and four hours of retention."""
+
+    def __init__(self, db, path):
+        self.db, self.path, self.log, self.now = db, path, Mock(), 1e9
+
+    def scheduler(self):
+        return Scheduler(BackupSchedule(str(self.path), HOUR, 3 * HOUR, 4 * HOUR, None), self.log, lambda: self.now)
+
+    def backups(self):
+        return [(each.number, each.base is None) for each in argosy.list_backups(self.path)]
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    with argosy.open(":memory:") as db:
+        site = Site(db, tmp_path / "backups")
+        monkeypatch.setattr(create, "wall_time", lambda: site.now)
+        yield site
+
+
+def test_one_node_takes_each_backup_and_old_chains_expire_whole(site):
+    nodes, oldest = [site.scheduler(), site.scheduler()], []
+    for _ in range(11):
+        assert [each.step(site.db) for each in nodes] == [HOUR, HOUR]
+        assert [each.last_time for each in nodes] == [site.now, site.now]
+        oldest.append(site.backups()[0][0])
+        site.now += HOUR
+        nodes.reverse()
+    assert oldest == [1] * 7 + [4] * 3 + [7]
+    assert site.backups() == [(7, True), (8, False), (9, False), (10, True), (11, False)]
+
+
+def test_a_chain_with_a_missing_file_is_replaced(site):
+    site.scheduler().step(site.db)
+    (site.path / "000001" / "data-1").unlink()
+    site.scheduler().step(site.db)
+    assert site.backups() == [(1, True), (2, True)]
+
+
+def test_the_backups_of_another_cluster_are_neither_buried_nor_removed(site):
+    with argosy.open(":memory:") as lost:
+        lost.backup(site.path)
+    site.now += 100 * HOUR
+    node = site.scheduler()
+    assert [node.step(site.db), node.step(site.db)] == [RETRY_SECONDS, 2 * RETRY_SECONDS]
+    assert (node.failures, node.last_time, site.backups()) == (2, 0, [(1, True)])
+    assert "is of cluster" in site.log.error.call_args.kwargs["why"]
+    site.db.backup(site.path, full=True)
+    site.db.backup(site.path, full=True, retain=0)
+    assert site.backups() == [(1, True), (3, True)]
+    assert node.step(site.db) == HOUR
+
+
+def test_a_cluster_with_a_schedule_can_still_be_restored_into(site, tmp_path):
+    with argosy.open(":memory:") as lost:
+        lost["key"] = "value"
+        lost.backup(tmp_path / "old")
+    site.scheduler().step(site.db)
+    site.db.restore(tmp_path / "old")
+    shutil.rmtree(tmp_path / "old")
+    site.now += HOUR
+    site.scheduler().step(site.db)
+    with argosy.open(":memory:") as db:
+        db.restore(site.path)
+        assert db["key"] == b"value"

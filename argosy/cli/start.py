@@ -158,7 +158,7 @@ def start_command(**options: Any) -> None:
 
 def _memory_scale(options: dict[str, Any], log: Any) -> float:
     """Return the scale of the memory budget. Raises `BadParameter` if --memory is invalid or too small."""
-    protocols = [name for name in PROTOCOLS if options[name] is not None]
+    protocols = [name for name in PROTOCOLS if options[name] is not None] + ["backups"] * bool(options["backup_to"])
     budget = choose_budget(options["memory"], options["cores"], protocols, log.warning)
     if budget is None:
         return 1.0

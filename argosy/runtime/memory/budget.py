@@ -24,6 +24,7 @@ class _Part(NamedTuple):
 _STORE: Final = _Part(256, 4096)  # the node's own process, its writer, and the process that exports snapshots
 _PART_BY_PROTOCOL: Final = {"pg": _Part(208, 2048), "etcd": _Part(64, 768)}
 _MAIN_GATEWAY: Final = _Part(48, 48)  # the process that serves HTTP and etcd's API
+_BACKUPS: Final = _Part(160, 160)  # the process of --backup-to, while it takes a backup
 _SUPERVISOR: Final = _Part(32, 32)
 
 
@@ -41,6 +42,7 @@ def divide_budget(total: int, cores: int, protocols: Collection[str]) -> MemoryB
     parts += [_PART_BY_PROTOCOL["pg"]] * cores * ("pg" in protocols)
     parts += [_PART_BY_PROTOCOL["etcd"]] * ("etcd" in protocols)
     parts += [_MAIN_GATEWAY] * ("etcd" in protocols or "http" in protocols)
+    parts += [_BACKUPS] * ("backups" in protocols)
     parts += [_SUPERVISOR] * (cores > 1)
     least, most = (MIB * sum(column) for column in zip(*parts, strict=True))
     fraction = min(max(total - least, 0) / (most - least), 1.0)

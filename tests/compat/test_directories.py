@@ -36,7 +36,7 @@ def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
 
 
 @every_format
-@every_ending
+@pytest.mark.parametrize("ending", [pytest.param("stopped", marks=pytest.mark.long), "killed"])
 def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
     with Cluster(archives.extract(version, f"cluster-{ending}", tmp_path)) as cluster:
         for node in NODES:

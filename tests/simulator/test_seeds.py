@@ -1,6 +1,6 @@
 """Fixed seeds of the whole cluster under faults. A failure prints its replay command.
 
-`make test` runs the first two seeds of a workload, and `make test-long` the others. For more, run `make soak`
+`make test` runs the first seed of a workload, and `make test-long` the others. For more, run `make soak`
 or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
@@ -32,7 +32,6 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-locks": 1,
     "sql-rows": 1,
 }
-SEEDS_PER_TEST = 2
 # The soak also runs the other workloads without leases.
 WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "registers", "sets", "sql")
 
@@ -50,19 +49,18 @@ def run(config, record_totals):
 
 
 @pytest.mark.parametrize(
-    ("workload", "first"),
+    ("workload", "seed"),
     [
-        pytest.param(each, first, marks=[pytest.mark.long] if first else [])
+        pytest.param(each, seed, marks=[pytest.mark.long] if seed else [])
         for each in sorted(WORKLOADS)
-        for first in range(0, SEEDS_OF.get(each, SEEDS), SEEDS_PER_TEST)
+        for seed in range(SEEDS_OF.get(each, SEEDS))
     ],
 )
-def test_guarantees_hold_under_faults(workload, first, record_totals):
-    for seed in range(first, min(first + SEEDS_PER_TEST, SEEDS_OF.get(workload, SEEDS))):
-        probes = PROBES if seed == 0 else ()  # Exercise the probes, which the soak enables in every run.
-        with measure_coverage(probes) as reached:
-            run(RunConfig(seed, workload), record_totals)
-        assert reached or not probes
+def test_guarantees_hold_under_faults(workload, seed, record_totals):
+    probes = PROBES if seed == 0 else ()  # Exercise the probes, which the soak enables in every run.
+    with measure_coverage(probes) as reached:
+        run(RunConfig(seed, workload), record_totals)
+    assert reached or not probes
 
 
 @pytest.mark.long

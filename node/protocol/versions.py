@@ -14,7 +14,7 @@ from argosy.node.protocol.messages import Busy, Refused
 from argosy.node.protocol.tags import Tag
 
 FIRST_VERSION: Final = 1
-OPERATIONS_VERSION: Final = 7  # the cluster version that has session lists, leader preferences and backup schedules
+OPERATIONS_VERSION: Final = 7  # the cluster version that has session lists and leader preferences
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments

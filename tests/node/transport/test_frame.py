@@ -177,10 +177,19 @@ def test_arbitrary_bytes_decode_or_raise_malformed(parts: list[bytes]) -> None:
     assert len(decoder._buffer) <= sum(map(len, parts))
 
 
-@given(st.binary(max_size=60), st.sampled_from(list(FrameKind)))
+@given(st.binary(max_size=60), st.sampled_from([each for each in FrameKind if each is not FrameKind.FRAGMENT]))
 def test_arbitrary_body_with_valid_header_decodes_or_raises_malformed(body: bytes, kind: FrameKind) -> None:
     try:
         ((decoded, _),) = FrameDecoder().feed(frame(body, kind))
     except Malformed:
         return
     assert decoded == kind
+
+
+@given(st.binary(max_size=60))
+def test_arbitrary_fragment_gives_at_most_one_message_or_raises_malformed(body: bytes) -> None:
+    try:
+        frames = FrameDecoder().feed(frame(body, FrameKind.FRAGMENT))
+    except Malformed:
+        return
+    assert [kind for kind, _ in frames] == ([body[0]] if body[0] else [])

@@ -70,6 +70,7 @@ STATUS_CHECK_SECONDS = 1.5  # the part of the timeout reserved for looking up th
 LOST_COORDINATOR_SECONDS = 0.5
 LARGE_COMMIT_EXTRA_SECONDS = 10.0  # added to the timeout of a commit that is sent in several chunks
 CHUNK_EXTRA_SECONDS = 0.5  # added again for each chunk
+WRITE_EXTRA_SECONDS = 0.0005  # and for each write, because small rows cost far more than their bytes suggest
 REFRESH_ROWS_PER_SECOND = 100_000  # the lowest rate assumed for the refresh of scanned rows (rule C5)
 AVOID_COORDINATOR_SECONDS = 60.0  # how long a coordinator is avoided after it was unresponsive or too slow
 ITEM_OVERHEAD_BYTES = 16  # the encoding overhead of each key
@@ -441,7 +442,8 @@ ChunkData = tuple[tuple[bytes, ...], tuple[Span, ...], tuple[KeyWrite, ...]]
 
 def _extra_commit_seconds(commit_set: CommitSet, chunk_count: int) -> float:
     """Return how much longer than an ordinary operation a two-phase commit may take because of its size."""
-    seconds = LARGE_COMMIT_EXTRA_SECONDS + CHUNK_EXTRA_SECONDS * chunk_count if chunk_count > 1 else 0.0
+    seconds = CHUNK_EXTRA_SECONDS * chunk_count + WRITE_EXTRA_SECONDS * len(commit_set.writes)
+    seconds = LARGE_COMMIT_EXTRA_SECONDS + seconds if chunk_count > 1 else 0.0
     return min(seconds + commit_set.refresh_seconds, COMMIT_SECONDS_MAX - OPERATION_TIMEOUT_SECONDS)
 
 

@@ -424,6 +424,14 @@ def test_large_commit_is_sent_in_chunks(monkeypatch):
     assert 10.0 < request.timeout < COMMIT_SECONDS_MAX, "a large commit gets a longer timeout"
 
 
+def test_timeout_of_a_commit_grows_with_its_number_of_writes():
+    harness = RouterHarness(
+        lambda send: {CommitChunk: Done(), CommitRequest: Committed(COMMIT_TS)}.get(type(send.message))
+    )
+    assert run_commit(harness, commit_set(*(b"\x10%040d" % number for number in range(60_000)))) == COMMIT_TS
+    assert 45.0 < harness.messages()[-1].timeout < COMMIT_SECONDS_MAX
+
+
 def test_timeout_of_the_largest_commit_is_within_the_protocol_limit():
     longest = (
         OPERATION_TIMEOUT_SECONDS

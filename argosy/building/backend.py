@@ -17,6 +17,7 @@ from setuptools import build_meta
 from setuptools.build_meta import *  # noqa: F403 - re-exports the other build hooks
 
 MODULE_LIST = Path(__file__).with_name("compiled_modules.txt")
+TYPED_EXTRAS = ("compile", "sql", "etcd", "postgres")  # The compiled modules reach these libraries.
 MYPYC_OPTIONS = ("--no-warn-unused-ignores",)
 # All modules become one C file of about a million lines. Link-time optimization divides it among the cores. Warnings
 # are off, because GCC takes minutes to check a file of that size.
@@ -38,7 +39,9 @@ def get_requires_for_build_wheel(config_settings: dict[str, Any] | None = None) 
     requirements = list(build_meta.get_requires_for_build_wheel(config_settings))
     if _compile_requested(config_settings):
         project = tomllib.loads(Path("pyproject.toml").read_text("utf-8"))["project"]
-        requirements += project["dependencies"] + project["optional-dependencies"]["compile"]
+        extras = project["optional-dependencies"]
+        requirements += project["dependencies"] + [each for each in extras["check"] if each.startswith("types-")]
+        requirements += [each for name in TYPED_EXTRAS for each in extras[name] if not each.startswith("argosy[")]
     return requirements
 
 

@@ -104,7 +104,9 @@ def check_metrics(cluster):
     wait_for("one report of the cluster", lambda: cluster.total("cluster_nodes") == 3)
     names = {key[0] for slot in cluster.ports for key in cluster.metrics(slot) if key[0].startswith("argosy_")}
     assert set(re.findall(r"argosy_\w+", ALERT_RULES.read_text())) - names == {
-        "argosy_certificate_expiry_timestamp_seconds"
+        "argosy_certificate_expiry_timestamp_seconds",
+        "argosy_backup_interval_seconds",  # This and the next need --backup-to.
+        "argosy_backup_timestamp_seconds",
     }
     assert not [name for name in names if f"`{re.sub('^argosy_|_(bucket|sum|count)$', '', name)}" not in GUIDE]
 

@@ -19,5 +19,5 @@ def test_guarantees_hold_under_faults(seed, monkeypatch):
         return JoinCluster(token, address, labels(int(token.rstrip(b"\0"))), versions)
 
     monkeypatch.setattr(membership, "JoinCluster", join)
-    monkeypatch.setattr(simulation, "NodeIdentity", lambda *fields: NodeIdentity(*fields, labels(fields[1])))
+    monkeypatch.setattr(simulation, "NodeIdentity", lambda *fields: NodeIdentity(*fields[:4], labels(fields[1])))
     simulation.Simulation(seed, "bank", 20.0, 6).run()

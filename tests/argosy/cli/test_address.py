@@ -13,7 +13,7 @@ import argosy
 from argosy.cli import main
 from tests.argosy.runtime.test_remote import address_of
 
-NOT_CLIENTS = {"start", "dev", "recover", "cert", "bench", "demo", "compact", "backup list", "backup verify"}
+NOT_CLIENTS = {"init", "start", "dev", "recover", "cert", "bench", "demo", "compact", "backup list", "backup verify"}
 
 
 def client_commands(group, words=()):

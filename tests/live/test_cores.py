@@ -138,6 +138,7 @@ def check_stopped_directory(data, tmp_path):
     assert "; node 2: " in cli("recover", "collect", "--data", data, "--output", tmp_path / "collected")
 
 
+@pytest.mark.long
 def test_directory_grows_to_two_cores_and_shrinks_again(machine, tmp_path):
     one, (pg_port, http_port) = machine(), free_ports(2)
     with argosy.open(one.data) as db:

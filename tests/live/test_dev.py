@@ -72,6 +72,7 @@ def is_alive(pid):
     return False
 
 
+@pytest.mark.long
 def test_cluster_survives_a_dead_node_and_keeps_its_data_across_a_restart(start, tmp_path):
     first = start("--data", tmp_path / "data")
     addresses, pids = first.ready()

@@ -113,6 +113,7 @@ def check_lost_node_is_isolated(cluster: ProcessCluster) -> None:
         assert dict(db.scan()) == {**ROWS, b"new": b"1"}
 
 
+@pytest.mark.long
 def test_two_survivors_of_five_recover_with_one_plan(tmp_path):
     with ProcessCluster(str(tmp_path)) as cluster:
         cluster.start(5, ClusterSettings(replicas=5))

@@ -5,6 +5,8 @@ The workload is not in `WORKLOADS`, where a new name would change the seeds that
 
 from collections import Counter
 
+import pytest
+
 from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
@@ -63,6 +65,7 @@ class CountWorkload(Workload):
             raise Violation(f"counted {count} keys in [{start}, {end}), but a scan returned {rows}")
 
 
+@pytest.mark.long
 def test_counts_agree_with_scans_under_faults(monkeypatch):
     monkeypatch.setattr(read_evaluation, "SCAN_ROWS_MAX", 5)
     monkeypatch.setattr(count_module, "COUNT_EXCLUDED_KEYS_MAX", 3)

@@ -40,7 +40,7 @@ M = TypeVar("M", bound=Message)
 
 
 class Listing(NamedTuple, Generic[T]):
-    """What the gateways have reported, and the nodes whose part is missing."""
+    """The gateways' replies, and the nodes whose replies are missing."""
 
     found: T
     silent: tuple[int, ...]

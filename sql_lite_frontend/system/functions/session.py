@@ -132,7 +132,7 @@ FUNCTIONS: dict[str, Callable[..., Value]] = {
     "current_schemas": _schemas,
     "pg_backend_pid": lambda context: context.backend.process_id,
     "pg_blocking_pids": _blocking_pids,
-    "pg_stat_clear_snapshot": _constant(""),  # Each statement lists the sessions anew.
+    "pg_stat_clear_snapshot": _constant(""),  # Each statement lists the sessions again.
     "pg_postmaster_start_time": _start_time,
     **{
         f"inet_{name}": partial(_address, position)

@@ -1,4 +1,4 @@
-"""What users see of each other's sessions and statements, and whose sessions they can stop."""
+"""Access control for listing and stopping sessions, and for the statistics of statements."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""What a gateway knows of its sessions and their statements. None of it does I/O.
+"""The state of a gateway's sessions, and the statistics of their statements. These modules do no I/O.
 
 - `tracker`: the present state of one session, and the measurement of its statements.
 - `monitor`: the counters, statistics and log that all sessions of a gateway share.

@@ -24,6 +24,7 @@ collide with keys of the key-value API.
     0, 30, name                                the id of a created database
     0, 31, name                                the name of a dropped database
     0, 32, database id, 0, …                   the catalog of a created database (databases.py)
+    0, 40, name                                the descriptor of a schema (namespaces.py)
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
 leading columns form one span.
@@ -202,6 +203,14 @@ def enum_key(name: str) -> bytes:
 def extension_key(name: str) -> bytes:
     """Return the key that records an extension."""
     return EXTENSIONS_PREFIX + encode_value(name)
+
+
+NAMESPACES_PREFIX = index_prefix(CATALOG_TABLE_ID, 40)
+
+
+def namespace_key(name: str) -> bytes:
+    """Return the key of a schema's descriptor."""
+    return NAMESPACES_PREFIX + encode_value(name)
 
 
 COUNTERS_PREFIX = index_prefix(CATALOG_TABLE_ID, 10)

@@ -168,3 +168,13 @@ def drop_enums(context: SchemaContext, statement: DropEnum) -> Coro[None]:
                 yield from drop_column(context, (yield from context.current(table)), drop)
         context.transaction.delete(enum_key(name))
         bump_catalog_version(context.transaction, context.rng)
+
+
+def drop_enum(context: SchemaContext, name: str) -> Coro[None]:
+    """Drop the type with this stored name, with CASCADE."""
+    return drop_enums(context, DropEnum((name,), False, True))
+
+
+def move_enum(context: SchemaContext, old: str, new: str) -> Coro[None]:
+    """Give a type another stored name."""
+    return alter_enum(context, AlterEnum(old, new_name=new))

@@ -18,5 +18,5 @@ PostgresCommand = (
     pg.DeclareCursor | pg.Fetch | pg.CloseCursor | pg.Prepare | pg.Execute | pg.Deallocate | pg.Discard | pg.Copy
     | pg.CreateDatabase | pg.AlterDatabase | pg.DropDatabase | pg.NoEffect | pg.Refused | pg.Unparsed | Block
 )  # fmt: skip
-Statement = Planned | Definition | Control | Inspection | PostgresCommand
+Statement = Planned | Definition | Control | Inspection | pg.Notify | pg.Listen | PostgresCommand
 Tagged = tuple[Statement, str]  # a statement and its command tag in PostgreSQL's protocol

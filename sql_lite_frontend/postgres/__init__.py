@@ -12,6 +12,7 @@ copying.py               COPY FROM STDIN and COPY TO STDOUT
 state.py                 settings that roll back with their transaction, and notices
 connection_functions.py  the SQL functions that use settings or advisory locks, or sleep
 advisory.py              advisory locks
+listening.py             the channels of LISTEN, and the watch that brings their notifications
 signals.py               the functions that cancel or end other sessions, or reset statistics
 errors.py                PostgreSQL's wording and codes of errors
 settings/                the table of settings, and the text formats that they select

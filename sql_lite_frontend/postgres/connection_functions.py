@@ -74,6 +74,8 @@ class PostgresCalls:
                 return self._session.set_config(setting or "", value, bool(local), state)
             case "current_setting", (setting, *missing_ok):
                 return self._session.current_setting(setting, any(missing_ok), state)
+            case "pg_listening_channels", ():
+                return [(each,) for each in self._session.listener.channels]
             case "pg_sleep" | "pg_sleep_for", (time,):
                 self._owed += max(0.0, time.total_seconds() if isinstance(time, timedelta) else time)
                 return VOID

@@ -1,6 +1,6 @@
 """The SQL engine of PostgreSQL connections."""
 
-from functools import partial
+from functools import cached_property, partial
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
@@ -9,6 +9,7 @@ from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.executor.spill.workspace import RunElsewhere as RunElsewhere
 from argosy.sql.parser.pg_query.script import PostgresStatement, parse_script
+from argosy.sql.postgres.listening import Feed
 from argosy.sql.postgres.templates import Templates
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.catalog import SchemaCache
@@ -35,6 +36,11 @@ class PostgresEngine(SqlEngine):
             self.database.keyspace, self.schemas = keyspace_of(database_id), SchemaCache(can_be_dropped=True)
         self._scripts = StatementCache()
         self.templates = Templates()
+
+    @cached_property
+    def feed(self) -> Feed:
+        """The notifications for the sessions that listen."""
+        return Feed(self.database)
 
     def parse_script(self, text: str) -> list[PostgresStatement]:
         """Parse any number of statements, or return them from the cache. Raises SqlError."""

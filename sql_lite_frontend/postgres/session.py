@@ -41,6 +41,7 @@ class PostgresSession:
 
     1. After every error that it reports, and after closing a coroutine, the caller calls `fail`.
     2. The caller sends and clears `notices`, and runs the timers of `statement_timeout` and `idle_timeout`.
+       Outside a transaction, it also sends the backlog of `listener`.
     3. A statement that is its whole transaction is retried here. For a longer transaction whose results are all still
        unsent, the caller repeats the messages since `mark` if `retry` says so.
     """
@@ -73,6 +74,7 @@ class PostgresSession:
         self._transactions = Transactions(engine, state)
         self._commands = Commands(engine, self._transactions, state, self._objects)
         self.notices, self.locker, self.usage = state.notices, state.locker, self._transactions.usage
+        self.listener = state.listener
         self._tree_memory = HeldMemory(engine.workspace.pool, maxsize, "a syntax tree", None)
         self._start: Start | None = None
         self._drawn = state.drawn_values()
@@ -221,7 +223,8 @@ class PostgresSession:
         transactions = self._transactions
         if transactions.explicit:
             return transactions.has_unwanted_locks
-        return transactions.state is not None or bool(self._objects.portals.by_name) or transactions.needs_clean_up
+        has_work = transactions.state is not None or bool(self._objects.portals.by_name) or transactions.needs_clean_up
+        return has_work or self.listener.own_message is not None
 
     def sync(self) -> Coro[None]:
         """Commit the implicit transaction, if there is one, and close its portals."""
@@ -235,6 +238,8 @@ class PostgresSession:
             yield from self._for_client(self._commands.commit())
         if transactions.needs_clean_up:
             yield from transactions.clean_up()
+        if self.listener.own_message is not None:
+            yield from self.listener.wait_for_own_message()
 
     def fail(self) -> None:
         """Enter the state that follows an error: end an implicit transaction, or let an explicit one fail."""
@@ -246,6 +251,7 @@ class PostgresSession:
     def close(self) -> Coro[None]:
         """Roll back, and give up all that the session holds in the cluster."""
         self._transactions.rollback()
+        self.listener.unlisten_all()
         yield from self._state.locks.unlock_all()
         yield from self._transactions.clean_up()
 

@@ -1,4 +1,4 @@
-"""The state of a PostgreSQL session that statements can reach: settings, notices and advisory locks."""
+"""The state of a PostgreSQL session that statements can reach: settings, notices, advisory locks and channels."""
 
 from collections.abc import Mapping
 from datetime import tzinfo
@@ -8,7 +8,9 @@ from argosy.sql.base.settings import default_value
 from argosy.sql.executor.transaction_state import SessionState, TransactionState
 from argosy.sql.postgres.advisory import AdvisoryLocks
 from argosy.sql.postgres.connection_functions import PostgresCalls
+from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import Notice
+from argosy.sql.postgres.listening import Listener
 from argosy.sql.postgres.settings.definitions import (
     ADMIN_ONLY,
     DEFAULTS,
@@ -23,7 +25,6 @@ from argosy.sql.postgres.settings.definitions import (
     zone_of,
 )
 from argosy.sql.postgres.settings.formats import TextStyle
-from argosy.sql.session.resources import EngineResources
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.txn.client.locks.locker import Locker
 
@@ -46,7 +47,7 @@ class PostgresState(SessionState):
 
     def __init__(
         self,
-        engine: EngineResources,
+        engine: PostgresEngine,
         user: str,
         is_admin: bool,
         options: Mapping[str, str],
@@ -61,6 +62,7 @@ class PostgresState(SessionState):
         engine.counters.honors_cache = login.postgres_defaults
         self.locks = AdvisoryLocks(self.locker, engine.database_id)
         self.calls = self.own_calls = PostgresCalls(self)
+        self.listener = Listener(engine.feed)
         self.user = user
         self.notices: list[Notice] = []
         self.reset_values = self.settings

@@ -17,6 +17,7 @@ from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.key_encoding import VERSION_KEY
+from argosy.sql.storage.notifications import Outbox
 from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.sql.storage.versions import POSTGRES_VERSION
 from argosy.txn.client.retries.loop import RetryLoop
@@ -62,7 +63,7 @@ class Transactions(Session):
     def __init__(self, engine: SqlEngine, settings: PostgresState) -> None:
         super().__init__(engine)
         self.session_state = self._settings = settings
-        self._locks = settings.locks
+        self._locks, self._listener = settings.locks, settings.listener
         self.explicit = self.in_error = self.committing = False
         self.session_state.locker.on_commit_wait = self._on_commit_wait
         self.is_fresh = True
@@ -138,7 +139,9 @@ class Transactions(Session):
         return result
 
     def _has_read_nothing(self) -> bool:
-        assert self.transaction is not None, "a transaction is open"
+        assert self.transaction is not None and self.state is not None, "a transaction is open"
+        if self.state.outbox is not None:
+            return False
         state, version_key = self.transaction.state, self.transaction.range_key(VERSION_KEY)
         return not (state.writes or state.spans or state.locks or state.is_read_committed) and state.reads.keys() <= {
             version_key
@@ -174,6 +177,8 @@ class Transactions(Session):
         def run_attempt(transaction: KvTransaction) -> Coro[T]:
             nonlocal is_retry
             self.usage.retries += is_retry
+            if is_retry:
+                self._listener.fail()
             is_retry = True
             self.committing = False
             self.check_interruption()
@@ -186,6 +191,7 @@ class Transactions(Session):
         except LockLost as error:
             raise lock_lost(error) from None
         self.interruption = None
+        self._listener.commit()
         return result
 
     def start_statement(self) -> None:
@@ -196,6 +202,7 @@ class Transactions(Session):
 
     def fail(self) -> None:
         """Enter the state that follows an error. An implicit transaction ends."""
+        self._listener.fail()
         self._reported = self._conflict or self._reported
         self.committing, self.interruption, self._conflict = False, None, None
         if self.explicit:
@@ -272,7 +279,15 @@ class Transactions(Session):
             raise
         self.interruption = self._reported = None
         self._settings.commit_settings(state)
+        self._listener.commit()
         yield from self._leave_queues()
+
+    def _prepare_outbox(self, outbox: Outbox, transaction: KvTransaction) -> Coro[bytes | None]:
+        if outbox.subscriptions:
+            yield from self._listener.prepare(outbox.subscriptions)
+        if (message_id := (yield from super()._prepare_outbox(outbox, transaction))) is not None:
+            self._listener.expect(message_id, (channel for channel, _ in outbox.notifications))
+        return message_id
 
     def _begin_commit(self, transaction: KvTransaction) -> Coro[None]:
         if self._locks.holds and transaction.has_writes:
@@ -352,6 +367,7 @@ class Transactions(Session):
     def _restart(self, start: Start | None) -> None:
         """Replace the transaction with a new attempt, which has its settings and savepoints but no snapshot."""
         super().rollback()
+        self._listener.fail()
         self.transaction = (self._retries or self.engine.database).begin()
         self.state = state = self._new_state(self.transaction, autocommit=False)
         self.explicit, self.in_error = start is not None and start.explicit, False

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro, Send
+from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.errors import SqlError
@@ -18,6 +19,7 @@ from argosy.sql.executor.references.enforcement import recheck_constraints, run_
 from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, SessionState, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Parameters
+from argosy.sql.parser.utility.postgres_ast import Listen, Notify
 from argosy.sql.session.executemany import batch_parameters, group_parameters
 from argosy.sql.session.loading import (
     delete_all_rows,
@@ -32,11 +34,13 @@ from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.utility import execute_utility
+from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.index import run_backfill
 from argosy.sql.statements.settings import execute_setting
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.key_names import describe_key
+from argosy.sql.storage.notifications import Outbox
 from argosy.sql.storage.unpublished.transaction import as_loading, published
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.revalidation import next_snapshot
@@ -45,7 +49,9 @@ from argosy.txn.protocol.errors import Aborted, ArgosyError, Deadlock, LockTimeo
 from argosy.txn.protocol.replies import ReadResponse
 
 T = TypeVar("T")
-READ_ONLY_STATEMENTS = ast.Query | ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck | ast.LockTables
+READ_ONLY_STATEMENTS = (
+    ast.Query | ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck | ast.LockTables | Listen | Notify
+)
 PointQuery = tuple[Executable, bytes, int, Send]  # the plan, the row's key, the end of the pin, and the read
 
 
@@ -173,7 +179,7 @@ class Session:
         A read-only transaction commits without sending a request (rule C0).
         """
         state = self.state
-        if state is None or self.failed or state.transaction.has_writes or state.pending is not NO_WORK:
+        if state is None or self.failed or state.transaction.has_writes or state.pending is not NO_WORK or state.outbox:
             return False
         self.rollback()
         return True
@@ -240,7 +246,11 @@ class Session:
         """Run a query in a transaction of its own. One that takes locks has all its rows, so it ends at once."""
         transaction = self._engine.database.begin()
         try:
-            return (yield from run_statement(body, self._new_state(transaction)))
+            state = self._new_state(transaction)
+            result = yield from run_statement(body, state)
+            if state.outbox is not None:  # Apart from the reads, the notifications cannot conflict with anything.
+                yield from self._run_with_retries(partial(self._prepare_outbox, state.outbox))
+            return result
         finally:
             if transaction.has_locks:
                 transaction.rollback()
@@ -338,7 +348,17 @@ class Session:
             next_snapshot(published(state.transaction))  # The last statement's own reads are no dependencies.
             if state.rechecks:
                 state.catalog.recheck_constraints = partial(recheck_constraints, state)
+        if state.outbox is not None:
+            yield from self._prepare_outbox(state.outbox, published(state.transaction))
         state.prepare_commit()
+
+    def _prepare_outbox(self, outbox: Outbox, transaction: KvTransaction) -> Coro[bytes | None]:
+        """Add the notifications to a transaction that is about to commit. Returns the id of their message, if any."""
+        if not outbox.notifications:
+            return None
+        yield from require_postgres_version(self._engine, APPLICATIONS_VERSION)
+        backend = self.session_state.backend
+        return outbox.write(transaction, 0 if backend is None else backend.process_id)
 
     def _execute_subtransaction_stmt(self, statement: ast.SubtransactionStmt) -> Coro[Result]:
         """Execute SAVEPOINT, RELEASE, ROLLBACK TO or SET TRANSACTION."""

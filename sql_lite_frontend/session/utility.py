@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.extensions import EXTENSIONS
@@ -24,6 +25,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, TypeChange
+from argosy.sql.parser.utility.postgres_ast import Listen, Notify
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.planned import parameter_types, prepare_statement
@@ -47,7 +49,9 @@ TEXT = TypeInfo(Type.TEXT)
 def execute_utility(
     parsed: CachedStatement, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
 ) -> Coro[Result]:
-    """Execute a schema change, EXPLAIN or SHOW."""
+    """Execute a schema change, EXPLAIN, SHOW or a statement about notifications."""
+    if isinstance(parsed.statement, Listen | Notify):
+        return (yield from _use_channel(parsed.statement, engine, state))
     transaction = state.transaction
     schema = yield from state.current_schema()
     match parsed.statement:
@@ -94,6 +98,16 @@ def execute_utility(
         if isinstance(parsed.statement, CreateTableAs):  # Its query is the user's own.
             state.kept_reads = (SQL_SPACE + table_prefix(CATALOG_TABLE_ID),)
     return Result((), count)
+
+
+def _use_channel(statement: Listen | Notify, engine: EngineResources, state: TransactionState) -> Coro[Result]:
+    if isinstance(statement, Notify) or statement.listens:
+        yield from require_postgres_version(engine, APPLICATIONS_VERSION)
+    if isinstance(statement, Notify):
+        state.notify(statement.channel, statement.payload)
+    else:
+        state.listen(statement.channel, statement.listens)
+    return Result(())
 
 
 def _wait_for_writers(context: SchemaContext) -> Coro[None]:

@@ -30,6 +30,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "turns": 3,
     "sql-schema": 1,
     "sql-locks": 1,
+    "sql-notify": 2,
     "sql-rows": 1,
 }
 # The soak also runs the other workloads without leases.

@@ -32,6 +32,7 @@ STEPS_PER_TURN: Final = 32  # Other connections run after this many steps.
 _STATEMENT: Final = -1
 _END_OF_QUERY: Final = -2
 _READY: Final = -3  # It cleans up after an error that has nothing left to skip.
+_NOTIFY: Final = -4  # It sends notifications to an idle client.
 _ENDINGS: Final = (framing.SYNC, _END_OF_QUERY)
 _COPY_MESSAGES: Final = (framing.COPY_DATA, framing.COPY_DONE, framing.COPY_FAIL)
 _WORKING: Final = (framing.EXECUTE, _STATEMENT, framing.PARSE)  # Only these begin transactions or can take long.
@@ -110,7 +111,11 @@ class Backend:
     @property
     def has_work(self) -> bool:
         """Whether `process` has something to do."""
-        return not self.is_closed and bool(self.input.messages or self._interruption)
+        return not self.is_closed and bool(self.input.messages or self._interruption or self._can_notify)
+
+    @property
+    def _can_notify(self) -> bool:
+        return bool(self._session.listener.backlog) and self.is_ready and not self._session.is_in_transaction
 
     def interrupt(self, error: SqlError) -> bool:
         """Let the running statement fail. Returns False if there is none, or if it is too late for that."""
@@ -134,9 +139,13 @@ class Backend:
                 step = steps.popleft()
             elif queue.messages:
                 step = queue.take()
+            elif self._can_notify:
+                step = (_NOTIFY, b"")
             else:
                 return
-            if self._accepts(*step):
+            if step[0] == _NOTIFY:
+                self._write_notifications()
+            elif self._accepts(*step):
                 try:
                     if (waiting := self._start(step)) is not None:
                         yield from waiting
@@ -211,6 +220,14 @@ class Backend:
             self._output += out.notice_response(each.severity, each.state, each.message, self._formats.encoding)
         self._session.notices.clear()
 
+    def _write_notifications(self) -> None:
+        """Write the oldest notifications of the backlog. The rest follows when the client has room."""
+        listener, encoding, end = self._session.listener, self._formats.encoding, len(self._output) + OUTPUT_BYTES
+        while listener.backlog and len(self._output) < end:
+            if (each := listener.take()) is not None:
+                self._output += out.notification_response(each.process_id, each.channel, each.payload, encoding)
+                self._must_flush = True
+
     def _write_ready(self) -> None:
         session, formats = self._session, self._formats
         if session.notices:
@@ -219,6 +236,8 @@ class Backend:
             if "client_encoding" in changed:
                 formats.encoding = find_encoding(changed["client_encoding"])
             self._output += out.parameter_status(changed, formats.encoding)
+        if session.listener.backlog and not session.is_in_transaction:
+            self._write_notifications()
         self._output += out.READY_FOR_QUERY[session.status]
         self._must_flush = self.is_ready = True
         self._tracker.idle()

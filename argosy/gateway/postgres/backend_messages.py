@@ -101,6 +101,11 @@ def notice_response(severity: str, state: str, text: str, encoding: Encoding) ->
     return _report(b"N", severity, ((b"C", state), (b"M", text)), encoding)
 
 
+def notification_response(process_id: int, channel: str, payload: str, encoding: Encoding) -> bytes:
+    """Return a NotificationResponse."""
+    return message(b"A", process_id.to_bytes(4) + _string(channel, encoding) + _string(payload, encoding))
+
+
 def error_response(error: SqlError, severity: str = "ERROR", encoding: Encoding = UTF8) -> bytes:
     """Return an ErrorResponse. Its position counts characters from 1."""
     position = "" if error.offset is None else str(error.offset + 1)

@@ -90,6 +90,7 @@ class Connection:
                 self._nursery = nursery
                 nursery.start_soon(self._run_timer)
                 self._channel.write(self._backend.greeting(self.key))
+                self._session.listener.on_change = self._on_notifications
                 await self._read()
                 await self._wait_for_worker(LINGER_SECONDS)
                 self._end()
@@ -198,11 +199,17 @@ class Connection:
         return coroutine if self._client.user is None else act_as(self._client.name, coroutine)
 
     def _start_worker(self) -> None:
+        if self._on_timeout is not None and self._backend.is_ready and self._backend.input.messages:
+            self._set_timer(inf, None)
         if self._worker is None and self._backend.has_work:
-            if self._backend.is_ready and self._on_timeout is not None:
-                self._set_timer(inf, None)
             self._worker = self._work()
             self._shared.gateway.spawn(self._as_user(self._worker))
+
+    def _on_notifications(self) -> None:
+        if (error := self._session.listener.error) is None:
+            self._start_worker()
+        else:
+            self.terminate(error)
 
     def _stop_worker(self) -> None:
         worker, self._worker = self._worker, None
@@ -257,7 +264,12 @@ class Connection:
         self._set_timer(seconds or inf, (lambda: self.cancel("statement timeout")) if seconds else None)
 
     def _start_idle_timer(self) -> None:
-        if self._backend.is_ready and (timeout := self._session.idle_timeout()) is not None:
+        """Start the timer, unless it is running. A notification does not end the idle time."""
+        if (
+            self._backend.is_ready
+            and self._on_timeout is None
+            and (timeout := self._session.idle_timeout()) is not None
+        ):
             self._set_timer(timeout[0], lambda: self.terminate(timeout[1]))
 
     def _set_timer(self, seconds: float, on_timeout: Callable[[], Any] | None) -> None:

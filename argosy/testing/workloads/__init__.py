@@ -21,6 +21,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql         sql/                transfers between SQL rows, while indexes are built and dropped
     sql-keys    sql/                foreign keys and generated keys; no orphan, and no value is generated twice
     sql-locks   sql/                advisory locks whose leases end; one holder at a time, and its writes are fenced
+    sql-notify  sql/                LISTEN and NOTIFY; each commit arrives once and in order, or the listener is dropped
     sql-rows    sql/                row locks at both isolation levels; no update is lost, and constraints hold
     sql-schema  sql/                ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
@@ -77,6 +78,12 @@ def _create_sql_locks_workload(rng: Random, clock: Callable[[], float]) -> Workl
     return AdvisoryLockWorkload(rng, clock)
 
 
+def _create_sql_notify_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.notifications import NotificationWorkload
+
+    return NotificationWorkload(rng, clock)
+
+
 def _create_sql_rows_workload(rng: Random, clock: Callable[[], float]) -> Workload:
     from argosy.testing.workloads.sql.row_locks import RowLockWorkload
 
@@ -119,4 +126,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-rows": _create_sql_rows_workload,
     "long-keys": LongKeyWorkload,
     "blobs": BlobWorkload,
+    "sql-notify": _create_sql_notify_workload,
 }

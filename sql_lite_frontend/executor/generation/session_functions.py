@@ -212,6 +212,11 @@ class SessionCalls:
             raise SqlError("42703", f"column {column_name[:80]} does not exist in table {name}")
         return f"public.{quote_unless_plain(column.sequence)}" if column.sequence else None
 
+    def pg_notify(self, channel: str | None, payload: str | None) -> str:
+        """Send a notification at the commit."""
+        self._state.notify(channel or "", payload or "")
+        return ""
+
     def set_config(self, name: str, value: str, local: bool) -> str:
         """Change a setting, as SET does, and return its new value."""
         value = checked_value(name.lower(), value)
@@ -229,5 +234,6 @@ class SessionCalls:
 _FUNCTIONS: dict[str, Callable[..., Value]] = {
     "system_table": lambda calls, *name: calls.system.table(*name),
     "system_function": lambda calls, *call: calls.system.call(*call),
+    "pg_notify": SessionCalls.pg_notify,
     **{name: getattr(SessionCalls, name) for name in SESSION_FUNCTIONS},
 }

@@ -127,6 +127,18 @@ def _discard(_: Translator, fields: Node) -> Tagged:
     return postgres_ast.Discard(target.lower()), f"DISCARD {target}"
 
 
+def _notify(_: Translator, fields: Node) -> Tagged:
+    return postgres_ast.Notify(fields["conditionname"], fields.get("payload", "")), "NOTIFY"
+
+
+def _listen(_: Translator, fields: Node) -> Tagged:
+    return postgres_ast.Listen(fields["conditionname"], True), "LISTEN"
+
+
+def _unlisten(_: Translator, fields: Node) -> Tagged:
+    return postgres_ast.Listen(fields.get("conditionname", ""), False), "UNLISTEN"
+
+
 # -- cursors and prepared statements ----------------------------------------------------------------------------------
 
 
@@ -244,7 +256,9 @@ RULES: dict[str, Rule[Tagged]] = {
     "VacuumStmt": rule(_vacuum, "options", "rels", "is_vacuumcmd"),
     "AlterDatabaseSetStmt": rule(_alter_database, "dbname", "setstmt"),
     "LockStmt": rule(_lock, "relations", "mode", "nowait"),
-    "UnlistenStmt": rule(lambda *_: (postgres_ast.NoEffect(), "UNLISTEN"), "conditionname"),
+    "NotifyStmt": rule(_notify, "conditionname", "payload"),
+    "ListenStmt": rule(_listen, "conditionname"),
+    "UnlistenStmt": rule(_unlisten, "conditionname"),
     "CheckPointStmt": rule(lambda *_: (postgres_ast.NoEffect(), "CHECKPOINT")),
     **databases.RULES,
 }

@@ -121,8 +121,24 @@ class DropDatabase:
 
 
 @dataclass(frozen=True, slots=True)
+class Notify:
+    """A NOTIFY statement."""
+
+    channel: str
+    payload: str
+
+
+@dataclass(frozen=True, slots=True)
+class Listen:
+    """A LISTEN statement, or UNLISTEN unless it `listens`. An empty channel stands for `*`."""
+
+    channel: str
+    listens: bool
+
+
+@dataclass(frozen=True, slots=True)
 class NoEffect:
-    """A statement that has nothing to do here, such as VACUUM or UNLISTEN. Its `tables` must exist.
+    """A statement that has nothing to do here, such as VACUUM. Its `tables` must exist.
 
     `refuses_blocks` is true if it cannot run in a transaction block.
     """

@@ -342,6 +342,7 @@ class Commands:
         if statement.target == "all":
             self._refuse_block("DISCARD ALL")
             state.reset_all(None)
+            state.listener.unlisten_all()
             yield from self._close(portal, pg.CloseCursor(""))
             yield from self._deallocate(portal, pg.Deallocate(""))
             yield from state.locks.unlock_all()

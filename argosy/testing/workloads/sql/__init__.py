@@ -5,5 +5,6 @@
 - `schema`: schema changes and loads under concurrent writes.
 - `advisory`: PostgreSQL's advisory locks.
 - `row_locks`: locks of rows and tables, and READ COMMITTED.
-- `connections`: the PostgreSQL sessions of the last two, which also need the `postgres` extra.
+- `notifications`: LISTEN and NOTIFY.
+- `connections`: the PostgreSQL sessions of the last three, which also need the `postgres` extra.
 """

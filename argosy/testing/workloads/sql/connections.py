@@ -7,6 +7,7 @@ from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.postgres.listening import Feed
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.session.sources import simulated_sources
 from argosy.sql.storage.login_settings import LoginSettings
@@ -28,6 +29,11 @@ class SimulatedSession(PostgresSession):
     def database(self) -> KvDatabase:
         """The SQL keyspace, through the session's client."""
         return self._engine.database
+
+    @property
+    def feed(self) -> Feed:
+        """The notifications of the session's client."""
+        return self._engine.feed
 
     def lose_locks(self) -> Coro[bool]:
         """Release the open transaction's locks without its knowledge, and return whether it had asked for any."""

@@ -81,6 +81,12 @@ def execute_utility(
         case ast.LockTables() as statement:
             yield from _lock_tables(statement, schema, state)
             return Result(())
+    return (yield from _execute_schema_change(parsed, params, engine, state))
+
+
+def _execute_schema_change(
+    parsed: CachedStatement, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
+) -> Coro[Result]:
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
     is_new = (
         context.rules.needs_postgres_version or isinstance(parsed.statement, TypeChange) or creates_non_finite(parsed)

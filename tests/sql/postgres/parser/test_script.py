@@ -23,13 +23,13 @@ def error_of(text: str) -> SqlError:
 
 
 def test_statements_have_their_own_text_and_positions_in_characters():
-    text = "SELECT 'é€😀' ;;\n SELECT 'ü', $3, x; /* ß */ LISTEN a"
+    text = "SELECT 'é€😀' ;;\n SELECT 'ü', $3, x; /* ß */ CLUSTER a"
     first, second, third = parse_script(text)
-    assert [each.text for each in (first, second, third)] == ["SELECT 'é€😀'", "SELECT 'ü', $3, x", "/* ß */ LISTEN a"]
+    assert [each.text for each in (first, second, third)] == ["SELECT 'é€😀'", "SELECT 'ü', $3, x", "/* ß */ CLUSTER a"]
     assert all(text.startswith(each.text, each.offset) for each in (first, second, third))
     assert (first.parameter_count, second.parameter_count) == (0, 3)
     assert second.statement.outputs[2].expression.location == second.text.index("x")
-    assert third.statement.error.offset == third.text.index("LISTEN")
+    assert third.statement.error.offset == third.text.index("CLUSTER")
     assert parse_script(" ; -- nothing") == []
 
 

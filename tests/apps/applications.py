@@ -13,7 +13,21 @@ DBT = Environment("dbt", (*PSYCOPG, "dbt-core==1.10.23", "dbt-postgres==1.11.0")
 AIRFLOW = Environment(
     "airflow", (*PSYCOPG, "asyncpg==0.32.0", "apache-airflow-core==3.3.2", "apache-airflow-providers-postgres==7.1.1")
 )
-NODE = Environment("node", ("pg@8.23.1", "knex@3.3.0", "sequelize@6.37.8"), installer="npm")
+NODE = Environment("node", ("pg@8.23.1", "knex@3.3.0", "sequelize@6.37.8", "postgres@4.3.0"), installer="npm")
+PIPELINES = Environment(
+    "pipelines",
+    (
+        *PSYCOPG,
+        "sqlalchemy==2.1.10",
+        "alembic==1.20.1",
+        "pandas==3.1.2",
+        "flask==3.1.3",
+        "cryptography==51.0.1",
+        "mlflow-skinny==3.19.0",
+        "dagster-postgres==0.29.27",
+    ),
+)
+PROCRASTINATE = Environment("procrastinate", ("psycopg[binary,pool]==3.3.11", "procrastinate==3.10.0"))
 KUBERNETES = Environment("kubernetes", ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3"), installer="micromamba")
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubeadm")
 SEAWEEDFS = Environment("seaweedfs", ("seaweedfs=4.18",), installer="micromamba")
@@ -54,6 +68,11 @@ APPLICATIONS = (
     Application("django", "django_orm.py", LIBRARIES),
     Application("knex", "knex_locks.js", NODE, ("node", "npm")),
     Application("sequelize", "sequelize_locks.js", NODE, ("node", "npm")),
+    Application("sequelize_models", "sequelize_models.js", NODE, ("node", "npm")),
+    Application("postgresjs", "postgres_js.js", NODE, ("node", "npm")),
+    Application("dagster", "dagster_runs.py", PIPELINES),
+    Application("mlflow", "mlflow_tracking.py", PIPELINES),
+    Application("procrastinate", "procrastinate_jobs.py", PROCRASTINATE),
     Application("sysbench", "sysbench_load.py", LIBRARIES, ("sysbench",)),
     Application("dbt", "dbt_build.py", DBT),
     Application("seaweedfs", "", SEAWEEDFS, ("unshare", "ip"), ("weed",)),

@@ -1,4 +1,4 @@
-// Knex reads a counter with FOR UPDATE and writes it back, from four workers.
+// Knex migrates a table and queries JSON in it. Four workers read a counter with FOR UPDATE and write it back.
 const assert = require("node:assert");
 const knex = require("knex");
 
@@ -15,15 +15,39 @@ async function count(db) {
   }
 }
 
+const migrations = {
+  create: {
+    up: (db) =>
+      db.schema.createTable("pages", (table) => {
+        table.increments();
+        table.string("path").unique();
+        table.smallint("hits");
+        table.enu("state", ["draft", "public"]);
+        table.jsonb("meta");
+        table.timestamps(true, true);
+      }),
+    down: (db) => db.schema.dropTable("pages"),
+  },
+  widen: {
+    up: (db) => db.schema.alterTable("pages", (table) => table.integer("hits").notNullable().defaultTo(0).alter()),
+    down: (db) => db.schema.alterTable("pages", (table) => table.smallint("hits").alter()),
+  },
+};
+const migrationSource = {
+  getMigrations: async () => Object.keys(migrations),
+  getMigrationName: (name) => name,
+  getMigration: async (name) => migrations[name],
+};
+
 async function main() {
-  await nodes[0].schema.createTable("pages", (table) => {
-    table.increments();
-    table.string("path").unique();
-    table.integer("hits").defaultTo(0);
-  });
-  await nodes[0]("pages").insert({ path: "/" });
+  await nodes[0].migrate.latest({ migrationSource });
+  await nodes[0]("pages").insert({ path: "/", meta: { author: { id: 7 } } });
+  const byAuthor = (id) => nodes[0]("pages").whereJsonPath("meta", "$.author.id", "=", id).pluck("path");
+  assert.deepStrictEqual([await byAuthor(7), await byAuthor(8)], [["/"], []]);
   await Promise.all(Array.from({ length: WORKERS }, (_, worker) => count(nodes[worker % nodes.length])));
   assert.deepStrictEqual(await nodes[0]("pages").pluck("hits"), [WORKERS * ROUNDS]);
+  await nodes[0].migrate.rollback({ migrationSource });
+  assert(!(await nodes[0].schema.hasTable("pages")));
   await Promise.all(nodes.map((db) => db.destroy()));
   console.log(`${WORKERS * ROUNDS} increments committed, and none was lost`);
 }

@@ -1,5 +1,6 @@
 """Definitions shared by all parts of the SQL front end.
 
+absent.py      the large features of PostgreSQL that are refused by name
 arrays.py      array values and their text format
 cache.py       the bounded cache of parsed statements and plans
 datatypes/     the SQL types, each with its modifiers, formats, casts and stored form

@@ -43,10 +43,10 @@ class ConflictingRow:
 
 
 class ConflictHandler:
-    """The ON CONFLICT clause of one plan, compiled once."""
+    """The ON CONFLICT clause of one plan, compiled once. `adds_xmax` appends 1 to updated rows, and 0 to new ones."""
 
-    def __init__(self, table: Table, conflict: plan.OnConflict, writer: RowWriter) -> None:
-        self._table, self._writer = table, writer
+    def __init__(self, table: Table, conflict: plan.OnConflict, writer: RowWriter, adds_xmax: bool) -> None:
+        self._table, self._writer, self._adds_xmax = table, writer, adds_xmax
         self._targets = [_ConflictTarget(table, each, writer) for each in conflict.targets]
         self._updater = None if conflict.update is None else _ConflictUpdater(table, conflict.update)
         self._skips_invalid = conflict.alternative == "ignore"
@@ -95,12 +95,15 @@ class ConflictHandler:
             yield from lock_current(execution.transaction, self._table, row_keys_taken, NO_KEY_UPDATE)
         written: Rows = []
         for row, row_keys in zip(rows, keys_per_row, strict=True):
+            count = len(written)
             key = next((key for _, key in row_keys if _is_taken(key, buffer, existing)), None)
             if key is None:
                 buffer.known_absent.update(key for _, key in row_keys if existing[key] is None)
                 written += self._writer.insert(buffer, [row])
             elif self._updater is not None:
                 written += self._updater.update(buffer, row, conflicting.get(key), key, execution.params)
+            if self._adds_xmax and len(written) > count:
+                written[-1] += (int(key is not None),)
         return written
 
     def split_batches(self, rows: Rows) -> Iterator[Rows]:

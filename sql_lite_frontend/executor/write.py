@@ -58,7 +58,7 @@ class WriteExecutor:
         if isinstance(root, plan.Insert):
             self._write_rows, self.generated = self._insert, root.generated
             if root.conflict is not None:
-                self._conflicts = ConflictHandler(root.table, root.conflict, writer)
+                self._conflicts = ConflictHandler(root.table, root.conflict, writer, bool(self._other_columns))
                 self._replaces = root.conflict.alternative == "replace"
                 self._removes_keys = self._replaces or root.conflict.update is not None
         else:

@@ -7,6 +7,7 @@ scalar.py         the basic scalar functions
 library/          further scalar functions and operators, by topic
 pg_library/       the functions, operators and casts of PostgreSQL's dialect
 arrays/           the functions on arrays, and those that return rows
+json_path/        the SQL/JSON path language
 arithmetic.py     range-checked arithmetic
 exact.py          decimal arithmetic for literals such as 0.07
 date_time.py      extraction, truncation and formatting of dates and timestamps

@@ -60,6 +60,13 @@ def random_uuid(environment: Environment) -> UUID:
     return UUID(bytes=environment.random_bytes(16), version=4)
 
 
+def ordered_uuid(environment: Environment) -> UUID:
+    """Return a UUID of version 7 with the present time, to a 4,096th of a millisecond (RFC 9562, method 3)."""
+    milliseconds, fraction = divmod(int(environment.clock() * 4_096_000), 4_096)
+    head = milliseconds << 16 | 7 << 12 | fraction
+    return UUID(int=head << 64 | 0b10 << 62 | int.from_bytes(environment.random_bytes(8)) >> 2)
+
+
 def random_fraction(environment: Environment) -> float:
     """Return a random number that is at least 0 and less than 1."""
     return (int.from_bytes(environment.random_bytes(7)) >> 3) / (1 << 53)

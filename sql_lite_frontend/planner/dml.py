@@ -4,13 +4,14 @@ The plan computes complete new rows, including defaults, assignment casts and NO
 run time, in sql_lite_frontend/executor/write_buffer.py.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
@@ -36,6 +37,7 @@ from argosy.sql.storage.catalog import Index, Table
 
 __all__ = ["DmlPlanner", "column_default"]
 
+Resolver = Callable[[ast.Column], Expression | None]
 EXCLUDED = "excluded"  # the alias of the proposed row in ON CONFLICT DO UPDATE
 
 
@@ -105,7 +107,8 @@ class DmlPlanner:
             conflict: plan.OnConflict | None = plan.OnConflict(table.unique_indexes, None, statement.alternative)
         else:
             conflict = self._on_conflict(statement.conflict, scan)
-        returning = self._returning(statement, _table_scope(scan), scan.fields)
+        scope = _table_scope(scan, _xmax_resolver(scan.alias, conflict) if self._dialect is Dialect.POSTGRES else None)
+        returning = self._returning(statement, scope, scan.fields)
         return plan.Insert(table, source, plan_checks(table), conflict, returning, rows.generated)
 
     def _on_conflict(self, on_conflict: ast.OnConflict | None, scan: plan.Scan) -> plan.OnConflict | None:
@@ -170,8 +173,17 @@ class DmlPlanner:
         return plan.Delete(scan.table, projection, old_positions, returning, joined=statement.others is not None)
 
 
-def _table_scope(scan: plan.Scan) -> Scope:
-    scope = Scope(ignores_case=True)
+def _xmax_resolver(alias: str, conflict: plan.OnConflict | None) -> Resolver:
+    """Return the lookup of `xmax`, by which PostgreSQL's applications tell whether an upsert has inserted a row."""
+    kind, may_update = named_type("xid").info, conflict is not None and conflict.update is not None
+    xmax = (
+        Field("xmax", kind.type, False, declared=kind.declared) if may_update else Constant(0, kind.type, kind.declared)
+    )
+    return lambda column: xmax if column.name == "xmax" and column.table in ("", alias) else None
+
+
+def _table_scope(scan: plan.Scan, resolve_other: Resolver | None = None) -> Scope:
+    scope = Scope(resolve_other, ignores_case=True)
     scope.add_table(scan.alias, scan.visible_fields)
     return scope
 

@@ -580,7 +580,7 @@ class Returning:
     """A RETURNING clause with the result column names `names`.
 
     `expressions` use `fields`, which hold the new row, or the old row for a DELETE. They end with `others`, the
-    columns of the tables in FROM or USING, with which each source row ends too.
+    columns of the tables in FROM or USING, with which each source row ends too. An upsert can have `xmax` there.
     """
 
     fields: tuple[Field, ...]

@@ -33,23 +33,28 @@ def plan_with_writes(
         context.work_tables.append(plan.WorkTable(name, position, fields))
         context.init_plans.append(plan.InitPlan(name, WRITE, root, position))
     main = _checked(plan_part(statement.statement, context), statement.statement, context)
-    read_later = _tables_read(main.root)
+    read_later = tables_read(main.root)
     for position, each in reversed(list(enumerate(context.init_plans))):
         if isinstance(each.query, plan.Write) and each.query.table.name in read_later:
             context.init_plans[position] = replace(each, kind=HIDDEN_WRITE)
-        read_later |= _tables_read(each.query)
+        read_later |= tables_read(each.query)
     return main
 
 
 def _checked(part: StatementPlan, statement: ast.Query | ast.Write, context: PlanContext) -> StatementPlan:
-    """Raise 0A000 if an UPDATE or a DELETE reads a table that is already written. It needs the current rows."""
-    if isinstance(statement, ast.Update | ast.Delete):
+    """Raise 0A000 if an UPDATE or a DELETE needs earlier rows, which the action of a foreign key may have changed."""
+    if isinstance(part.root, plan.Update | plan.Delete) and isinstance(statement, ast.Update | ast.Delete):
+        actions = {action for each in part.root.table.foreign_keys for action in (each.on_delete, each.on_update)}
         written = {each.query.table.name for each in context.init_plans if isinstance(each.query, plan.Write)}
-        for name in sorted(written & _tables_read(part.root)):
-            message = f"an UPDATE or DELETE that reads {name} after a WITH query has changed it is not supported"
+        if actions - {"no action", "restrict"} and (names := written & tables_read(part.root)):
+            message = (
+                f"an UPDATE or DELETE that reads {min(names)} after a WITH query has changed it is not supported for a "
+                "table whose foreign keys have actions"
+            )
             raise SqlError("0A000", message, statement.table.location, "use several statements in a transaction")
     return part
 
 
-def _tables_read(root: plan.Root) -> set[str]:
+def tables_read(root: plan.Root) -> set[str]:
+    """Return the names of the tables that a plan scans."""
     return {each.table.name for each in plan.walk(root) if isinstance(each, plan.Scan)}

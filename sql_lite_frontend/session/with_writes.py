@@ -1,7 +1,8 @@
 """Execution of a statement that has INSERT, UPDATE or DELETE inside WITH.
 
 The writes run in their written order, and then the main statement. As in PostgreSQL, all parts read the tables as they
-were before the statement, so only RETURNING passes rows from one to the next.
+were before the statement, so only RETURNING passes rows from one to the next. A row that one part has changed is
+left alone by the later ones.
 """
 
 from collections.abc import Iterator
@@ -19,9 +20,10 @@ from argosy.sql.executor.subquery import evaluate_subquery
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write import WriteExecutor, WriteResult
 from argosy.sql.planner import plan
-from argosy.sql.planner.with_writes import HIDDEN_WRITE
+from argosy.sql.planner.with_writes import HIDDEN_WRITE, tables_read
 from argosy.sql.session.result import Result
-from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.unpublished.transaction import as_loading
 
 
@@ -33,6 +35,7 @@ class WithWritesRun:
         self._schema = schema
         self._state = state
         self._earlier_writes: Any = None  # the write buffer before the statement, if a part must read through it
+        self._written: set[str] = set()  # the tables of the parts so far
 
     def run(self, params: tuple[Any, ...]) -> Coro[Result]:
         """Execute all parts and compute all rows. The caller must undo the writes if this raises."""
@@ -68,13 +71,25 @@ class WithWritesRun:
     def _write(
         self, root: Any, writer: WriteExecutor, source: Operator, execution: ExecutionContext
     ) -> Coro[WriteResult]:
-        if self._earlier_writes is not None and isinstance(root, plan.Insert):
+        is_insert = isinstance(root, plan.Insert)
+        if self._earlier_writes is not None and (is_insert or self._written & tables_read(root)):
             with self._before_statement():
                 rows = yield from _all_rows(source, execution)
+            rows = rows if is_insert else self._unchanged(root.table, rows)
             source = InMemoryScan(iter((rows,) if rows else ()))
         written = yield from writer.execute(source, execution, self._schema, self._state)
         self._state.table_sizes.note_write(root.table, written.count)
+        self._written.add(root.table.name)
         return written
+
+    def _unchanged(self, table: Table, rows: Rows) -> Rows:
+        """Return the rows that no earlier part has updated or deleted. Each starts with its primary key."""
+        transaction, width = self._state.transaction, len(table.primary_key)
+        keys = [transaction.range_key(table.prefix + encode_tuple(row[:width])) for row in rows]
+        now = transaction.state.find_writes(keys)
+        with self._before_statement():
+            before = transaction.state.find_writes(keys)
+        return [row for row, key in zip(rows, keys, strict=True) if now.get(key, b"") == before.get(key, b"")]
 
     @contextmanager
     def _before_statement(self) -> Iterator[None]:

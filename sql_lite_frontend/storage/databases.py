@@ -8,6 +8,7 @@ A created database has a catalog version from its creation until it is dropped. 
 drop conflicts with the transactions that write, and later statements find the key missing.
 """
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from argosy.node.base.codec import decode_plain, encode_plain
@@ -69,7 +70,15 @@ def created_databases(transaction: KvTransaction) -> Coro[dict[str, int]]:
     return dict(decode_plain(value) for _, value in (yield from _scan(transaction, _NAMES_PREFIX)))
 
 
-def create_database(name: str, template: str, loading: LoadingTransaction, rng: Rng) -> Coro[None]:
+def databases_with_c_ctype(transaction: KvTransaction, databases: Mapping[str, int]) -> Coro[set[str]]:
+    """Return the names of those `created_databases` that report the LC_CTYPE `C`."""
+    marks = yield from transaction.get_many([catalog_prefix(each) + keys.C_CTYPE_KEY for each in databases.values()])
+    return {name for name, mark in zip(databases, marks, strict=True) if mark is not None}
+
+
+def create_database(
+    name: str, template: str, loading: LoadingTransaction, rng: Rng, has_c_ctype: bool | None = None
+) -> Coro[None]:
     """Create a database that is empty, or a copy of the created database `template`. Raises SqlError."""
     transaction, existing = loading.kv, (yield from created_databases(loading.kv))
     if name in existing or name in RESERVED_NAMES:
@@ -84,6 +93,8 @@ def create_database(name: str, template: str, loading: LoadingTransaction, rng: 
     prefix = catalog_prefix(database_id)
     if template in existing:
         yield from _copy_catalog(catalog_prefix(existing[template]), prefix, loading, rng)
+    if has_c_ctype is not None:
+        transaction.write_many({prefix + keys.C_CTYPE_KEY: b"" if has_c_ctype else None})
     transaction.put(prefix + keys.VERSION_KEY, keys.new_version(rng))
     transaction.put(_name_key(name), encode_plain((name, database_id)))
     transaction.delete(_dropped_name_key(name))

@@ -26,6 +26,7 @@ collide with keys of the key-value API.
     0, 32, database id, 0, …                   the catalog of a created database (databases.py)
     0, 40, name                                the descriptor of a schema (namespaces.py)
     0, 50, …                                   the tombstones that carry notifications (notifications.py)
+    0, 51                                      present and empty if the database was created with LC_CTYPE 'C'
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
 leading columns form one span.
@@ -120,6 +121,7 @@ POSTGRES_DEFAULTS_KEY = POSTGRES_DEFAULTS[1:]
 DATABASE_SETTINGS_KEY = index_prefix(CATALOG_TABLE_ID, 22)
 NOTIFICATIONS_PREFIX = index_prefix(CATALOG_TABLE_ID, 50)
 NOTIFICATIONS_END = NOTIFICATIONS_PREFIX + b"\xff" * 20  # These keys go on with 16 random bytes and a position.
+C_CTYPE_KEY = index_prefix(CATALOG_TABLE_ID, 51)
 NEXT_ID_KEY = index_prefix(CATALOG_TABLE_ID, 1)
 TABLES_PREFIX = index_prefix(CATALOG_TABLE_ID, 2)
 

@@ -108,6 +108,10 @@ class SystemContext(ABC):
         """Return the ids of the databases other than the default one, by name."""
 
     @abstractmethod
+    def character_type(self, database: str) -> str:
+        """Return the LC_CTYPE that one of the `databases` was created with."""
+
+    @abstractmethod
     def locks(self) -> list[ShownLock]:
         """Return the locks that are held or awaited in the cluster."""
 

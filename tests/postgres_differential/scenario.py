@@ -5,6 +5,7 @@ from itertools import count
 from random import Random
 
 from tests.postgres_differential.expressions import NUMBERS, PARTIAL, UNCHECKED, ZONES, Expressions
+from tests.postgres_differential.idioms import Idioms
 from tests.postgres_differential.queries import Queries
 from tests.postgres_differential.values import KINDS, ORDERED, Statement, fill, quote
 
@@ -38,6 +39,7 @@ class Scenario:
             action()
         for name in TABLES:
             self.send(f"SELECT * FROM {name}")
+        Idioms(self.rng, self.execute).run()
 
     def send(self, pattern, style="literal", **options):
         return self.execute(fill(self.rng, pattern, style, **options))

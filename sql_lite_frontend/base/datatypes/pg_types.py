@@ -7,6 +7,7 @@ from functools import lru_cache
 from itertools import starmap
 from weakref import WeakValueDictionary
 
+from argosy.sql.base.absent import unsupported
 from argosy.sql.base.datatypes.builtin.arrays import ArrayOf, Vector, checked_receiver
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
 from argosy.sql.base.datatypes.builtin.integers import OID_ALIASES
@@ -21,7 +22,9 @@ from argosy.sql.base.types import Type, Typed, TypeInfo
 ENUM_ARRAY_OFFSET = 1 << 29  # from the OID of an enum type to that of its array type
 DEFAULT_COLLATION, C_COLLATION = 100, 950
 _COLLATABLE = ("text", "varchar", "bpchar", "pg_node_tree")
-_RANGE_TYPES = ("int4range", "int8range", "numrange", "daterange", "tsrange", "tstzrange")
+_RANGE_TYPES = [
+    f"{each}{kind}range" for each in ("int4", "int8", "num", "date", "ts", "tstz") for kind in ("", "multi")
+]
 # The entries of the types that have no values here.
 _WITHOUT_VALUES = (
     (27, "tid", 1010, 6, "Usp"), (142, "xml", 143, -1, "Uix"), (600, "point", 1017, 16, "Gdp"),
@@ -213,7 +216,7 @@ def type_of_oid(oid: int) -> TypeInfo:
 
 def _supported(kind: PgType, location: int) -> PgType:
     if kind.type is None:
-        raise SqlError("0A000", f"type {kind.sql_name} is not supported", location, "see docs/postgres/types.md")
+        raise unsupported(f"type {kind.sql_name}", location, "see docs/postgres/types.md")
     return kind
 
 
@@ -223,7 +226,7 @@ def resolve_postgres_type(name: str, modifiers: Sequence[int], is_array: bool, l
     Any other name gives a reference to an enum type. Raises 42704, 0A000, 42601 or 22023.
     """
     if name in _RANGE_TYPES:
-        raise SqlError("0A000", f"type {name} is not supported", location, "use a column for each bound")
+        raise unsupported(f"type {name}", location, "use a column for each bound")
     if name not in TYPES_BY_NAME and not modifiers:
         return type_info(Enumeration(0, name, None, location), is_array)
     if name not in TYPES_BY_NAME:

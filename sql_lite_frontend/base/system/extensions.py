@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from argosy.node.protocol.versions import FIRST_VERSION, OPERATIONS_VERSION
+from argosy.node.protocol.versions import APPLICATIONS_VERSION, FIRST_VERSION, OPERATIONS_VERSION
 
 
 class Extension(NamedTuple):
@@ -14,8 +14,14 @@ class Extension(NamedTuple):
     since: int = FIRST_VERSION
 
 
+TRIGRAM_THRESHOLDS = {
+    "pg_trgm.similarity_threshold": "0.3",
+    "pg_trgm.strict_word_similarity_threshold": "0.5",
+    "pg_trgm.word_similarity_threshold": "0.6",
+}
 EXTENSIONS = {
     "pg_stat_statements": Extension(16393, "1.11", "statistics of statements in all nodes", OPERATIONS_VERSION),
+    "pg_trgm": Extension(16394, "1.6", "similarity of texts, without indexes", APPLICATIONS_VERSION),
     "pgcrypto": Extension(16390, "1.3", "digest, hmac, gen_random_bytes and gen_random_uuid"),
     "plpgsql": Extension(16391, "1.0", "accepted for dumps and migrations; functions cannot be created"),
     "uuid-ossp": Extension(16392, "1.1", "UUIDs of versions 3, 4 and 5"),

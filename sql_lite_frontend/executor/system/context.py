@@ -13,7 +13,7 @@ from argosy.sql.executor.system.lock_listing import list_locks
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Schema, Sequence, Table, View, all_enums, all_extensions
 from argosy.sql.storage.counters import sequence_counter
-from argosy.sql.storage.databases import created_databases
+from argosy.sql.storage.databases import created_databases, databases_with_c_ctype
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 from argosy.sql.storage.key_encoding import SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, prefix_end
 from argosy.sql.system.context import CatalogCache, ShownLock, Size, SystemContext, TableRows
@@ -52,6 +52,7 @@ class StatementContext(SystemContext):
         self._wait = wait
         self._sizes: dict[int, Size] = {}
         self._last_values: dict[int, int | None] = {}
+        self._with_c_ctype: set[str] = set()
         self._databases: dict[str, int] | None = None
         self._locks: list[ShownLock] | None = None
         self._sessions: dict[int, SessionInfo] | None = None
@@ -89,6 +90,10 @@ class StatementContext(SystemContext):
         """Return the ids of the databases other than the default one, by name."""
         return self._wait(self._read_databases) if self._databases is None else self._databases
 
+    def character_type(self, database: str) -> str:
+        """Return the LC_CTYPE that one of the `databases` was created with."""
+        return "C" if database in self.created_databases() and database in self._with_c_ctype else "C.UTF-8"
+
     def locks(self) -> list[ShownLock]:
         """Return the locks that are held or awaited in the cluster."""
         return self._wait(self._read_locks) if self._locks is None else self._locks
@@ -124,7 +129,9 @@ class StatementContext(SystemContext):
         self._schema.system_catalog = CatalogCache(objects)
 
     def _read_databases(self) -> Coro[None]:
-        self._databases = yield from created_databases(self._state.transaction)
+        databases = yield from created_databases(self._state.transaction)
+        self._with_c_ctype = yield from databases_with_c_ctype(self._state.transaction, databases)
+        self._databases = databases
 
     def _read_locks(self) -> Coro[None]:
         self._locks = yield from list_locks(self._state.session.locker.database)

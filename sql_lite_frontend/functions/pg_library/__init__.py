@@ -14,5 +14,6 @@ times.py          dates, times and intervals
 fields.py         the fields of dates, times and intervals: extraction and truncation
 documents.py      json and jsonb
 extensions.py     the functions of pgcrypto and uuid-ossp
+trigrams.py       the functions and operators of pg_trgm
 aggregates.py     accumulators with PostgreSQL's result types
 """

@@ -267,7 +267,8 @@ FUNCTIONS = (
     in_postgres("width_bucket", "numeric numeric numeric int4", "int4", _width_bucket),
     in_postgres("width_bucket", "float8 float8 float8 int4", "int4", _width_bucket),
     in_postgres("random", "", "float8", sources.random_fraction, context="environment", volatile=True),
+    in_postgres("uuidv7", "", "uuid", sources.ordered_uuid, context="environment", volatile=True),
     in_postgres(
-        "gen_random_uuid uuid_generate_v4", "", "uuid", sources.random_uuid, context="environment", volatile=True
+        "gen_random_uuid uuid_generate_v4 uuidv4", "", "uuid", sources.random_uuid, context="environment", volatile=True
     ),
 )

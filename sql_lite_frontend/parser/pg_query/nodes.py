@@ -9,8 +9,8 @@ import re
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeAlias, TypeVar
 
+from argosy.sql.base.absent import unsupported as unsupported
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 
 if TYPE_CHECKING:
@@ -65,15 +65,17 @@ def strings(nodes: Iterable[Node] | None) -> tuple[str, ...]:
     return tuple(each["String"].get("sval", "") for each in nodes or ())
 
 
+def path_as_text(node: Node) -> Node:
+    """Remove a cast to jsonpath, which is no type of its own. The functions that take a path read it from text."""
+    kind = node.get("TypeCast", {}).get("typeName", {})
+    is_path = strings(kind.get("names"))[-1:] == ("jsonpath",) and "arrayBounds" not in kind
+    return node["TypeCast"]["arg"] if is_path else node
+
+
 def syntax_name(name: str) -> str:
     """Return the words for a kind of node or a field in a message: `CreateTrigStmt` gives CREATE TRIG."""
     words = (each.upper() for each in _WORD.findall(name) if each.lower() not in _FILLER_WORDS)
     return SYNTAX_NAMES.get(name) or " ".join(words) or name
-
-
-def unsupported(feature: str, location: int = -1, hint: str = "") -> SqlError:
-    """Return the 0A000 error for a feature."""
-    return SqlError("0A000", f"{feature} is not supported", location, hint)
 
 
 def call(name: str, arguments: tuple[ast.Expression, ...], location: int) -> ast.Call:

@@ -84,6 +84,8 @@ def _statement(translator: Translator, node: Node) -> Tagged:
         return translator.apply(session.RULES, node)
     if kind == "DoStmt":
         return do_statement(fields)
+    if kind == "CreateRangeStmt":
+        raise unsupported("CREATE TYPE … AS RANGE")
     if kind == "MergeStmt":
         raise unsupported("MERGE", hint="use INSERT … ON CONFLICT")
     words = [translator.text[each.start : each.end][:40].upper() for each in islice(scan(translator.text), 5)]

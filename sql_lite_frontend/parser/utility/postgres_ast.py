@@ -97,10 +97,11 @@ class Copy:
 
 @dataclass(frozen=True, slots=True)
 class CreateDatabase:
-    """A CREATE DATABASE statement."""
+    """A CREATE DATABASE statement. `has_c_ctype` is None unless it names a locale or an LC_CTYPE."""
 
     name: str
     template: str
+    has_c_ctype: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)

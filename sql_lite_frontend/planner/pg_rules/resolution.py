@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from functools import lru_cache
 
+from argosy.sql.base.absent import absent_feature, unsupported
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME
 from argosy.sql.base.dialect import Dialect
@@ -90,6 +91,8 @@ def _cast_function(args: Arguments, site: Site) -> Expression | None:
 
 def undefined_call(args: Arguments, site: Site) -> SqlError:
     """Return the error for a function or an operator that does not exist for these arguments."""
+    if absent_feature(phrase := f"{'function' if site.name.isidentifier() else 'operator'} {site.name}"):
+        return unsupported(phrase, site.location)
     return _call_error("42883", "does not exist", args, site)
 
 

@@ -10,6 +10,7 @@ from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.functions import builtin
 from argosy.sql.functions.aggregate import AGGREGATES
+from argosy.sql.functions.json_path import functions as json_path
 from argosy.sql.functions.pg_library import (
     documents,
     extensions,
@@ -20,6 +21,7 @@ from argosy.sql.functions.pg_library import (
     strings,
     templates,
     times,
+    trigrams,
 )
 from argosy.sql.parser import ast
 from argosy.sql.planner.arrays import aggregate as array_aggregate
@@ -44,8 +46,8 @@ from argosy.sql.storage.catalog import Column
 
 # The forms of an earlier module see a call first.
 _MODULES = (
-    builtin, documents, extensions, fields, hashing, mathematics, patterns, strings, templates, times,
-    system_functions, set_functions, records, connection, enums, forms,
+    builtin, documents, extensions, fields, hashing, mathematics, patterns, strings, templates, times, trigrams,
+    json_path, system_functions, set_functions, records, connection, enums, forms,
     array_aggregate, array_operations, quantified, operators, resolution,
 )  # fmt: skip
 

@@ -9,6 +9,7 @@ from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.functions.arrays import sets, text
+from argosy.sql.functions.json_path import functions as json_path
 from argosy.sql.functions.pg_library.conversions import is_implicit
 from argosy.sql.planner.arrays.operands import INT4, element_of, first_array, to_function
 from argosy.sql.planner.binding.registry import Arguments, Form, SetBinder
@@ -124,6 +125,7 @@ FUNCTIONS = (
     set_function(_series, "generate_series"),
     *_json_functions("json"),
     *_json_functions("jsonb"),
+    define_set("jsonb_path_query", json_path.SIGNATURES, {"": "jsonb"}, json_path.query_rows),
     define_set("regexp_matches", _TEXTS, {"": "text[]"}, lambda *args: zip(text.matches(*args))),
     define_set("regexp_split_to_table", _TEXTS, {"": "text"}, lambda *args: sets.unnest(text.split_at_matches(*args))),
     define_set("string_to_table", _TEXTS, {"": "text"}, lambda *args: sets.unnest(text.split(*args)), strict=False),

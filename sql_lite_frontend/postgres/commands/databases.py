@@ -1,6 +1,7 @@
 """CREATE, ALTER and DROP DATABASE, and database names in statements."""
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.executor.transaction_state import TransactionState
@@ -21,6 +22,7 @@ from argosy.sql.storage.databases import (
 )
 from argosy.sql.storage.login_settings import change_database_setting
 from argosy.sql.storage.unpublished.transaction import published
+from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.revalidation import ALL_KEYS
 
 
@@ -31,7 +33,12 @@ def change_databases(
     yield from require_postgres_version(engine)
     name = statement.name
     if isinstance(statement, CreateDatabase):
-        yield from create_database(name, statement.template, schema_context(state, engine).loading, engine.rng)
+        has_c_ctype, loading = statement.has_c_ctype, schema_context(state, engine).loading
+        if has_c_ctype:
+            state.session.warn("letter case and character classes follow Unicode, also with LC_CTYPE 'C'")
+            if (yield from fetch_cluster_version(engine.database)) < APPLICATIONS_VERSION:
+                has_c_ctype = None  # Earlier releases accept the option, and do not store it.
+        yield from create_database(name, statement.template, loading, engine.rng, has_c_ctype)
     elif name in RESERVED_NAMES:
         raise SqlError("42809", f'cannot drop "{name}", which is a name of the default database')
     elif (yield from created_databases(state.transaction)).get(name) == engine.database_id:

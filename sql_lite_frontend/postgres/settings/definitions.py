@@ -10,6 +10,7 @@ from typing import NamedTuple
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.settings import BOOLEANS, DURATION, DURATION_UNITS, SETTINGS, checked_value, seconds_of
 from argosy.sql.base.system.backend import SERVER_VERSION
+from argosy.sql.base.system.extensions import TRIGRAM_THRESHOLDS
 from argosy.sql.base.text_formats.dates import find_zone
 from argosy.sql.base.text_formats.encodings import find_encoding
 
@@ -98,6 +99,7 @@ _FIXED = {
 ADMIN_ONLY = {"log_min_duration_statement": "-1", "log_parameter_max_length": "0", "pg_stat_statements.track": "top"}
 DEFAULTS = {name: each.default for name, each in SETTINGS.items()} | READ_ONLY | _WITHOUT_EFFECT | _FIXED
 DEFAULTS |= {"search_path": '"$user", public', "role": "none", "session_authorization": ""} | ADMIN_ONLY
+DEFAULTS |= TRIGRAM_THRESHOLDS
 
 _SPELLINGS = {"datestyle": "DateStyle", "intervalstyle": "IntervalStyle", "timezone": "TimeZone"}
 # As a setting these have summer time, whereas in a timestamp they are fixed offsets.
@@ -202,6 +204,12 @@ def _length_or_all(name: str, value: str) -> str:
     return str(int(value))
 
 
+def _fraction(name: str, value: str) -> str:
+    if not re.fullmatch(r"([0-9]+\.?[0-9]*|\.[0-9]+)(e-?[0-9]+)?", value.strip()) or float(value) > 1:
+        raise _invalid(name, value, "use a number from 0 to 1")
+    return f"{float(value):.15g}"
+
+
 def _application_name(_: str, value: str) -> str:
     return re.sub("[^ -~]", "?", value[:APPLICATION_NAME_CHARS_MAX])
 
@@ -209,6 +217,7 @@ def _application_name(_: str, value: str) -> str:
 _CHECKS: dict[str, Callable[[str, str], str]] = {
     **dict.fromkeys(TIMEOUTS, _duration),
     **dict.fromkeys(_FIXED, _fixed),
+    **dict.fromkeys(TRIGRAM_THRESHOLDS, _fraction),
     "application_name": _application_name,
     "bytea_output": partial(_choice, ("hex", "escape")),
     "client_encoding": lambda _, value: find_encoding(value).name,

@@ -1,6 +1,7 @@
 """The descriptor of a new index."""
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX, INDEXES_MAX
 from argosy.sql.base.system.qualified import sibling_name
@@ -33,7 +34,11 @@ def describe_index(table: Table, statement: CreateIndex) -> Index:
             columns.append(next(plain))
             continue
         kind = to_client_type(binder.bind(value.node)).type
-        if kind is Type.NULL or not column_names(value.text):
+        # SQLite would take a string for the name of a column.
+        is_quoted_name = (
+            kind is Type.TEXT and statement.table.dialect is Dialect.ARGOSY and type(value.node) is ast.Constant
+        )
+        if kind is Type.NULL or is_quoted_name:
             raise SqlError("42P17", "an indexed expression must use a column of the table", value.location)
         columns.append(FIRST_EXPRESSION + len(expressions))
         expressions.append(IndexExpression(without_qualifiers(value.text), kind))

@@ -81,7 +81,8 @@ def _databases(context: SystemContext) -> Iterator[Row]:
     for name, oid in context.databases.items():
         yield dict(
             oid=oid, datid=oid, datname=name, datdba=OWNER_OID, encoding=UTF8, datlocprovider="c", datallowconn=True,
-            datconnlimit=-1, dattablespace=DEFAULT_TABLESPACE_OID, datcollate="C", datctype="C.UTF-8",
+            datconnlimit=-1, dattablespace=DEFAULT_TABLESPACE_OID, datcollate="C",
+            datctype=context.character_type(name),
         )  # fmt: skip
 
 

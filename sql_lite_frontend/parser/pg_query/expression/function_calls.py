@@ -10,7 +10,7 @@ from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import unqualified
-from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, rule, unsupported
+from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, path_as_text, rule, unsupported
 from argosy.sql.parser.query.lowering import INTERVAL_ARGUMENTS, OPERATOR_NAMES, filtered, single_input, within_group
 
 if TYPE_CHECKING:
@@ -41,6 +41,10 @@ NAMED_PARAMETERS: dict[str, dict[str, str | None]] = {
     "make_time": dict.fromkeys(("hour", "min", "sec")),
     "make_timestamp": dict.fromkeys(("year", "month", "mday", "hour", "min", "sec")),
     "jsonb_set": {"jsonb_in": None, "path": None, "replacement": None, "create_if_missing": "true"},
+    **{
+        f"jsonb_path_{name}": {"target": None, "path": None, "vars": "{}", "silent": "false"}
+        for name in ("exists", "match", "query", "query_array", "query_first")
+    },
     "jsonb_insert": {"jsonb_in": None, "path": None, "replacement": None, "insert_after": "false"},
 }
 JSON_CONVERTERS = frozenset((
@@ -121,6 +125,8 @@ def _arguments(translator: "Translator", name: str, fields: Node, location: int)
         if "A_ArrayExpr" not in nodes[-1]:
             raise unsupported("VARIADIC with anything but ARRAY[…]", location)
         nodes = [*nodes[:-1], *nodes[-1]["A_ArrayExpr"].get("elements", ())]
+    if name.startswith("jsonb_path_"):
+        nodes = list(map(path_as_text, nodes))
     if name == "make_interval" or any("NamedArgExpr" in each for each in nodes):
         return _named_arguments(translator, name, nodes, location)
     if name == "count" and len(nodes) == 1 and "A_Star" in nodes[0].get("ColumnRef", {}).get("fields", [{}])[-1]:

@@ -8,7 +8,7 @@ from argosy.sql.base.limits import ROW_VALUES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import unqualified
-from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, negated, rule
+from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, negated, path_as_text, rule
 from argosy.sql.parser.query.lowering import NEGATED, quantified, scalar_query, subquery_columns
 from argosy.sql.parser.query.row_values import compare_rows, row_in_list
 
@@ -32,7 +32,10 @@ def _operator(translator: "Translator", name: str, left: Node | None, right: Nod
         return _prefix_operator(name, translator.expression(right), location)
     if name in NEGATED:
         return _compare(translator, name, left, right, location)
-    operands = translator.expression(left), translator.expression(right)
+    operands = (
+        translator.expression(left),
+        translator.expression(path_as_text(right) if name in ("@?", "@@") else right),
+    )
     if name not in PATTERN_OPERATORS:
         return call(name, operands, location)
     match = call(PATTERN_OPERATORS[name], operands, location)

@@ -16,7 +16,7 @@ _FIXED_OPTIONS = {
     "connection_limit": ("-1",),
     "allow_connections": ("true", "on", "1"),
 }
-_IGNORED_OPTIONS = ("owner", "tablespace", "strategy", "lc_ctype", "is_template")
+_IGNORED_OPTIONS = ("owner", "tablespace", "strategy", "is_template")
 
 
 def _plain(value: str) -> str:
@@ -24,21 +24,26 @@ def _plain(value: str) -> str:
 
 
 def _create(translator: Translator, fields: Node) -> tuple[CreateDatabase, str]:
-    template = "template1"
+    template, has_c_ctype = "template1", dict[str, bool]()
     for each in fields.get("options", ()):
         option = each["DefElem"]
         name, location = option["defname"], translator.location(option)
         if "arg" not in option or name in _IGNORED_OPTIONS:  # An option without a value is DEFAULT.
             continue
         value = str(next(iter(unwrap(option["arg"])[1].values()), ""))
+        has_c_ctype[name] = _plain(value) in ("c", "posix")
         if name == "template":
             template = value[:63]
+        elif name == "lc_ctype":
+            continue
         elif name not in _FIXED_OPTIONS:
             raise unsupported(f"CREATE DATABASE with {name.upper()}", location)
         elif _plain(value) not in _FIXED_OPTIONS[name]:
             hint = "leave the option out; every database uses UTF8 and sorts text by code point"
             raise unsupported(f"CREATE DATABASE with {name.upper()} {value[:40]}", location, hint)
-    return CreateDatabase(fields["dbname"], template), "CREATE DATABASE"
+    return CreateDatabase(
+        fields["dbname"], template, has_c_ctype.get("lc_ctype", has_c_ctype.get("locale"))
+    ), "CREATE DATABASE"
 
 
 def _drop(_: Translator, fields: Node) -> tuple[DropDatabase, str]:

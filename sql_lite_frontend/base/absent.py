@@ -1,0 +1,34 @@
+"""The large features of PostgreSQL that Argosy lacks, by their syntax, types and functions."""
+
+import re
+
+from argosy.sql.base.errors import SqlError
+
+_RANGE = "(int4|int8|num|date|ts|tstz)(multi)?range"
+_SHAPE = "point|lseg|path|box|polygon|line|circle"
+# The patterns match the start of a phrase such as `type tsvector`, `function ts_rank` or `CREATE POLICY`.
+_FEATURES = {
+    "full-text search": (
+        r"type ts(vector|query)|operator @@@?$|\w+ (ON )?(TEXT SEARCH \w+|TS(DICTIONARY|CONFIGURATION|PARSER|TEMPLATE))"
+        r"|function ((\w+_)?to_tsvector|(plain|phrase|websearch_)?to_tsquery|setweight|numnode|tsvector_to_array"
+        r"|ts_(rank|rank_cd|headline|rewrite|debug|lexize|parse|stat)|get_current_ts_config)$"
+    ),
+    "partitioned tables": r"PARTITION (BY|OF)$|ALTER \w+ … (AT|DE)TACH PARTITION",
+    "table inheritance": r"INHERITS|ALTER TABLE … \w+ INHERIT",
+    "range types": rf"type {_RANGE}|function ({_RANGE}|range_agg|range_merge)$|CREATE TYPE … AS RANGE",
+    "geometric types": rf"type ({_SHAPE})|function ({_SHAPE})$",
+    "rules": r"(CREATE|ALTER|DROP|COMMENT ON) (OR REPLACE )?RULE|ALTER TABLE … [A-Z ]+ RULE",
+    "row-level security": r"(CREATE|ALTER|DROP|COMMENT ON) POLICY|ALTER TABLE … \w+ ROW SECURITY",
+}
+
+
+def absent_feature(phrase: str) -> str:
+    """Return the feature that a phrase belongs to, or the empty string."""
+    return next((name for name, pattern in _FEATURES.items() if re.match(rf"(?:{pattern})(?!\w)", phrase)), "")
+
+
+def unsupported(phrase: str, location: int = -1, hint: str = "") -> SqlError:
+    """Return the 0A000 error for a piece of syntax, a type or a function. It names the feature that this is part of."""
+    feature = absent_feature(phrase)
+    reason = f", because Argosy has no {feature}" if feature else ""
+    return SqlError("0A000", f"{phrase} is not supported{reason}", location, hint)

@@ -1,0 +1,81 @@
+"""The smaller features that applications rely on, and the large ones that are refused by name."""
+
+import time
+from pathlib import Path
+
+import pytest
+
+SECTIONS = Path(__file__).with_name("application_idioms.txt").read_text().split("\n== ")[1:]
+ABSENT = {
+    "full-text search": (
+        "CREATE TABLE u (words tsvector)", "SELECT 'a'::tsquery", "SELECT to_tsvector('english', body) FROM t",
+        "SELECT body @@ 'a' FROM t", "SELECT websearch_to_tsquery('a')", "DROP TEXT SEARCH DICTIONARY d",
+        "CREATE TEXT SEARCH CONFIGURATION c (COPY = english)",
+    ),
+    "partitioned tables": (
+        "CREATE TABLE u (k text) PARTITION BY LIST (k)", "CREATE TABLE u PARTITION OF t DEFAULT",
+        "ALTER TABLE t ATTACH PARTITION u DEFAULT", "ALTER TABLE t DETACH PARTITION u",
+    ),
+    "table inheritance": ("CREATE TABLE u (n int) INHERITS (t)", "ALTER TABLE t INHERIT u"),
+    "range types": (
+        "CREATE TABLE u (r int4range)", "CREATE TABLE u (r tstzmultirange)", "SELECT int4range(1, 2)",
+        "CREATE TYPE r AS RANGE (subtype = float8)",
+    ),
+    "geometric types": ("CREATE TABLE u (p point)", "SELECT '(1,2)'::box", "SELECT point(1, 2)"),
+    "rules": ("CREATE OR REPLACE RULE r AS ON INSERT TO t DO INSTEAD NOTHING", "ALTER TABLE t ENABLE RULE r"),
+    "row-level security": ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "CREATE POLICY p ON t USING (true)"),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
+def test_results_are_those_of_postgresql(pg, section):
+    pg.check_script(section)
+
+
+@pytest.mark.parametrize("feature", ABSENT)
+def test_absent_feature_is_refused_by_name(pg, feature):
+    pg("CREATE TABLE t (body text)")
+    for text in ABSENT[feature]:
+        error = pg.error(text)
+        assert error.state == "0A000" and feature in error.message, text
+
+
+@pytest.mark.parametrize(
+    ("path", "state"),
+    [
+        ("$.datetime()", "0A000"),
+        ("$.**{2}", "0A000"),
+        ("(" * 33 + "$" + ")" * 33, "54000"),
+        ("$" + ".a" * 200, "54000"),
+    ],
+)
+def test_unsupported_or_oversized_path_is_refused(pg, path, state):
+    assert pg.error(f"SELECT jsonb_path_exists('1', '{path}')").state == state
+
+
+@pytest.mark.parametrize("path", ["$" + "[0]" * 133, "-" * 398 + "$", "$" + " + 1" * 199, "(" * 32 + "$" + ")" * 32])
+def test_path_at_the_limits_is_evaluated(pg, path):
+    assert pg.value(f"SELECT jsonb_path_exists('1', '{path}')")
+
+
+def test_update_after_a_write_in_with_is_refused_if_a_foreign_key_may_change_its_rows(pg):
+    pg("CREATE TABLE t (id int PRIMARY KEY, parent int REFERENCES t ON DELETE SET NULL, n int)")
+    assert pg.error("WITH gone AS (DELETE FROM t WHERE id = 1) UPDATE t SET n = 1").state == "0A000"
+
+
+def test_uuidv7_holds_the_time_and_ascends(pg):
+    before = int(time.time() * 1_000)
+    values = [each for (each,) in pg("SELECT uuidv7() FROM generate_series(1, 200)")]
+    assert {each.version for each in values} == {7} and values == sorted(set(values))
+    assert before <= values[0].int >> 80 <= time.time() * 1_000
+
+
+def test_database_reports_its_character_type(pg):
+    pg("CREATE DATABASE plain")
+    pg("CREATE DATABASE c TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C'")
+    assert "follow Unicode" in pg.notices()[0]
+    pg("CREATE DATABASE copied TEMPLATE c")
+    types = dict(pg("SELECT datname, datctype FROM pg_database"))
+    for name in ("plain", "c", "copied"):
+        pg(f"DROP DATABASE {name}")
+    assert types == {"argosy": "C.UTF-8", "plain": "C.UTF-8", "c": "C", "copied": "C"}

@@ -47,12 +47,11 @@ async def wake_idle_worker():
         statuses = [job.status for job in await other.job_manager.list_jobs_async()]
         assert statuses == ["succeeded"] * JOBS, statuses
         worker = asyncio.create_task(app.run_worker_async(fetch_job_polling_interval=3600))
-        for _ in range(5):
-            while handled.empty():  # The first job may come before the worker listens.
+        for _ in range(JOBS):
+            arrival = asyncio.create_task(handled.get())
+            while not arrival.done():  # A job that comes before the worker listens is found with the next one.
                 await task.defer_async(number=0)
-                await asyncio.sleep(0.5)
-            while not handled.empty():
-                handled.get_nowait()
+                await asyncio.wait([arrival], timeout=1)
         worker.cancel()
         await asyncio.wait([worker])
 

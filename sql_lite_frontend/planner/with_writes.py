@@ -6,7 +6,6 @@ Each such write is an `InitPlan`. It runs once, before the statement, and its RE
 from collections.abc import Callable
 from dataclasses import replace
 
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
@@ -25,34 +24,20 @@ def plan_with_writes(
 ) -> StatementPlan:
     """Plan the writes, and return the plan of the main statement. Raises SqlError."""
     for name, write in statement.writes:
-        root = _checked(plan_part(write, context), write, context).root
+        root = plan_part(write, context).root
         assert isinstance(root, plan.Write), "a write has the plan of a write"
         columns = () if root.returning is None else zip(root.returning.expressions, root.returning.names, strict=True)
         position = context.new_parameter(Field("", Type.NULL, False), name).position
         fields = tuple(replace(output_field(*each), literal=False) for each in columns)
         context.work_tables.append(plan.WorkTable(name, position, fields))
         context.init_plans.append(plan.InitPlan(name, WRITE, root, position))
-    main = _checked(plan_part(statement.statement, context), statement.statement, context)
+    main = plan_part(statement.statement, context)
     read_later = tables_read(main.root)
     for position, each in reversed(list(enumerate(context.init_plans))):
         if isinstance(each.query, plan.Write) and each.query.table.name in read_later:
             context.init_plans[position] = replace(each, kind=HIDDEN_WRITE)
         read_later |= tables_read(each.query)
     return main
-
-
-def _checked(part: StatementPlan, statement: ast.Query | ast.Write, context: PlanContext) -> StatementPlan:
-    """Raise 0A000 if an UPDATE or a DELETE needs earlier rows, which the action of a foreign key may have changed."""
-    if isinstance(part.root, plan.Update | plan.Delete) and isinstance(statement, ast.Update | ast.Delete):
-        actions = {action for each in part.root.table.foreign_keys for action in (each.on_delete, each.on_update)}
-        written = {each.query.table.name for each in context.init_plans if isinstance(each.query, plan.Write)}
-        if actions - {"no action", "restrict"} and (names := written & tables_read(part.root)):
-            message = (
-                f"an UPDATE or DELETE that reads {min(names)} after a WITH query has changed it is not supported for a "
-                "table whose foreign keys have actions"
-            )
-            raise SqlError("0A000", message, statement.table.location, "use several statements in a transaction")
-    return part
 
 
 def tables_read(root: plan.Root) -> set[str]:

@@ -1,8 +1,7 @@
 """Execution of a statement that has INSERT, UPDATE or DELETE inside WITH.
 
 The writes run in their written order, and then the main statement. As in PostgreSQL, all parts read the tables as they
-were before the statement, so only RETURNING passes rows from one to the next. A row that one part has changed is
-left alone by the later ones.
+were before the statement, so only RETURNING passes rows from one to the next.
 """
 
 from collections.abc import Iterator
@@ -75,21 +74,27 @@ class WithWritesRun:
         if self._earlier_writes is not None and (is_insert or self._written & tables_read(root)):
             with self._before_statement():
                 rows = yield from _all_rows(source, execution)
-            rows = rows if is_insert else self._unchanged(root.table, rows)
+            if not is_insert:
+                self._require_unchanged(root.table, rows)
             source = InMemoryScan(iter((rows,) if rows else ()))
         written = yield from writer.execute(source, execution, self._schema, self._state)
         self._state.table_sizes.note_write(root.table, written.count)
         self._written.add(root.table.name)
         return written
 
-    def _unchanged(self, table: Table, rows: Rows) -> Rows:
-        """Return the rows that no earlier part has updated or deleted. Each starts with its primary key."""
+    def _require_unchanged(self, table: Table, rows: Rows) -> None:
+        """Raise 0A000 if an earlier part has changed one of the rows, each of which starts with its primary key.
+
+        PostgreSQL applies only one of the two changes, and leaves open which.
+        """
         transaction, width = self._state.transaction, len(table.primary_key)
         keys = [transaction.range_key(table.prefix + encode_tuple(row[:width])) for row in rows]
         now = transaction.state.find_writes(keys)
         with self._before_statement():
             before = transaction.state.find_writes(keys)
-        return [row for row, key in zip(rows, keys, strict=True) if now.get(key, b"") == before.get(key, b"")]
+        if now != before:
+            message = f"changing a row of {table.name} in two parts of a statement with WITH is not supported"
+            raise SqlError("0A000", message, hint="let the parts choose different rows, or use several statements")
 
     @contextmanager
     def _before_statement(self) -> Iterator[None]:

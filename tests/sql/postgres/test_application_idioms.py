@@ -58,9 +58,12 @@ def test_path_at_the_limits_is_evaluated(pg, path):
     assert pg.value(f"SELECT jsonb_path_exists('1', '{path}')")
 
 
-def test_update_after_a_write_in_with_is_refused_if_a_foreign_key_may_change_its_rows(pg):
+def test_statement_that_changes_a_row_twice_is_refused(pg):
     pg("CREATE TABLE t (id int PRIMARY KEY, parent int REFERENCES t ON DELETE SET NULL, n int)")
-    assert pg.error("WITH gone AS (DELETE FROM t WHERE id = 1) UPDATE t SET n = 1").state == "0A000"
+    pg("INSERT INTO t VALUES (1, NULL, 0), (2, 1, 0), (3, NULL, 0)")
+    text = "WITH gone AS (DELETE FROM t WHERE id = 1) UPDATE t SET n = 1 WHERE id = {}"
+    assert [pg.error(text.format(key)).state for key in (1, 2)] == ["0A000", "0A000"]
+    assert pg(f"{text.format(3)}; SELECT * FROM t ORDER BY id") == [(2, None, 0), (3, None, 1)]
 
 
 def test_uuidv7_holds_the_time_and_ascends(pg):

@@ -36,6 +36,7 @@ BOOL, TEXT, VARCHAR, BPCHAR, REGCLASS = (OIDS[each] for each in ("bool", "text",
 NUMBERS = INT2, INT4, INT8, NUMERIC, FLOAT4, FLOAT8 = tuple(
     OIDS[each] for each in ("int2", "int4", "int8", "numeric", "float4", "float8")
 )
+JSONB = OIDS["jsonb"]
 MOMENTS = (OIDS["timestamp"], OIDS["timestamptz"], OIDS["time"])
 COMPARISONS = ("=", "<>", "<", "<=", ">", ">=", "IS DISTINCT FROM")
 SYMBOLS = {"like": "~~", "ilike": "~~*", "distinct_from": "IS DISTINCT FROM"}
@@ -141,6 +142,11 @@ class ExpressionPrinter:
     def _as_text(self, value: Fragment) -> Fragment:
         return self._coerce(value, TEXT) if value.type_oid == VARCHAR else value
 
+    def _json_path(self, value: Fragment) -> Fragment:
+        """Restore the cast to jsonpath, which the parser has removed."""
+        text = f"({value.text})" if value.literal is None else quote_text(value.literal)
+        return Fragment(f"{text}::jsonpath", ATOM, 0)
+
     def _unify(self, values: Sequence[Fragment]) -> tuple[list[Fragment], int]:
         """Cast values to their common type, as CASE and ARRAY do."""
         types = [each.type_oid for each in values if each.literal is None and each.type_oid]
@@ -152,6 +158,8 @@ class ExpressionPrinter:
         left, right = self._as_text(left), self._as_text(right)
         if symbol in TEXT_OPERATORS:
             return left, right
+        if symbol in ("@?", "@@"):
+            return self._coerce(left, JSONB), self._json_path(right)
         left, right = self._meet(symbol, left, right), self._meet(symbol, right, left)
         types = {left.type_oid, right.type_oid}
         if len(types) == 2 and types.issubset(NUMBERS) and not types.issubset((INT2, INT4, INT8)):
@@ -239,6 +247,9 @@ class ExpressionPrinter:
             return Fragment((keyword or name).upper() + places, CALL, self._type_of(node))
         if name in ("nextval", "currval", "setval") and values:
             values[0] = self._coerce(values[0], REGCLASS)
+        if name.startswith("jsonb_path_") and len(values) > 1:
+            typed = [self._coerce(*each) for each in zip(values, (JSONB, 0, JSONB, BOOL), strict=False)]
+            values = [typed[0], self._json_path(typed[1]), *typed[2:]]
         texts = [each.text for each in values]
         if name == "extract" and values[0].literal is not None:
             text = f"EXTRACT({values[0].literal} FROM {texts[1]})"

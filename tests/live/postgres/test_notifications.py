@@ -5,7 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 
+from argosy.ranges.placement.protocol.access import Grant
+from argosy.txn.access import editing
 from tests.argosy.gateway.postgres import wire
+from tests.live.postgres.test_logins import VERIFIER, access_control, fails, node  # noqa: F401
 
 WAIT_SECONDS = 60
 
@@ -67,6 +70,20 @@ def test_notifications_do_not_keep_an_idle_session_alive(server, connection):
             for _ in range(5_000):
                 connection.execute("NOTIFY ticks")
                 receive(listener, 1)
+
+
+def test_listening_needs_the_right_to_read_and_sending_the_right_to_write(node):  # noqa: F811
+    node.change(editing.add_user, "reader", (Grant("read", "sql"),), VERIFIER)
+    with access_control(node), node.gateway(), node.connect() as root, node.connect("reader") as reader:
+        reader.execute("LISTEN news")
+        assert fails(reader, "NOTIFY news, 'refused'") == "42501"
+        root.execute("NOTIFY news, 'allowed'")
+        assert receive(reader, 1) == ["allowed"]
+        node.change(editing.revoke_roles, "reader", (Grant("read", "sql"),))
+        with pytest.raises(psycopg.OperationalError):
+            for _ in range(5_000):
+                root.execute("NOTIFY news")
+                receive(reader, 1)
 
 
 @pytest.mark.long

@@ -11,6 +11,7 @@ from argosy.sql.storage.key_encoding import (
     ENUMS_PREFIX,
     SEQUENCES_PREFIX,
     TABLES_PREFIX,
+    USER_TYPES_PREFIX,
     VIEWS_PREFIX,
     table_lock_key,
     table_prefix,
@@ -39,7 +40,7 @@ TABLE_MODES: Final = {
     "exclusive": modes.PREFIX_EXCLUSIVE,
     "access exclusive": modes.PREFIX_EXCLUSIVE,
 }
-DESCRIPTOR_PREFIXES: Final = (TABLES_PREFIX, VIEWS_PREFIX, SEQUENCES_PREFIX, ENUMS_PREFIX)
+DESCRIPTOR_PREFIXES: Final = (TABLES_PREFIX, VIEWS_PREFIX, SEQUENCES_PREFIX, ENUMS_PREFIX, USER_TYPES_PREFIX)
 
 
 class StaleSnapshot(Exception):

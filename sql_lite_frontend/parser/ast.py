@@ -142,6 +142,12 @@ class Call:
     dialect: Dialect = Dialect.ARGOSY  # whose rules choose the function and its result type
 
 
+class AnyNull(Call):
+    """The `is_null` that IS NOT NULL negates. Unlike IS NULL, it holds for a composite value if any field is NULL."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
 class Subquery:
     """A subquery in an expression. `kind` is `scalar`, `exists`, `in`, `any` or `array`.

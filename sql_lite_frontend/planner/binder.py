@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import assert_never
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import find_spelling, fold_case
 from argosy.sql.base.types import TypeInfo
@@ -16,9 +17,11 @@ from argosy.sql.planner.binding.coercion import (
     bind_parameter,
     require_boolean,
 )
+from argosy.sql.planner.binding.composites import bind_table_row
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.binding.whole_rows import bind_whole_row
+from argosy.sql.storage.catalog import Table
 
 BindHook = Callable[[ast.Expression], Expression | None]
 SHARED_VOLATILES_MAX = 64  # Each one nests the bound expression one level deeper.
@@ -52,6 +55,7 @@ class Scope:
         self.tables: list[str] = []
         self.output_aliases: set[str] = set()
         self.listed: Sequence[Field] = ()  # the columns of `*`, if their order is not that of `fields`
+        self.sources: dict[str, Table] = {}  # the descriptors of the tables, for the types of their whole rows
         self.padded: set[str] = set()  # the tables that an outer join can replace by NULLs
 
     def add_table(self, table: str, fields: Sequence[Field]) -> None:
@@ -97,11 +101,6 @@ class Scope:
 
     def _unknown(self, column: ast.Column) -> SqlError:
         is_exact = not rules_of(column.dialect).ignores_case
-        if is_exact and not column.table and self.find_table(column.name):
-            hint = "select its columns, or convert it with to_json"
-            return SqlError(
-                "0A000", f"the whole row of {column.name} is not supported as a value", column.location, hint
-            )
         if column.table and not self.find_table(column.table if is_exact else find_spelling(column.table, self.tables)):
             return SqlError("42P01", f"{column.table} is not a table or alias in this statement", column.location)
         name = f"{column.table}.{column.name}" if column.table else column.name
@@ -155,8 +154,12 @@ class Binder:
                 return Constant(value, sql_type, node.declared)
             case ast.Column("", name) if name in rules_of(node.dialect).bare_calls:
                 return self.scope.try_resolve(node) or self._bind_call(ast.Call(name, (), node.location))
+            case ast.Column("", name) if node.dialect is Dialect.POSTGRES and self.scope.find_table(name):
+                return self.scope.try_resolve(node) or bind_table_row(name, self, node.location)
             case ast.Column():
                 return self.scope.resolve(node)
+            case ast.Star(table) if table:
+                return bind_table_row(table, self, node.location)
             case ast.ResolvedColumn(field):
                 assert isinstance(field, Field)
                 return field

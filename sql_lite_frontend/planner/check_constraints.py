@@ -18,6 +18,7 @@ from argosy.sql.expression.nodes import Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, Scope, no_hook
+from argosy.sql.planner.domains import within_domains
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.moments import with_offsets
@@ -52,6 +53,10 @@ def plan_checks(table: Table, changed: Container[int] | None = None) -> plan.Che
     """Bind the table's constraints, or only those that use a `changed` column. Returns None if there are none."""
     fields = table_fields(table, table.name)
     conditions = [(each, _bind_check(table, fields, parse_stored_expression(each.text))) for each in table.checks]
+    for column, field in zip(table.columns, fields, strict=True):
+        if (column.domain or column.declared) and (checked := within_domains(field, column.full_type)) is not field:
+            passes = Operation("passes", (checked,), Type.BOOLEAN, False, lambda _: True, strict=False)  # It raises.
+            conditions.insert(0, (Check(str(column.full_type.declared), ""), passes))
     if changed is not None:
         conditions = [
             (each, condition)

@@ -68,7 +68,7 @@ class DmlPlanner:
         if not statement.returning:
             return None
         clause = ClauseBinder(self._context, scope)
-        outputs = expand_stars(statement.returning, scope)
+        outputs = expand_stars(statement.returning, scope, clause.bind)
         expressions = tuple(to_result(clause.bind(each.expression)) for each in outputs)
         clause.reject_correlated("RETURNING", outputs[0].expression.location)
         others = tuple(each for each in nodes.referenced_fields(*expressions) if each not in fields)
@@ -185,6 +185,7 @@ def _xmax_resolver(alias: str, conflict: plan.OnConflict | None) -> Resolver:
 def _table_scope(scan: plan.Scan, resolve_other: Resolver | None = None) -> Scope:
     scope = Scope(resolve_other, ignores_case=True)
     scope.add_table(scan.alias, scan.visible_fields)
+    scope.sources[scan.alias] = scan.table
     return scope
 
 

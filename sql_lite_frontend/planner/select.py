@@ -40,11 +40,13 @@ def plan_query(context: PlanContext, query: ast.Query, outer_scope: OuterScope |
 class SelectPlanner:
     """The planner for one SELECT, which processes the clauses in their logical order of evaluation."""
 
-    def __init__(self, context: PlanContext, select: ast.Select, outer_scope: OuterScope | None) -> None:
+    def __init__(
+        self, context: PlanContext, select: ast.Select, outer_scope: OuterScope | None, scope: QueryScope | None = None
+    ) -> None:
         self._context = context
         self._select = select
         self._outer_scope = outer_scope
-        self._scope = QueryScope(outer_scope)
+        self._scope = scope or QueryScope(outer_scope)
         self._rules = rules_of(select.dialect)
         if not self._rules.aliases_every_output:
             self._scope.output_aliases = {each.alias for each in select.outputs}
@@ -79,7 +81,7 @@ class SelectPlanner:
             condition = self._row_binder.bind_condition(select.where)
             source = plan.Filter(self._row_binder.attach_applies(source), condition)
         locks = lock_targets(self._context, select, source) if select.locks else ()
-        outputs = expand_stars(select.outputs, self._scope)
+        outputs = expand_stars(select.outputs, self._scope, self._probe)
         self._set_calls.clause = self._row_binder
         keys = [self._add_group_key(each, outputs) for each in select.group_by]
         source = self._set_calls.attach(self._row_binder.attach_applies(source))
@@ -107,6 +109,13 @@ class SelectPlanner:
         return finish_query(
             source, expressions, output_names(outputs), order, select, self._row_binder, distinct_keys, locks
         )
+
+    def _probe(self, node: ast.Expression) -> Expression:
+        """Bind an output only to learn its type. Its aggregates, windows and subqueries do not enter the plan."""
+        with self._context.trial(node.location):
+            planner = SelectPlanner(self._context, self._select, self._outer_scope, self._scope)
+            planner._set_calls.clause = planner._group_binder
+            return planner._group_binder.bind(node)
 
     def _bind_outputs(self, outputs: list[ast.SelectItem]) -> list[Expression]:
         self._aggregate_binder.repeats_volatile = self._windows.repeats_volatile = True

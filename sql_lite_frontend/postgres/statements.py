@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.pg_types import pg_type_of, type_modifier
+from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
@@ -77,7 +78,7 @@ def _client_type(info: TypeInfo) -> tuple[int, int]:
 
 def cached_statement(text: str, statement: Statement | None, types: Sequence[TypeInfo] = ()) -> CachedStatement:
     """Return a statement whose plan is cached under `text` and `types`, apart from the plans of the other dialect."""
-    key = text, (Dialect.POSTGRES.value, *(pg_type_of(each).oid for each in types))
+    key = text, (Dialect.POSTGRES.value, *(each if composite_of(each) else pg_type_of(each).oid for each in types))
     return CachedStatement(text, statement, ParameterSpec(len(types), {}), Dialect.POSTGRES, tuple(types), key)
 
 

@@ -32,7 +32,7 @@ from argosy.sql.parser.parameters import CachedStatement, OtherVersion, Paramete
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.plan import PreparedPlan, Write
-from argosy.sql.planner.stored.enums import resolve_enums, resolve_parameters
+from argosy.sql.planner.stored.enums import resolve_types
 from argosy.sql.planner.stored.views import expand_views, load_views
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.literal_insert import insert_literals
@@ -333,8 +333,7 @@ def prepare_statement(
         try:
             prepared = yield from compute(plan, is_long)
         except UnresolvedTypeError:  # Few statements name an enum type, so the others are not searched for one.
-            enums = yield from schema.enums(state.transaction)
-            statement, param_types = resolve_enums(statement, enums), resolve_parameters(param_types, enums)
+            statement, param_types = yield from resolve_types(statement, param_types, schema, state.transaction)
             prepared = yield from compute(plan, is_long)
         if (yield from _is_outdated(prepared, state)):  # Only planning shows which sizes matter.
             prepared = yield from compute(plan, is_long)

@@ -5,12 +5,13 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.bulk_insert import bulk_insert
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema import changes, enums_and_extensions
-from argosy.sql.planner.stored.enums import references_in, resolve_enums
+from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums
 from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.statements.alter.statement import alter
 from argosy.sql.statements.definition.copies import copy_indexes_and_comments, expand_likes
@@ -22,14 +23,17 @@ from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.removal import drop, truncate
 from argosy.sql.statements.schema.spelling import adopt_references
 from argosy.sql.statements.schema.views import bind_query, create_view, result_columns
+from argosy.sql.statements.types.composites import create_type
+from argosy.sql.statements.types.dependents import keeping_row_type, note_row_type_uses, release_row_types
 from argosy.sql.statements.types.enums import alter_enum, create_enum, drop_enums
 from argosy.sql.statements.types.extensions import create_extension, drop_extensions
 from argosy.sql.statements.types.namespace import empty_schema
-from argosy.sql.storage.key_encoding import table_prefix
+from argosy.sql.storage.key_encoding import row_type_use_key, table_prefix
 
 _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
     changes.EmptySchema: empty_schema,
     enums_and_extensions.CreateEnum: create_enum,
+    enums_and_extensions.CreateType: create_type,
     enums_and_extensions.AlterEnum: alter_enum,
     enums_and_extensions.DropEnum: drop_enums,
     enums_and_extensions.CreateExtension: create_extension,
@@ -39,9 +43,10 @@ _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
 
 def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
     """Execute a schema change. Returns the number of rows that CREATE TABLE ... AS stored, and otherwise -1."""
-    if references_in(parsed.statement):
-        enums = yield from context.schema.enums(context.transaction)
-        parsed = replace(parsed, statement=resolve_enums(parsed.statement, enums))
+    if references := references_in(parsed.statement):
+        types = yield from load_types(references, context.schema, context.transaction)
+        note_row_type_uses(context, references, types)
+        parsed = replace(parsed, statement=resolve_enums(parsed.statement, types))
     match statement := parsed.statement:
         case ast.CreateTable():
             yield from _create_table(context, statement)
@@ -55,7 +60,7 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
         case ast.DropSequence():
             yield from drop_sequences(statement, context.state, context.rng)
         case changes.Alter():
-            yield from alter(context, statement)
+            yield from keeping_row_type(context, statement.target.name, alter(context, statement))
         case changes.CreateTableAs():
             return (yield from _create_table_as(context, parsed, params))
         case changes.CreateIndex():
@@ -63,6 +68,7 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
         case changes.CreateView():
             yield from create_view(context, statement)
         case changes.Drop():
+            yield from release_row_types(context, statement)
             yield from drop(context, statement)
         case changes.Truncate():
             yield from truncate(context, statement)
@@ -98,6 +104,9 @@ def _create_table_as(context: SchemaContext, parsed: CachedStatement, params: tu
         ast.ColumnDef(each.name, each.type, False, None, declared=each.declared)
         for each in result_columns(context, query, statement.columns, statement.table.location)
     )
+    for each in columns:  # The whole row of a table can become a column.
+        if composite := composite_of(each):
+            context.transaction.put(row_type_use_key(composite.id), b"")
     created = yield from _create_table(context, ast.CreateTable(statement.table, columns, (), statement.if_not_exists))
     if not created or not statement.with_data:
         return -1

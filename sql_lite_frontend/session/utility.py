@@ -26,6 +26,7 @@ from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, TypeChange
 from argosy.sql.parser.utility.postgres_ast import Listen, Notify
+from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, CreateType, TypeChange
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.planned import parameter_types, prepare_statement
@@ -93,6 +94,8 @@ def _execute_schema_change(
     )
     if is_new or needs_postgres_version(parsed.statement):
         since = EXTENSIONS[parsed.statement.name].since if isinstance(parsed.statement, CreateExtension) else 0
+        if isinstance(parsed.statement, CreateType):
+            since = APPLICATIONS_VERSION
         yield from require_postgres_version(engine, since)
     if context.rules.ignores_case:
         text = yield from respelled_text(context, parsed.statement, parsed.text)

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.datatypes.builtin.enums import EnumType
+from argosy.sql.base.datatypes.user_types import TypeDescriptor
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import PLAN_CACHE_SIZE
 from argosy.sql.base.system.qualified import bare_name
@@ -24,6 +25,7 @@ from argosy.sql.storage.key_encoding import (
     EXTENSIONS_PREFIX,
     SEQUENCES_PREFIX,
     TABLES_PREFIX,
+    USER_TYPES_PREFIX,
     VERSION_KEY,
     VIEWS_PREFIX,
     index_key,
@@ -59,6 +61,7 @@ class Schema:
     spellings: dict[str, str] = field(default_factory=dict)
     links: dict[str, Any] = field(default_factory=dict)  # the resolved foreign keys of each table
     enum_types: list[EnumType] | None = None
+    type_descriptors: list[TypeDescriptor] | None = None
     system_catalog: Any = None  # the cache of PostgreSQL's system tables, once a statement has read them
     plans: StatementCache = field(default_factory=StatementCache)
 
@@ -84,6 +87,12 @@ class Schema:
         if self.enum_types is None or not self.caching:
             self.enum_types = yield from all_enums(transaction)
         return self.enum_types
+
+    def user_types(self, transaction: KvTransaction) -> Coro[list[TypeDescriptor]]:
+        """Return all composite types and domains."""
+        if self.type_descriptors is None or not self.caching:
+            self.type_descriptors = yield from all_user_types(transaction)
+        return self.type_descriptors
 
     def _lookup(
         self,
@@ -194,6 +203,12 @@ def all_enums(transaction: KvTransaction) -> Coro[list[EnumType]]:
     """Return all enum types, ordered by name."""
     rows = yield from transaction.scan(ENUMS_PREFIX, prefix_end(ENUMS_PREFIX))
     return [decode_descriptor(EnumType, value) for _, value in rows]
+
+
+def all_user_types(transaction: KvTransaction) -> Coro[list[TypeDescriptor]]:
+    """Return all composite types and domains. Each follows those that it uses."""
+    rows = yield from transaction.scan(USER_TYPES_PREFIX, prefix_end(USER_TYPES_PREFIX))
+    return sorted((decode_descriptor(TypeDescriptor, value) for _, value in rows), key=lambda each: each.id)
 
 
 def all_extensions(transaction: KvTransaction) -> Coro[list[str]]:

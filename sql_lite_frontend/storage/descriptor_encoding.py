@@ -23,9 +23,10 @@ from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES
 from argosy.sql.base.datatypes.builtin.text import Record
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.registry import REGISTERED_TYPES, TYPE_NAMES, resolve_type, type_info
+from argosy.sql.base.datatypes.user_types import Composite, Domain, Member, TypeDescriptor
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
-from argosy.sql.base.types import STORAGE_TYPES, Type
+from argosy.sql.base.types import STORAGE_TYPES, Type, TypeInfo
 from argosy.sql.storage.descriptors import Check, Column, Index, Namespace, Sequence, Table, View
 from argosy.sql.storage.versions import needs_postgres_version
 
@@ -35,7 +36,7 @@ TUPLE_FORMAT_TYPES = frozenset({"BOOLEAN", "INTEGER", "NUMERIC", "REAL", "TEXT",
 # Format 3 does not tell a UNIQUE constraint from a unique index, except by the generated name.
 GENERATED_UNIQUE_NAME = re.compile(r"_key\d*$")
 
-_ENUM = "ENUM "
+_ENUM, _USER_TYPE = "ENUM ", "USER_TYPE "
 _SPELLINGS = {str(each): each for each in REGISTERED_TYPES if type_info(each).declared}
 _field_types = cache(get_type_hints)
 
@@ -55,7 +56,7 @@ def decode_table(stored: bytes) -> Table:
     return _from_tuple(*parts) if version == TUPLE_FORMAT else decode_descriptor(Table, stored)
 
 
-def encode_descriptor(descriptor: Table | View | Sequence | Namespace | EnumType) -> bytes:
+def encode_descriptor(descriptor: Table | View | Sequence | Namespace | EnumType | TypeDescriptor) -> bytes:
     """Encode a descriptor in format 4 or 5."""
     version = POSTGRES_FORMAT if needs_postgres_version(descriptor) else NAMED_FORMAT
     return encode_plain((version, _to_plain(descriptor)))
@@ -76,18 +77,52 @@ def _too_new(feature: str) -> SqlError:
 
 
 def spell_declared(declared: DataType | None) -> str:
-    """Return the stored spelling of a declared type. Apart from an enum's, it is the type's SQL."""
+    """Return the stored spelling of a declared type. For a built-in type, that is its SQL."""
+    if isinstance(declared, Composite | Domain):
+        return _USER_TYPE + _to_json(_type_parts(declared))
     if not isinstance(declared, Enumeration):
         return str(declared or "")
-    parts = (declared.id, declared.name, declared.labels)
+    return _ENUM + _to_json((declared.id, declared.name, declared.labels))
+
+
+def _to_json(parts: object) -> str:
     # Earlier releases take any parenthesis for the start of a modifier.
-    return _ENUM + json.dumps(parts, ensure_ascii=False, separators=(",", ":")).replace("(", "\\u0028")
+    return json.dumps(parts, ensure_ascii=False, separators=(",", ":")).replace("(", "\\u0028")
+
+
+def _type_parts(declared: DataType | None) -> object:
+    """Return a list for a composite type or a domain, and the spelling of any other type."""
+    if isinstance(declared, Composite):
+        members = [(each.name, each.type.value, _type_parts(each.declared)) for each in declared.members]
+        return declared.id, declared.name, members
+    if isinstance(declared, Domain):
+        base = declared.base.type.value, _type_parts(declared.base.declared)
+        return declared.id, declared.name, *base, declared.not_null, declared.default, declared.checks
+    return (declared.digits, declared.scale) if isinstance(declared, Numeric) else spell_declared(declared)
+
+
+def _from_parts(parts: Value) -> DataType | None:
+    match parts:
+        case [digits, scale]:
+            return Numeric(digits, scale)
+        case [type_id, name, members]:
+            return Composite(
+                type_id,
+                name,
+                tuple(Member(field, _from_plain(Type, kind), _from_parts(inner)) for field, kind, inner in members),
+            )
+        case [type_id, name, kind, inner, not_null, default, checks]:
+            base = TypeInfo(_from_plain(Type, kind), True, _from_parts(inner))
+            return Domain(type_id, name, base, not_null, default, tuple(map(tuple, checks)))
+    return _read_declared(parts)
 
 
 @lru_cache(512)
 def _read_declared(text: str) -> DataType | None:
     if not text or text in _SPELLINGS:
         return _SPELLINGS.get(text)
+    if text.startswith(_USER_TYPE):
+        return _from_parts(json.loads(text.removeprefix(_USER_TYPE)))
     if text.startswith(_ENUM):
         type_id, name, labels = json.loads(text.removeprefix(_ENUM))
         return Enumeration(type_id, name, tuple(labels))

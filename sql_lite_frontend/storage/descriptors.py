@@ -12,9 +12,10 @@ from typing import NamedTuple, TypeVar
 
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
 from argosy.sql.base.datatypes.definition import DataType
+from argosy.sql.base.datatypes.user_types import Composite, record_type
 from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.system.qualified import bare_name
-from argosy.sql.base.types import Type
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, index_prefix
 from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
 
@@ -38,6 +39,8 @@ class Column:
     - `manual_key` marks an integer primary key that is not generated when a row has none.
     - `generated` is the source text of the expression from which the column is computed, or empty.
     - `default_source` is the text of a constant `default` in PostgreSQL's dialect, which only pg_get_expr shows.
+    - `domain` is the domain of the column or of its elements. `type` and `declared` are then those of its base type.
+      With `inherits_default`, the default is a copy of the domain's.
     """
 
     name: str
@@ -56,6 +59,13 @@ class Column:
     manual_key: bool = False
     generated: str = ""
     default_source: str = ""
+    domain: DataType | None = None
+    inherits_default: bool = False
+
+    @property
+    def full_type(self) -> TypeInfo:
+        """The type as it was declared, which may be a domain."""
+        return TypeInfo(self.type, True, self.domain or self.declared)
 
     @property
     def has_default(self) -> bool:
@@ -267,6 +277,11 @@ class Table:
     def index_prefix(self, index: Index) -> bytes:
         """Return the key prefix of an index's entries."""
         return index_prefix(self.storage_id, index.id)
+
+    @property
+    def row_type(self) -> Composite:
+        """The composite type of its rows, which has the visible columns."""
+        return record_type(((each.name, each.full_type) for each in self.visible_columns), self.id, self.name)
 
     @property
     def visible_columns(self) -> tuple[Column, ...]:

@@ -24,6 +24,8 @@ collide with keys of the key-value API.
     0, 30, name                                the id of a created database
     0, 31, name                                the name of a dropped database
     0, 32, database id, 0, …                   the catalog of a created database (databases.py)
+    0, 45, name                                the descriptor of a composite type or a domain
+    0, 46, table id                            present once a descriptor has used the row type of the table
     0, 40, name                                the descriptor of a schema (namespaces.py)
     0, 50, …                                   the tombstones that carry notifications (notifications.py)
     0, 51                                      present and empty if the database was created with LC_CTYPE 'C'
@@ -37,6 +39,7 @@ from itertools import repeat
 
 from argosy.ranges.base.keys import POSTGRES_DEFAULTS
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.datatypes.definition import Sender
 from argosy.sql.base.datatypes.keys import (
     ARRAY,
@@ -67,10 +70,11 @@ def _encode_array(array: Array) -> bytes:
 
 
 ENCODERS: dict[type, Sender] = {
-    **{each: PLAIN_TYPES[kind].key for each, kind in SQL_TYPES.items()},
+    **{each: PLAIN_TYPES[kind].key for each, kind in SQL_TYPES.items() if each is not RowValue},
     NotANumber: encode_real,
     tuple: PLAIN_TYPES[Type.ANY].key,
     Array: _encode_array,
+    RowValue: lambda row: _encode_array(Array(row)),
 }
 
 
@@ -203,6 +207,19 @@ EXTENSIONS_PREFIX = index_prefix(CATALOG_TABLE_ID, 15)
 def enum_key(name: str) -> bytes:
     """Return the key of an enum type's descriptor."""
     return ENUMS_PREFIX + encode_value(name)
+
+
+USER_TYPES_PREFIX = index_prefix(CATALOG_TABLE_ID, 45)
+
+
+def user_type_key(name: str) -> bytes:
+    """Return the key of the descriptor of a composite type or a domain."""
+    return USER_TYPES_PREFIX + encode_value(name)
+
+
+def row_type_use_key(table_id: int) -> bytes:
+    """Return the key that records that descriptors may use a table's row type."""
+    return index_prefix(CATALOG_TABLE_ID, 46) + encode_integer(table_id)
 
 
 def extension_key(name: str) -> bytes:

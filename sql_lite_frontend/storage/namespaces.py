@@ -25,6 +25,7 @@ from argosy.sql.storage.key_encoding import (
     NAMESPACES_PREFIX,
     SEQUENCES_PREFIX,
     TABLES_PREFIX,
+    USER_TYPES_PREFIX,
     VIEWS_PREFIX,
     encode_value,
     namespace_key,
@@ -36,7 +37,7 @@ from argosy.txn.client.transaction import KvTransaction
 Group = tuple[bytes, ...]
 RELATIONS: Group = (TABLES_PREFIX, VIEWS_PREFIX, SEQUENCES_PREFIX)
 INDEXES: Group = (INDEXES_PREFIX,)
-TYPES: Group = (ENUMS_PREFIX,)
+TYPES: Group = (ENUMS_PREFIX, USER_TYPES_PREFIX, TABLES_PREFIX)
 LOOKUPS_MAX = 4_096  # the results that one catalog version keeps
 
 

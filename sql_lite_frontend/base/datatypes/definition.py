@@ -159,6 +159,18 @@ class DataType:
         return self.receive or (lambda data: read(decode_text(data, encoding)))
 
 
+class UserType(DataType):
+    """A type that a user has defined. Its OID follows from its `id`, and `category` is that of `pg_type`."""
+
+    id: int
+    name: str
+    category = ""  # A domain has that of its base type.
+
+    def base_declared(self) -> DataType | None:
+        """Return the declared type of its values, which only for a domain is another."""
+        return self
+
+
 def single_modifier(modifiers: Sequence[int], location: int) -> int:
     """Return the only modifier of a type in PostgreSQL's dialect. Raises 22023."""
     if len(modifiers) > 1 or modifiers[0] < 0:

@@ -11,7 +11,7 @@ from argosy.sql.base.absent import unsupported
 from argosy.sql.base.datatypes.builtin.arrays import ArrayOf, Vector, checked_receiver
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
 from argosy.sql.base.datatypes.builtin.integers import OID_ALIASES
-from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Reader, Receiver, Sender, Writer
+from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Reader, Receiver, Sender, UserType, Writer
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, REGISTERED_TYPES, type_info
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
@@ -33,7 +33,7 @@ _WITHOUT_VALUES = (
     (718, "circle", 719, 24, "Gdp"), (774, "macaddr8", 775, 8, "Uip"), (790, "money", 791, 8, "Ndp"),
     (829, "macaddr", 1040, 6, "Uip"), (1266, "timetz", 1270, 12, "Ddp", "time with time zone"),
     (1560, "bit", 1561, -1, "Vix"), (1562, "varbit", 1563, -1, "Vix", "bit varying"),
-    (1790, "refcursor", 2201, -1, "Uix"), (2249, "record", 2287, -1, "Pdx"), (2275, "cstring", 1263, -2, "Pcp"),
+    (1790, "refcursor", 2201, -1, "Uix"), (2275, "cstring", 1263, -2, "Pcp"),
     (2276, "any", 0, 4, "Pip", '"any"'), (2277, "anyarray", 0, -1, "Pdx"), (2279, "trigger", 0, 4, "Pip"),
     (2281, "internal", 0, 8, "Pdp"), (2283, "anyelement", 0, 4, "Pip"), (3220, "pg_lsn", 3221, 8, "Udp"),
     (3500, "anyenum", 0, 4, "Pip"), (3614, "tsvector", 3643, -1, "Uix"), (3615, "tsquery", 3645, -1, "Uip"),
@@ -69,7 +69,7 @@ class PgType:
     @property
     def array(self) -> "PgType":
         """The type of an array of such values, which for an array is its own type."""
-        if isinstance(self.declared, Enumeration):
+        if isinstance(self.declared, UserType):
             return enum_type(self.declared, True)
         return self if self.element else TYPES_BY_OID.get(self.array_oid, TYPES_BY_NAME["_text"])
 
@@ -85,8 +85,10 @@ class PgType:
 
     @property
     def kind(self) -> str:
-        """The catalog's `typtype`: `b` for a base type, `p` for a pseudo-type, `e` for an enum type."""
-        return {"P": "p", "X": "p", "E": "e"}.get(self.category, "b")
+        """The catalog's `typtype`: `b` (base), `p` (pseudo), and `e`, `c` or `d` for a user's type."""
+        if isinstance(self.declared, UserType) and not self.declared.category and self.array_oid:
+            return "d"
+        return {"P": "p", "X": "p", "E": "e", "C": "c"}.get(self.category, "b")
 
     @property
     def collation(self) -> int:
@@ -129,6 +131,8 @@ OID_TYPES = frozenset(TYPES_BY_NAME[each] for each in ("oid", *OID_ALIASES))  # 
 def scalar_type(typed: Typed) -> DataType:
     """Return the type of a value or of an array's elements. A vector of the system catalog counts as one value."""
     storage, declared = typed.type, typed.declared
+    if isinstance(declared, UserType):
+        declared = declared.base_declared()
     if declared is not None and declared.storage in (storage, storage.element):
         return declared
     return PLAIN_TYPES[storage.element or storage]
@@ -141,11 +145,13 @@ def data_type(typed: Typed) -> DataType:
 
 
 def _scalar_row(kind: DataType) -> PgType:
-    return enum_type(kind, False) if isinstance(kind, Enumeration) else TYPES_BY_OID[kind.catalog.oid]
+    return enum_type(kind, False) if isinstance(kind, UserType) else TYPES_BY_OID[kind.catalog.oid]
 
 
-def pg_type_of(typed: Typed) -> PgType:
-    """Return the row of `pg_type` for a column, a cast or an expression."""
+def pg_type_of(typed: Typed, keeps_domain: bool = False) -> PgType:
+    """Return the row of `pg_type` for a column, a cast or an expression. By default, a domain gives its base type."""
+    if keeps_domain and isinstance(typed.declared, UserType):
+        return enum_type(typed.declared, typed.type is not typed.declared.storage)
     row = _scalar_row(scalar_type(typed))
     return row.array if typed.type.element else row
 
@@ -178,18 +184,27 @@ def binary_decoder(info: TypeInfo, encoding: Encoding = UTF8) -> Receiver:
 
 
 # Rows are compared by identity, so a definition keeps its object for as long as anything uses that.
-_ENUM_TYPES = WeakValueDictionary[tuple[Enumeration, bool], PgType]()
+_ENUM_TYPES = WeakValueDictionary[tuple[UserType, bool], PgType]()
 
 
 @lru_cache(512)
-def enum_type(enum: Enumeration, is_array: bool) -> PgType:
-    """Return an enum type, or the type of its arrays."""
+def enum_type(enum: UserType, is_array: bool) -> PgType:
+    """Return a type that a user has defined, or the type of its arrays. Each anonymous record has a row of its own."""
     oid, name = FIRST_OBJECT_OID + enum.id, quote_name(enum.name)
+    array_oid, category = oid + ENUM_ARRAY_OFFSET, enum.category
+    layout = (4, "E", "i", "p") if category == "E" else (-1, "C", "d", "x")
+    if not category:
+        base = pg_type_of(TypeInfo(enum.storage, True, enum))
+        layout = base.length, base.category, base.alignment, base.storage
+    elif category == "C" and not enum.id:
+        oid, array_oid = enum.catalog.oid, enum.catalog.array_oid
     if is_array:
         names, element = (f"_{enum.name}", f"{name}[]"), enum_type(enum, False)
-        kind = _EnumPgType(oid + ENUM_ARRAY_OFFSET, *names, 0, -1, "A", "i", "x", Type.TEXT.array, enum, element)
+        kind = _EnumPgType(
+            array_oid, *names, 0, -1, "A", "d" if layout[2] == "d" else "i", "x", enum.storage.array, enum, element
+        )
     else:
-        kind = _EnumPgType(oid, enum.name, name, oid + ENUM_ARRAY_OFFSET, 4, "E", "i", "p", Type.TEXT, enum)
+        kind = _EnumPgType(oid, enum.name, name, array_oid, *layout, enum.storage, enum)
     return _ENUM_TYPES.setdefault((enum, is_array), kind)
 
 

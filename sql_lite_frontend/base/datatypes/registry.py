@@ -14,6 +14,7 @@ from argosy.sql.base.datatypes.builtin.dynamic import DYNAMIC_TYPES, to_any
 from argosy.sql.base.datatypes.builtin.fractions import FRACTION_TYPES
 from argosy.sql.base.datatypes.builtin.inet import Inet
 from argosy.sql.base.datatypes.builtin.integers import INTEGER_TYPES
+from argosy.sql.base.datatypes.builtin.records import RecordType
 from argosy.sql.base.datatypes.builtin.text import CHARACTER_TYPES
 from argosy.sql.base.datatypes.builtin.times import DATE_TIME_TYPES
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
@@ -121,7 +122,7 @@ def _cast_array(read: Reader, cast: Converter, value: str | Array) -> Array:
 
 for _each in (
     BOOLEAN, *INTEGER_TYPES, *FRACTION_TYPES, *CHARACTER_TYPES, Inet(), *DATE_TIME_TYPES, Uuid(), Json(), Jsonb(),
-    *DYNAMIC_TYPES, *VECTOR_TYPES,
+    *DYNAMIC_TYPES, *VECTOR_TYPES, RecordType(PLAIN_TYPES, SQL_TYPES, _element_to_text),
 ):  # fmt: skip
     register(_each)
 CASTS[Type.ANY] = to_any

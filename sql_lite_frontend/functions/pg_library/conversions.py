@@ -1,20 +1,39 @@
 """The look-up of PostgreSQL's casts: those that types define, and those through text. Modifiers apply afterwards."""
 
 from collections.abc import Callable
+from datetime import UTC, tzinfo
 from functools import lru_cache, partial
 
+from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
 from argosy.sql.base.datatypes.builtin.text import STRINGS
 from argosy.sql.base.datatypes.definition import Conversion, Mode
-from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type
+from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type, pg_type_of
 from argosy.sql.base.datatypes.registry import REGISTERED_TYPES
+from argosy.sql.base.datatypes.user_types import Composite, composite_of, depends_on_zone, map_fields
 from argosy.sql.base.rows import Value
-from argosy.sql.base.types import Type, Typed
+from argosy.sql.base.types import Typed
 
 _CONVERSIONS = {names: each for kind in REGISTERED_TYPES for names, each in kind.conversions().items()}
 
 
-def _depends_on_zone(kind: PgType) -> bool:
-    return Type.TIMESTAMPTZ in (kind.type, (kind.element or kind).type)
+def _between_records(source: Composite | None, target: Composite | None) -> Conversion | None:
+    """Return the cast that converts each field. Two different named types have none."""
+    if source is None or target is None:
+        return Conversion(Mode.IMPLICIT) if target is None else None
+    if len(source.members) != len(target.members) or (source.id and target.id and source.id != target.id):
+        return None
+    pairs = zip(source.members, target.members, strict=True)
+    casts = list(filter(None, (find_conversion(pg_type_of(old), pg_type_of(new)) for old, new in pairs)))
+    if len(casts) < len(source.members):
+        return None
+    fits = [data_type(each).postgres_fit() for each in target.members]
+
+    def convert(zone: tzinfo, value: RowValue) -> RowValue:
+        functions = [partial(each.function, zone) if each.function and each.zoned else each.function for each in casts]
+        return map_fields(fits, map_fields(functions, value))
+
+    mode, zoned = max((each.mode for each in casts), default=Mode.IMPLICIT), any(each.zoned for each in casts)
+    return Conversion(mode, convert if zoned else partial(convert, UTC), zoned)
 
 
 def _to_string(source: PgType, target: PgType) -> Conversion:
@@ -22,7 +41,7 @@ def _to_string(source: PgType, target: PgType) -> Conversion:
     if source.name in STRINGS:
         return Conversion(Mode.ASSIGNMENT if source.name == "name" and target.name != "text" else Mode.IMPLICIT, fit)
     finish, kind = fit or str, data_type(source.info)
-    if _depends_on_zone(source):
+    if depends_on_zone(source.info):
         return Conversion(Mode.ASSIGNMENT, lambda zone, value: finish(kind.writer(zone)(value)), True)
     write = kind.writer()
     return Conversion(Mode.ASSIGNMENT, write if fit is None else lambda value: finish(write(value)))
@@ -31,7 +50,7 @@ def _to_string(source: PgType, target: PgType) -> Conversion:
 def from_string(target: Typed) -> Conversion:
     """Return the cast that reads text."""
     kind = data_type(target)
-    if target.type in (Type.TIMESTAMPTZ, Type.TIMESTAMPTZ.array):
+    if depends_on_zone(target):
         return Conversion(Mode.EXPLICIT, lambda zone, text: kind.reader(zone)(text), True)
     return Conversion(Mode.EXPLICIT, kind.reader())
 
@@ -46,6 +65,8 @@ def find_conversion(source: PgType, target: PgType) -> Conversion | None:
     """Return the cast between two types, or None if there is none. Casts to the reg* types yield plain OIDs."""
     if source is target:
         return Conversion(Mode.IMPLICIT)
+    if source.type is RECORD and target.type is RECORD:
+        return _between_records(composite_of(source.info), composite_of(target.info))
     if source in OID_TYPES and target in OID_TYPES:
         return Conversion(Mode.IMPLICIT, int)
     if target.name == "regclass" and source.name in ("text", "varchar"):

@@ -11,6 +11,7 @@ from argosy.sql.base.arrays import Array, format_json
 from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, pg_type_of, text_encoder
 from argosy.sql.base.datatypes.registry import to_text
+from argosy.sql.base.datatypes.user_types import base_type, composite_of, map_fields
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import dump, load, quote
 from argosy.sql.base.rows import Value
@@ -25,6 +26,15 @@ from argosy.sql.functions.registry import Function, in_postgres
 
 def json_encoder(info: Typed, zone: tzinfo = UTC) -> Callable[[Value], str]:
     """Return the function that writes a non-NULL value of a type as JSON."""
+    info = base_type(info)
+    if info.type is Type.ANY:
+        return lambda value: quote(str(value[1] if isinstance(value, tuple) else value))
+    if not info.type.element and (kind := composite_of(info)):
+        return partial(
+            _write_record,
+            [quote(each.name) for each in kind.members],
+            [json_encoder(each, zone) for each in kind.members],
+        )
     if info.type.element:
         element = TypeInfo(info.type.element, True, element_declared(info.declared))
         return partial(format_json, write=json_encoder(element, zone))
@@ -40,6 +50,11 @@ def json_encoder(info: Typed, zone: tzinfo = UTC) -> Callable[[Value], str]:
             return lambda value: quote(dates.write_timestamptz(zone, value, True))
     is_bare = info.type in (*JSON_TYPES, Type.INTEGER, Type.NUMERIC) and pg_type_of(info) not in OID_TYPES
     return write if is_bare else lambda value: check_text_length(quote(write(value)))
+
+
+def _write_record(keys: Sequence[str], writers: Sequence[Callable[[Value], str]], row: Sequence[Value]) -> str:
+    members = (f"{key}:{value or json_text.NULL}" for key, value in zip(keys, map_fields(writers, row), strict=True))
+    return check_text_length("{" + ",".join(members) + "}")
 
 
 def _part(kind: Type, text: str, path: Sequence[Value], as_text: bool) -> str | None:

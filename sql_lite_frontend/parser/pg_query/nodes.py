@@ -28,7 +28,6 @@ SYNTAX_NAMES = {
     "JsonFuncExpr": "JSON_EXISTS, JSON_QUERY or JSON_VALUE",
     "RangeTableFunc": "XMLTABLE",
     "RangeTableSample": "TABLESAMPLE",
-    "RowExpr": "a row value outside a comparison",
     "XmlExpr": "XML",
     "coldeflist": "a column definition list",
     "unique_keys": "WITH UNIQUE KEYS",

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from argosy.sql.parser import ast
 from argosy.sql.parser.schema.alter_table import read_cascade
 from argosy.sql.parser.tokens import TokenReader
 
@@ -12,6 +13,18 @@ class CreateEnum:
 
     name: str
     labels: tuple[str, ...]
+    if_not_exists: bool = False
+    comment: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class CreateType:
+    """CREATE TYPE ... AS (...), or CREATE DOMAIN, whose only field has the base type, NOT NULL and the default."""
+
+    name: str
+    fields: tuple[ast.ColumnDef, ...]
+    is_domain: bool = False
+    checks: tuple[tuple[str, str], ...] = ()  # names, which may be empty, and stored texts
     if_not_exists: bool = False
     comment: str = ""
 
@@ -46,11 +59,12 @@ class AlterEnum:
 
 @dataclass(frozen=True, slots=True)
 class DropEnum:
-    """DROP TYPE."""
+    """DROP TYPE or DROP DOMAIN."""
 
     names: tuple[str, ...]
     if_exists: bool
     cascade: bool
+    is_domain: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +83,7 @@ class DropExtension:
     if_exists: bool
 
 
-TypeChange = CreateEnum | AlterEnum | DropEnum | CreateExtension | DropExtension
+TypeChange = CreateEnum | CreateType | AlterEnum | DropEnum | CreateExtension | DropExtension
 
 
 def parse_create_enum(reader: TokenReader) -> CreateEnum:

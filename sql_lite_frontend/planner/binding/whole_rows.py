@@ -1,4 +1,4 @@
-"""Binding of a table's whole row, or of a row value, as a JSON object. The engine has no composite type."""
+"""Binding of a table's whole row, or of a row value, as a JSON object."""
 
 from collections.abc import Iterable, Sequence
 from functools import partial
@@ -11,6 +11,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, ImplicitField, Operation
 from argosy.sql.functions.limits import check_text_length
 from argosy.sql.parser import ast
+from argosy.sql.planner.binding.composites import ROW, is_expansion
 
 if TYPE_CHECKING:
     from argosy.sql.planner.binder import Binder
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
 def bind_whole_row(node: ast.WholeRow, binder: "Binder") -> Expression:
     """Bind a row, or the column that its name refers to if there is one. Raises 42P01 or 42703."""
     reference, location = node.reference, node.location
+    if isinstance(reference, tuple) and any(isinstance(each, ast.Star) or is_expansion(each) for each in reference):
+        return binder.bind(ast.Call(ROW, reference, location, dialect=Dialect.POSTGRES))
     if isinstance(reference, tuple):
         return _json_object([f"f{each + 1}" for each in range(len(reference))], reference, binder, location)
     table = reference.table if isinstance(reference, ast.Star) else reference.name

@@ -5,13 +5,16 @@ from dataclasses import replace
 from datetime import UTC, timedelta
 from decimal import Decimal
 from functools import partial
+from typing import TypeGuard
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
+from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.builtin.text import padded_length
 from argosy.sql.base.datatypes.builtin.times import IntervalType
 from argosy.sql.base.datatypes.definition import Conversion, DataType, Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type, named_type, pg_type_of
+from argosy.sql.base.datatypes.user_types import Composite, Domain, base_type, composite_of, record_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.signatures import REG_TYPES
@@ -24,8 +27,10 @@ from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.pg_library.conversions import find_conversion, from_string, is_implicit, over_elements
 from argosy.sql.planner.binding.clock import transaction_time
 from argosy.sql.planner.binding.coercion import bind_parameter, strict, to_client_type, to_result
+from argosy.sql.planner.binding.composites import field_at, is_row_constructor, make_row
 from argosy.sql.planner.binding.session import call_system_function
 from argosy.sql.planner.binding.site import Site, UntypedParameter
+from argosy.sql.planner.domains import within_domains
 
 TEXT, BOOLEAN = TypeInfo(Type.TEXT, True), TypeInfo(Type.BOOLEAN, True)
 _ROUNDED = "rounded_literal"
@@ -117,7 +122,9 @@ def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
         parsed = conversion.function(*(UTC,) * conversion.zoned, text)
     except SqlError as error:
         raise SqlError(error.state, error.message, site.location, error.hint) from None
-    if conversion.zoned and (target.type.element or dates.read_moment("timestamptz", text).tzinfo is None):
+    if conversion.zoned and (
+        target.type is not Type.TIMESTAMPTZ or dates.read_moment("timestamptz", text).tzinfo is None
+    ):
         return _convert(Constant(text, Type.TEXT), conversion, target, site)
     return Constant(parsed, target.type, target.declared)
 
@@ -144,12 +151,34 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
     value = to_client_type(value) if value.type in (Type.ANY, Type.EXACT_REAL) else value
     if value.type is target.type and value.declared == target.declared:
         return value
+    if target.type is RECORD and (kind := composite_of(target)) and _is_anonymous_row(value):
+        return _row_to_composite(value, kind, mode, site)
+    if value.type is target.type and target.declared is None and composite_of(value):
+        return value  # Any composite value is a `record`.
     value = _to_base_type(value, target, mode, site)
     if value.declared == target.declared:
         return value
     fit = data_type(target).postgres_fit(mode is Mode.EXPLICIT) or (lambda same: same)
     name = f"{'to' if mode is Mode.EXPLICIT else 'fit'}_{target.declared}"
     return _apply(name, fit, (value,), target)
+
+
+def _is_anonymous_row(value: Expression) -> TypeGuard[Operation]:
+    return is_row_constructor(value) and isinstance(value.declared, Composite) and not value.declared.id
+
+
+def _row_to_composite(row: Operation, kind: Composite, mode: Mode, site: Site) -> Expression:
+    """Convert each value of ROW, so that its literals and parameters get the types of the fields."""
+    if len(row.arguments) != len(kind.members):
+        hint = f"the type has {len(kind.members)} fields, and the row has {len(row.arguments)}"
+        raise SqlError("42846", f"cannot cast type record to {kind.name}", site.location, hint)
+    pairs = zip(row.arguments, kind.members, strict=True)
+    try:
+        return make_row([coerce_to_declared(each, base_type(member), mode, site) for each, member in pairs], kind)
+    except SqlError as error:
+        if error.state != "42804":
+            raise
+        raise SqlError("42846", f"cannot cast type record to {kind.name}", site.location, error.message) from None
 
 
 def _parameter_type(kind: PgType) -> TypeInfo:
@@ -189,6 +218,8 @@ def _cast_error(source: PgType, target: PgType, mode: Mode, site: Site) -> SqlEr
 
 def coerce_to_declared(value: Expression, column: Typed, mode: Mode, site: Site) -> Expression:
     """Convert a value to a `TypeInfo` or to the type of a column or a CAST, including the precision of a NUMERIC."""
+    if isinstance(column.declared, Domain):
+        return within_domains(coerce_to_declared(value, base_type(column), mode, site), column)
     target = value_type(column)
     if column.type is Type.UNKNOWN:
         return value if is_untyped(value) else coerce(value, TEXT, mode, site)
@@ -201,7 +232,7 @@ def coerce_to_declared(value: Expression, column: Typed, mode: Mode, site: Site)
         assert isinstance(number, Constant), "only a literal is rounded"
         raise too_many_digits(number.value)
     if numeric is None:
-        return value
+        return within_domains(value, column)
     fit = partial(fit_precision, numeric.digits, numeric.scale, is_exact=is_exact)
     name = f"fit_{numeric.digits}_{numeric.scale}"
     return _apply(name, over_elements(fit) if column.type.element else fit, (value,), target)
@@ -220,6 +251,8 @@ def resolve_unknown(value: Expression) -> Expression:
 def common_type(values: Sequence[Expression], site: Site) -> PgType:
     """Return the type of CASE, UNION and the like, which is text if no value has a type. Raises 42804."""
     kinds = list(dict.fromkeys(pg_type_of(each) for each in values if not is_untyped(each))) or [named_type("text")]
+    if all(each.type is RECORD for each in kinds):  # A named type wins. A ROW may still have untyped fields.
+        kinds = [each for each in kinds if each.name != "record"] or [_common_record(values, site)]
     chosen = kinds[0]
     for each in kinds[1:]:
         if each.category != chosen.category:
@@ -232,6 +265,26 @@ def common_type(values: Sequence[Expression], site: Site) -> PgType:
             message = f"{site.name} could not convert type {each.sql_name} to {chosen.sql_name}"
             raise SqlError("42846", message, site.location)
     return chosen
+
+
+def _common_record(values: Sequence[Expression], site: Site) -> PgType:
+    """Return the anonymous type whose fields have the common types of the records' fields. Raises 42804."""
+    rows = [(each, kind) for each in values if (kind := composite_of(each))]
+    if len({kind for _, kind in rows}) < 2:
+        return pg_type_of(rows[0][0]) if rows else named_type("record")
+    if len({len(kind.members) for _, kind in rows}) > 1:
+        raise SqlError("42804", f"{site.name} cannot match records with different numbers of fields", site.location)
+    fields = [
+        (
+            member.name,
+            common_type(
+                [each.arguments[at] if is_row_constructor(each) else field_at(each, kind, at) for each, kind in rows],
+                site,
+            ).info,
+        )
+        for at, member in enumerate(rows[0][1].members)
+    ]
+    return pg_type_of(record_type(fields).info)
 
 
 def unify(values: Sequence[Expression], site: Site) -> tuple[tuple[Expression, ...], TypeInfo]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.enums import Enumeration, enum_of
+from argosy.sql.base.datatypes.user_types import nested_types
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Expression, Operation
@@ -15,10 +16,10 @@ from argosy.sql.planner.pg_rules.casts import unify
 
 
 def resolve_from_columns(node: ast.Cast, wanted: Enumeration, columns: Iterable[Expression]) -> ast.Cast:
-    """Resolve a cast to an enum type that one of the columns has. Raises `UnresolvedTypeError` for any other."""
-    for enum in map(enum_of, columns):
-        if enum and not wanted.id and enum.name == wanted.name:
-            return replace(node, declared=enum)
+    """Resolve a cast to a type that one of the columns has. Raises `UnresolvedTypeError` for any other."""
+    for own in (each for column in columns for each in nested_types(column.declared)):
+        if not wanted.id and own.name == wanted.name:
+            return replace(node, type=own.storage.array if node.type.element else own.storage, declared=own)
     raise wanted.unresolved()
 
 

@@ -11,6 +11,7 @@ from argosy.sql.base.datatypes.builtin.text import padded_length
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import named_type, text_encoder
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
+from argosy.sql.base.datatypes.user_types import depends_on_zone
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
@@ -45,7 +46,7 @@ def _written(name: str, encoder: Callable[..., Value], result: Type, value: Expr
     """Return the text that `encoder`, given the value's type and the session's zone, writes for a value."""
     value = resolve_unknown(value)
     info, name = TypeInfo(value.type, True, value.declared), f"{name}_{value.declared or value.type}"
-    if Type.TIMESTAMPTZ not in (value.type, value.type.element):
+    if not depends_on_zone(value):
         return strict(name, (value,), result, encoder(info))
     return strict(name, (site.zone(), value), result, lambda zone, each: encoder(info, zone)(each))
 

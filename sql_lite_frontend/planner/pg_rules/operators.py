@@ -7,6 +7,7 @@ from datetime import UTC, date, datetime, timedelta
 from functools import partial
 from itertools import compress
 
+from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.builtin.text import padded_length
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, named_type
@@ -63,6 +64,9 @@ def comparable(left: Expression, right: Expression, site: Site) -> tuple[Express
     left, right = (each if is_untyped(each) else to_client_type(each) for each in (left, right))
     left, right = _beside(left, right, site), _beside(right, left, site)
     kind = _comparison_type(left, right, site)
+    if kind is not None and kind.type is RECORD:
+        left, right = (coerce(each, kind.info, Mode.IMPLICIT, site) for each in (left, right))
+        kind = None
     if has_own_order(left) and site.name in ("<", "<=", ">", ">="):
         return in_sort_order(left), in_sort_order(right)
     return (bare(left), bare(right)) if kind is None else (implicit(left, kind, site), implicit(right, kind, site))

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from argosy.sql.base.datatypes.builtin.enums import reference_of
+from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.types import Type, TypeInfo
@@ -28,6 +29,7 @@ from argosy.sql.planner.arrays import aggregate as array_aggregate
 from argosy.sql.planner.arrays import operations as array_operations
 from argosy.sql.planner.arrays import quantified
 from argosy.sql.planner.binder import Binder
+from argosy.sql.planner.binding import composites
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.binding.registry import Registry
 from argosy.sql.planner.binding.rules import DialectRules, Pair, rules_of
@@ -66,7 +68,13 @@ class PostgresRules(DialectRules):
     in_sort_order = staticmethod(in_sort_order)
 
     def bind_call(self, node: ast.Call, binder: Binder) -> Expression:
+        if node.name == composites.ROW:
+            return composites.bind_row(node, binder)
+        if node.name == composites.FIELD_OF:
+            return composites.bind_field(node, binder)
         args = tuple(map(binder.bind, node.arguments))
+        if node.name == "is_null" and args[0].type is RECORD:
+            return composites.has_null_fields(args[0], not isinstance(node, ast.AnyNull))
         return resolution.bind_postgres_call(node.name, args, binder.site(node.name, node.location))
 
     def bind_cast(self, node: ast.Cast, binder: Binder) -> Expression:

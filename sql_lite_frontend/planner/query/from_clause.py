@@ -95,6 +95,7 @@ class FromPlanner:
                 return make_nullable(inner) if nullable else inner
             for name in inner.tables:
                 self.primary_keys.pop(name, None)
+                self._scope.sources.pop(name, None)
             return _aliased(inner.root, inner.visible, [each.name for each in inner.visible], item, nullable)
         self._table_count += 1
         if self._table_count > JOINS_MAX + 1:
@@ -102,6 +103,7 @@ class FromPlanner:
         if isinstance(item, ast.TableName):
             scan = table_scan(item, self._context.tables, nullable)
             self.primary_keys[item.alias] = scan.table.primary_key
+            self._scope.sources[item.alias] = scan.table
             return Relation(scan, (item.alias,), scan.visible_fields)
         if isinstance(item, ast.SystemTable):
             system = system_scan(item, self._context, nullable)

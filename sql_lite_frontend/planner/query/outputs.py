@@ -1,6 +1,7 @@
 """The clauses that all kinds of query share: the output columns, DISTINCT, ORDER BY, LIMIT and OFFSET."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import find_spelling
@@ -19,6 +20,7 @@ from argosy.sql.planner.binding.coercion import (
     to_result,
     unknown_as_text,
 )
+from argosy.sql.planner.binding.composites import fields_of, is_expansion
 from argosy.sql.planner.context import QueryPlan
 from argosy.sql.planner.subquery import ClauseBinder
 
@@ -49,10 +51,19 @@ def resolve_ordinal(node: ast.Expression, count: int) -> int | None:
     return int(node.value) - 1
 
 
-def expand_stars(outputs: Sequence[ast.SelectItem], scope: Scope) -> list[ast.SelectItem]:
-    """Return the select list with each `*` expanded. Raises 42P01 or 54000."""
+def expand_stars(
+    outputs: Sequence[ast.SelectItem], scope: Scope, probe: Callable[[ast.Expression], Expression]
+) -> list[ast.SelectItem]:
+    """Return the select list with each `*` expanded. `probe` binds the value of `(value).*`. Raises 42P01 or 54000."""
     expanded: list[ast.SelectItem] = []
     for each in outputs:
+        if is_expansion(node := each.expression):
+            value = node.arguments[0]
+            names = [field.name for field in fields_of(probe(value), "*", node.location).members]
+            expanded += (
+                ast.SelectItem(replace(node, arguments=(value, ast.Constant(name, Type.TEXT))), name) for name in names
+            )
+            continue
         expanded += _expand_star(each.expression, scope) if isinstance(each.expression, ast.Star) else (each,)
     if len(expanded) > COLUMNS_MAX:
         raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns")

@@ -2,16 +2,20 @@
 
 from dataclasses import replace
 
+from argosy.sql.base.datatypes.builtin.records import RECORD
+from argosy.sql.base.datatypes.user_types import Composite, composite_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Field, FunctionValue
+from argosy.sql.expression.nodes import Expression, Field, FunctionValue
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
+from argosy.sql.planner.binding.composites import field_at
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.pg_rules.casts import resolve_unknown
+from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.sets.records import bind_json_records
 from argosy.sql.planner.subquery import ClauseBinder
 
@@ -21,6 +25,8 @@ def plan_function_item(context: PlanContext, item: ast.TableFunction, outer_scop
     clause = ClauseBinder(context, QueryScope(outer_scope))
     nodes = item.call.arguments if item.call.name == "rows from" else (item.call,)
     calls = [_bind(part, clause) for each in nodes for part in _split_unnest(each)]
+    if any(map(_composite_result, calls)):
+        return _with_fields_as_columns(item, calls, clause)
     names = [each.name or (call.name if len(calls) > 1 else item.alias) for call in calls for each in call.fields]
     if len(names) >= COLUMNS_MAX:
         raise SqlError("54000", f"the functions in FROM have {COLUMNS_MAX} or more columns", item.location)
@@ -31,6 +37,28 @@ def plan_function_item(context: PlanContext, item: ast.TableFunction, outer_scop
     root = plan.ProjectSet(clause.attach_applies(plan.Values((), ((),))), tuple(calls), ordinality)
     results = root.fields[len(root.source.fields) :]
     return QueryPlan(plan.Project(root, results, results), (*names, *("ordinality",) * item.ordinality))
+
+
+def _composite_result(call: plan.SetCall) -> Composite | None:
+    (first, *others) = call.fields
+    return composite_of(first) if first.type is RECORD and not others else None
+
+
+def _with_fields_as_columns(item: ast.TableFunction, calls: list[plan.SetCall], clause: ClauseBinder) -> QueryPlan:
+    """Plan functions of which some return composite values. Each field of those is a column."""
+    columns: list[tuple[str, Expression]] = []
+    for call in calls:
+        if (kind := _composite_result(call)) is None:
+            columns += ((each.name or call.name, each) for each in call.fields)
+        else:
+            columns += ((each.name, field_at(call.fields[0], kind, at)) for at, each in enumerate(kind.members))
+    if not 0 < len(columns) < COLUMNS_MAX:
+        raise SqlError("54000", f"the functions in FROM must have 1 to {COLUMNS_MAX - 1} columns", item.location)
+    ordinality = Field("ordinality", Type.INTEGER, False) if item.ordinality else None
+    columns += [(ordinality.name, ordinality)] if ordinality else []
+    root = plan.ProjectSet(clause.attach_applies(plan.Values((), ((),))), tuple(calls), ordinality)
+    names, values = zip(*columns, strict=True)
+    return QueryPlan(plan.Project(root, values, tuple(map(output_field, values, names))), names)
 
 
 def _split_unnest(call: ast.Expression) -> list[ast.Call]:

@@ -1,70 +1,26 @@
-"""Records: the rows of a function as single values in the select list, and rows that are read from JSON objects.
+"""Records: the rows of a function as single values in the select list, and rows that are read from JSON objects."""
 
-There are no composite types. A record as a value is text in PostgreSQL's format for records, and its declared type
-lists the names and types of its columns, so that `(value).name` can read one back.
-"""
-
-import re
 from collections.abc import Sequence
 from functools import partial
 
 from argosy.sql.base.datatypes.builtin.fractions import value_type
-from argosy.sql.base.datatypes.builtin.text import Record
-from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME, pg_type_of, text_decoder, text_encoder
+from argosy.sql.base.datatypes.user_types import record_type
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Value
-from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.functions.arrays.sets import json_records
 from argosy.sql.parser import ast
+from argosy.sql.planner.binding.composites import make_row, unless_all_null
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
-from argosy.sql.planner.pg_rules.casts import type_of
 from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.sets.functions import convert_to_signature
 
 JSON_RECORD_FUNCTIONS = ("json_to_record", "json_to_recordset", "jsonb_to_record", "jsonb_to_recordset")
-_NEEDS_QUOTES = re.compile(r'[(),"\\\s]|\A\Z', re.ASCII)
-_MEMBER = re.compile(r'(?:"((?:[^"]++|"")*+)"|([^,)]*+))[,)]')
-
-
-def _quote(text: str) -> str:
-    return '"' + text.replace("\\", "\\\\").replace('"', '""') + '"' if _NEEDS_QUOTES.search(text) else text
 
 
 def as_record(fields: Sequence[Field]) -> Expression:
     """Return one value that holds all `fields`. It is NULL if they all are, as they are once the function has ended."""
-    writers = [text_encoder(each) for each in fields]
-
-    def write(*values: Value) -> str | None:
-        parts = ["" if each is None else _quote(writer(each)) for writer, each in zip(writers, values, strict=True)]
-        return f"({','.join(parts)})" if any(parts) else None
-
-    declared = Record(tuple((each.name, pg_type_of(each).name) for each in fields))
-    return Operation("record", tuple(fields), Type.TEXT, True, write, strict=False, declared=declared)
-
-
-def _field(args: Arguments, site: Site) -> Expression:
-    record, name = args
-    assert isinstance(name, Constant), "the parser gives the name as a constant"
-    if not isinstance(record.declared, Record):
-        message = (
-            f"column notation .{name.value} applied to type {type_of(record).sql_name}, which is not a composite type"
-        )
-        raise SqlError("42809", message, site.location)
-    columns = dict(record.declared.columns)
-    if name.value not in columns:
-        raise SqlError("42703", f'could not identify column "{name.value}" in record data type', site.location)
-    position, result = list(columns).index(name.value), TYPES_BY_NAME[columns[name.value]].info
-    decode = text_decoder(result)
-
-    def read(text: str) -> Value:
-        quoted, bare = list(_MEMBER.finditer(text, 1))[position].groups()
-        if quoted is None:
-            return decode(bare) if bare else None
-        return decode(quoted.replace('""', '"').replace("\\\\", "\\"))
-
-    return Operation(f"field_{name.value}", (record,), result.type, True, read, declared=result.declared)
+    return unless_all_null(make_row(fields, record_type((each.name, each) for each in fields)))
 
 
 def _without_columns(_: Arguments, site: Site) -> Expression:
@@ -85,7 +41,4 @@ def bind_json_records(args: Arguments, columns: Sequence[ast.Cast], site: Site) 
     return SetCall(site.name, (document, site.zone()), fields, partial(json_records, site.name, types), strict=False)
 
 
-FUNCTIONS = (
-    form(_field, "field of"),
-    form(_without_columns, *JSON_RECORD_FUNCTIONS),
-)
+FUNCTIONS = (form(_without_columns, *JSON_RECORD_FUNCTIONS),)

@@ -1,20 +1,69 @@
-"""The resolution of references to enum types (sql_lite_frontend/base/datatypes/builtin/enums.py)."""
+"""The resolution of references to the types that users define (sql_lite_frontend/base/datatypes/builtin/enums.py)."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from typing import TypeVar
 
+from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import Enumeration, EnumType, enum_of, reference_of
+from argosy.sql.base.datatypes.definition import DataType
+from argosy.sql.base.datatypes.registry import type_info
+from argosy.sql.base.datatypes.user_types import TypeDescriptor, base_type, nested_types
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Typed, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.planner.stored.views import T, find_nodes, rewrite
+from argosy.sql.storage.catalog import Column, Schema, all_tables
+from argosy.txn.client.transaction import KvTransaction
+
+NamedType = EnumType | TypeDescriptor
+D = TypeVar("D", bound=NamedType)
 
 
-def find_enum(wanted: Enumeration, enums: Iterable[EnumType]) -> EnumType:
+def load_types(references: Iterable[Enumeration], schema: Schema, transaction: KvTransaction) -> Coro[list[NamedType]]:
+    """Return the enum types, composite types and domains, and the row types that the references stand for."""
+    types: list[NamedType] = [*(yield from schema.enums(transaction)), *(yield from schema.user_types(transaction))]
+    for wanted in references:
+        if any(_is_meant(wanted, each) for each in types):
+            continue
+        if wanted.id:
+            tables = [each for each in (yield from all_tables(transaction)) if each.id == wanted.id]
+        else:
+            tables = list(filter(None, [(yield from schema.table(transaction, wanted.name))]))
+        types += (TypeDescriptor(each.id, each.name, each.row_type, is_row_type=True) for each in tables)
+    return types
+
+
+def resolve_types(
+    statement: T, param_types: Sequence[TypeInfo], schema: Schema, transaction: KvTransaction
+) -> Coro[tuple[T, tuple[TypeInfo, ...]]]:
+    """Return an AST and the types of its parameters with the types in place of their references. Raises 42704."""
+    references = [*references_in(statement), *filter(None, map(enum_of, param_types))]
+    if not references:
+        return statement, tuple(param_types)
+    types = yield from load_types(references, schema, transaction)
+    return resolve_enums(statement, types), resolve_parameters(param_types, types)
+
+
+def resolved_type(typed: Typed, types: Iterable[NamedType]) -> TypeInfo:
+    """Return a type with the definition in place of its reference, if it has one. Raises 42704 or 0A000."""
+    if (wanted := enum_of(typed)) is None:
+        return TypeInfo(typed.type, True, typed.declared)
+    found = find_enum(wanted, types).declared
+    if typed.type.element and found.storage.element:
+        raise SqlError("0A000", "an array of a domain over an array is not supported", wanted.location)
+    return type_info(found, bool(typed.type.element))
+
+
+def _is_meant(wanted: Enumeration, candidate: NamedType) -> bool:
+    return candidate.id == wanted.id or (not wanted.id and candidate.name == wanted.name)
+
+
+def find_enum(wanted: Enumeration, enums: Iterable[D]) -> D:
     """Return the type that a reference stands for. Raises 42704."""
     for each in enums:
-        if each.id == wanted.id or (not wanted.id and each.name == wanted.name):
+        if _is_meant(wanted, each):
             return each
     subject = f'"{wanted.name[:63]}"' if wanted.name else "of a parameter"
     raise SqlError("42704", f"type {subject} does not exist", wanted.location)
@@ -26,7 +75,7 @@ def references_in(node: object) -> list[Enumeration]:
     return list(filter(None, map(reference_of, typed)))
 
 
-def resolve_enums(statement: T, enums: Sequence[EnumType]) -> T:
+def resolve_enums(statement: T, enums: Sequence[NamedType]) -> T:
     """Return the AST with the types in place of its references. Raises 42704.
 
     The expressions that a table stores keep theirs. They are bound as they will be later, without the catalog.
@@ -37,8 +86,8 @@ def resolve_enums(statement: T, enums: Sequence[EnumType]) -> T:
             return node
         if not isinstance(node, ast.Cast | ast.ColumnDef):
             return None
-        reference = reference_of(node)
-        typed = replace(node, declared=find_enum(reference, enums).declared) if reference else node
+        found = resolved_type(node, enums) if reference_of(node) else None
+        typed = replace(node, type=found.type, declared=found.declared) if found else node
         return typed if isinstance(typed, ast.ColumnDef) else replace(typed, argument=rewrite(typed.argument, resolve))
 
     for each in references_in(statement):
@@ -46,21 +95,25 @@ def resolve_enums(statement: T, enums: Sequence[EnumType]) -> T:
     return rewrite(statement, resolve)
 
 
-def resolve_parameters(types: Sequence[TypeInfo], enums: Sequence[EnumType]) -> tuple[TypeInfo, ...]:
+def resolve_parameters(types: Sequence[TypeInfo], enums: Sequence[NamedType]) -> tuple[TypeInfo, ...]:
     """Return the types of parameters with the present definitions of their enum types. Raises 42704."""
-    return tuple(
-        each._replace(declared=find_enum(enum, enums).declared) if (enum := enum_of(each)) else each for each in types
-    )
+    return tuple(base_type(resolved_type(each, enums)) if enum_of(each) else each for each in types)
 
 
-def resolve_default(default: ast.Expression, column: Typed) -> ast.Expression:
-    """Return the AST of a default with its casts to the column's own type resolved, if that is an enum type."""
-    if (enum := enum_of(column)) is None:
-        return default
+def resolve_default(default: ast.Expression, column: Column) -> ast.Expression:
+    """Return the AST of a default with its casts to the column's own type resolved, and to the types in that."""
+    return resolve_own_types(default, column.full_type.declared)
+
+
+def resolve_own_types(expression: ast.Expression, declared: DataType | None) -> ast.Expression:
+    """Return the AST with its casts to `declared`, and to the types that it uses, resolved."""
+    if not (own := {each.name: each for each in nested_types(declared)}):
+        return expression
 
     def resolve(node: object) -> object:
-        if not isinstance(node, ast.Cast) or (wanted := reference_of(node)) is None or wanted.name != enum.name:
+        if not isinstance(node, ast.Cast) or (wanted := reference_of(node)) is None or wanted.name not in own:
             return None
-        return replace(node, declared=enum, argument=rewrite(node.argument, resolve))
+        kind, _, found = type_info(own[wanted.name], bool(node.type.element))
+        return replace(node, type=kind, declared=found, argument=rewrite(node.argument, resolve))
 
-    return rewrite(default, resolve)
+    return rewrite(expression, resolve)

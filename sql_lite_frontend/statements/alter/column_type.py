@@ -3,9 +3,10 @@
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.builtin.integers import sequence_type
+from argosy.sql.base.datatypes.definition import UserType
 from argosy.sql.base.datatypes.pg_types import pg_type_of
+from argosy.sql.base.datatypes.user_types import base_type, domain_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
@@ -19,7 +20,7 @@ from argosy.sql.planner.stored.indexes import bind_index_expressions
 from argosy.sql.statements.alter.constraints import validate_foreign_key
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.alter.shape import find_column, with_column
-from argosy.sql.statements.definition.columns import with_default
+from argosy.sql.statements.definition.columns import with_default, with_domain_default
 from argosy.sql.statements.definition.sequences import change_sequence
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.removal import parent_column_names
@@ -33,7 +34,10 @@ def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None
     """Change the type of a column. Raises the errors of the conversion and of the table's constraints, or 2BP01."""
     position, wanted, location = find_column(table, action.column), action.definition, action.column.location
     old = table.columns[position]
-    new = replace(old, type=wanted.type, declared=wanted.declared)
+    new = replace(old, type=wanted.type, declared=base_type(wanted).declared, domain=domain_of(wanted))
+    if old.inherits_default or (new.domain and not old.has_default):
+        new = yield from with_domain_default(new, context.state)
+        old = replace(old, default=b"", default_text="")
     if new.type is not Type.INTEGER and (old.identity or old.autoincrement):
         raise SqlError("42P16", f"column {old.name} draws from a sequence, so it must be an integer", location)
     if old.identity and (declared := sequence_type(new)) != sequence_type(old):
@@ -41,7 +45,7 @@ def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None
     if _is_widening(old, new) and _keeps_values(action):
         context.save(table, with_column(table, position, new))
         return
-    is_other_type = new.type is not old.type or enum_of(old) or enum_of(new)
+    is_other_type = new.type is not old.type or isinstance(old.declared, UserType) or isinstance(new.declared, UserType)
     for view in (yield from views_using(context, table, old)) if is_other_type else ():
         hint = "drop the view, and create it again afterwards"
         raise dependency_error(f"change the type of column {old.name}", f"view {view.name}", location, hint)
@@ -60,7 +64,7 @@ def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None
 
 def _is_widening(old: Column, new: Column) -> bool:
     """Return whether every value of the old type is also one of the new type, with the same stored form."""
-    if old.type is not new.type:
+    if old.type is not new.type or new.domain not in (None, old.domain):
         return False
     if old.declared is None or new.declared is None:
         # A type with an order of its own gives stored expressions another meaning than its storage type does.

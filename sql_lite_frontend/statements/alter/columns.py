@@ -16,7 +16,13 @@ from argosy.sql.planner.stored.defaults import bind_default
 from argosy.sql.statements.alter.constraints import drop_constraint, require_no_nulls
 from argosy.sql.statements.alter.rewrite import rewrite_table, save_layout
 from argosy.sql.statements.alter.shape import find_column, has_column, require_new_column, with_column, with_columns
-from argosy.sql.statements.definition.columns import build_column, check_generated_columns, with_default, with_sequence
+from argosy.sql.statements.definition.columns import (
+    build_column,
+    check_generated_columns,
+    with_default,
+    with_domain_default,
+    with_sequence,
+)
 from argosy.sql.statements.definition.sequences import change_sequence, drop_sequence
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.source_text import column_names
@@ -54,7 +60,7 @@ def add_column(context: SchemaContext, table: Table, definition: ast.ColumnDef) 
 
 def _value_in_old_rows(context: SchemaContext, column: Column) -> Coro[bytes | None]:
     """Return the encoded value of a new column in the existing rows, or None if each row needs its own."""
-    if column.generated or column.sequence:
+    if column.generated or column.sequence or column.domain:
         return None
     planning = PlanContext({}, (), {}, plan_query)
     default = bind_default(replace(column, not_null=False), planning)
@@ -134,6 +140,7 @@ def set_default(context: SchemaContext, table: Table, action: changes.SetDefault
     if default is not None:
         nullable = replace(column, not_null=False)
         changed = yield from with_default(nullable, default.node, default.text, context.state, default.location)
+    changed = yield from with_domain_default(changed, context.state)
     context.save(table, with_column(table, position, replace(changed, not_null=column.not_null)))
 
 

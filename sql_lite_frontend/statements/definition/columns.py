@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import enum_of
-from argosy.sql.base.datatypes.builtin.text import Record
+from argosy.sql.base.datatypes.user_types import Domain, base_type, domain_of, is_pseudo_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import require_sequence
@@ -35,23 +35,35 @@ ROW_ID_COLUMN = Column("row id", Type.INTEGER, True, hidden=True)
 
 def build_column(table: Table, definition: ast.ColumnDef, state: TransactionState, rng: Rng) -> Coro[Column]:
     """Return a new column for `table`, and create the sequence that it owns, if any."""
-    if isinstance(definition.declared, Record):
+    if is_pseudo_type(definition):
         raise SqlError("42P16", f'column "{definition.name}" has pseudo-type record', definition.location)
     column = Column(
         definition.name,
         definition.type,
         definition.not_null,
-        declared=definition.declared,
+        declared=base_type(definition).declared,
         generated=definition.generated_text,
+        domain=domain_of(definition),
     )
     if definition.default is not None:
         return (
             yield from with_default(column, definition.default, definition.default_text, state, definition.location)
         )
     if definition.generation in ("", "expression"):
-        return column
+        return (yield from with_domain_default(column, state))
     options, location = definition.sequence_options, definition.location
     return (yield from with_sequence(table, column, definition.generation, options, state, rng, location))
+
+
+def with_domain_default(column: Column, state: TransactionState) -> Coro[Column]:
+    """Return the column with the default of its domain, unless it has its own."""
+    if column.inherits_default:
+        column = replace(column, default=b"", default_text="", default_source="", inherits_default=False)
+    domain = column.domain
+    if column.has_default or not isinstance(domain, Domain) or not domain.default or domain.storage is not column.type:
+        return column
+    column = yield from with_default(column, parse_stored_expression(domain.default), domain.default, state, -1)
+    return replace(column, inherits_default=True)
 
 
 def with_default(
@@ -66,11 +78,11 @@ def with_default(
     if (fixed := with_offsets(text, value, state.session.zone(state))) != text:
         text = fixed
         value, is_constant = _bind_default(column, parse_stored_expression(text), text, location)
-    if is_constant:
+    if is_constant and not (column.domain and compile_scalar(value)(()) is None):  # NULL overrides a domain's default.
         constant = encode_constant(column.type, compile_scalar(value)(()))
         source = text if constant and postgres_source(text) and not enum_of(column) else ""
-        return replace(column, default=constant, default_text="", default_source=source)
-    return replace(column, default=b"", default_text=text, default_source="")
+        return replace(column, default=constant, default_text="", default_source=source, inherits_default=False)
+    return replace(column, default=b"", default_text=text, default_source="", inherits_default=False)
 
 
 def _bind_default(column: Column, default: ast.Expression, text: str, location: int) -> tuple[Expression, bool]:

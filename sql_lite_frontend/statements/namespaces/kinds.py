@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import EnumType
+from argosy.sql.base.datatypes.user_types import TypeDescriptor
 from argosy.sql.base.system.qualified import schema_of
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
@@ -13,11 +14,18 @@ from argosy.sql.statements.alter.renaming import move_table, move_view
 from argosy.sql.statements.definition.sequences import change_sequence, drop_sequence
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.removal import drop
+from argosy.sql.statements.types.dependents import release_row_types
 from argosy.sql.statements.types.enums import drop_enum, move_enum
 from argosy.sql.storage.catalog_dependency import find_in_catalog
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 from argosy.sql.storage.descriptors import Sequence, View
-from argosy.sql.storage.key_encoding import ENUMS_PREFIX, SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX
+from argosy.sql.storage.key_encoding import (
+    ENUMS_PREFIX,
+    SEQUENCES_PREFIX,
+    TABLES_PREFIX,
+    USER_TYPES_PREFIX,
+    VIEWS_PREFIX,
+)
 from argosy.sql.storage.namespaces import namespace_span
 
 
@@ -46,7 +54,9 @@ class Kind(NamedTuple):
 
 def _drop_relation(kind: str, context: SchemaContext, name: str) -> Coro[None]:
     if (yield from context.schema.kind_of(context.transaction, name)):  # A view may have gone with another one.
-        yield from drop(context, changes.Drop(kind, (ast.TableName(name, name),), cascade=True))
+        statement = changes.Drop(kind, (ast.TableName(name, name),), cascade=True)
+        yield from release_row_types(context, statement)
+        yield from drop(context, statement)
 
 
 # A schema is emptied in this order.
@@ -67,4 +77,5 @@ KINDS = (
         lambda context, old, new: change_sequence(old, (("name", new),), context.state, context.rng),
     ),
     Kind("type", ENUMS_PREFIX, lambda each: decode_descriptor(EnumType, each).name, drop_enum, move_enum),
+    Kind("type", USER_TYPES_PREFIX, lambda each: decode_descriptor(TypeDescriptor, each).name, drop_enum, move_enum),
 )

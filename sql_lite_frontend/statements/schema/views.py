@@ -9,7 +9,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.types import Type, TypeInfo
@@ -22,7 +21,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.context import PlanContext, QueryPlan
 from argosy.sql.planner.select import plan_query
-from argosy.sql.planner.stored.enums import references_in, resolve_enums, resolve_parameters
+from argosy.sql.planner.stored.enums import resolve_types
 from argosy.sql.planner.stored.views import expand_views, find_nodes, load_views, parse_view_query
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.source_text import rename_at, replace_table
@@ -201,9 +200,7 @@ def bind_query(
 ) -> Coro[tuple[QueryPlan, Meaning]]:
     """Return the plan of a query before it is optimized, and its meaning."""
     query = expand_views(query, (yield from load_views(query, context.schema, context.transaction)))
-    if references_in(query) or any(enum_of(each) for each in param_types):
-        enums = yield from context.schema.enums(context.transaction)
-        query, param_types = resolve_enums(query, enums), resolve_parameters(param_types, enums)
+    query, param_types = yield from resolve_types(query, param_types, context.schema, context.transaction)
     planning = PlanContext(
         (yield from load_tables(query, context.schema, context.transaction)), param_types, positions or {}, plan_query
     )

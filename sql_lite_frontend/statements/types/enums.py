@@ -1,4 +1,7 @@
-"""CREATE, ALTER and DROP TYPE for enum types. Only RENAME VALUE has to touch rows, because they hold the labels."""
+"""CREATE TYPE for enum types, and ALTER and DROP TYPE for all kinds.
+
+Only RENAME VALUE has to touch rows, because they hold the labels.
+"""
 
 from dataclasses import replace
 
@@ -7,89 +10,114 @@ from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.builtin.enums import Enumeration, EnumType
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX
 from argosy.sql.base.datatypes.pg_types import is_builtin_type
+from argosy.sql.base.datatypes.user_types import Composite, Domain, TypeDescriptor, composite_of, nesting_depth
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
-from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.enums_and_extensions import AddLabel, AlterEnum, CreateEnum, DropEnum, RenameLabel
 from argosy.sql.planner.columns import column_default
-from argosy.sql.planner.stored.enums import find_enum
-from argosy.sql.statements.alter.columns import drop_column
+from argosy.sql.planner.stored.enums import NamedType, find_enum, load_types
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.schema.comments import COMMENT_BYTES_MAX
-from argosy.sql.statements.schema.context import SchemaContext, dependency_error
-from argosy.sql.statements.schema.views import drop_view
-from argosy.sql.statements.types.uses import has_type, mentions_label, updated_table, updated_view, uses_type
-from argosy.sql.storage.catalog import Column, Table, View, all_tables, all_views
+from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.types.dependents import drop_type, type_key, users_of
+from argosy.sql.statements.types.uses import (
+    contains_type,
+    has_type,
+    mentions_label,
+    updated_table,
+    updated_type,
+    updated_view,
+)
+from argosy.sql.storage.catalog import Column, Table, View, all_views
 from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version, put_view
 from argosy.sql.storage.descriptor_encoding import encode_descriptor, spell_declared
-from argosy.sql.storage.key_encoding import enum_key
+from argosy.sql.storage.key_encoding import enum_key, user_type_key
 from argosy.sql.storage.row_decoder import encode_constant
 
 DEFINITION_BYTES_MAX = 32 << 10  # Each column of the type holds a copy of the definition.
+NESTING_MAX = 8
 
 
 def create_enum(context: SchemaContext, statement: CreateEnum) -> Coro[None]:
     """Execute CREATE TYPE ... AS ENUM. Raises 42710, 42602, 23505 or 54000."""
     if statement.if_not_exists and (yield from context.transaction.get(enum_key(statement.name))):
         return
-    yield from _require_unused(context, statement.name)
+    yield from require_unused_type(context, statement.name)
     if len(set(statement.labels)) < len(statement.labels):
         raise SqlError("23505", f'enum type "{statement.name}" lists a label twice')
     type_id = yield from allocate_id(context.transaction)
-    _put(context, EnumType(type_id, statement.name, statement.labels, statement.comment))
+    put_type(context, EnumType(type_id, statement.name, statement.labels, statement.comment))
 
 
-def _require_unused(context: SchemaContext, name: str) -> Coro[None]:
+def require_unused_type(context: SchemaContext, name: str) -> Coro[None]:
+    """Raise 42710 if a type or a relation has this stored name."""
     transaction = context.transaction
-    is_taken = is_builtin_type(name) or (yield from transaction.get(enum_key(name)))
+    is_taken = is_builtin_type(name) or any((yield from transaction.get_many((enum_key(name), user_type_key(name)))))
     if is_taken or (yield from context.schema.kind_of(transaction, name)):
         raise SqlError("42710", f'type "{name}" already exists')
 
 
-def _put(context: SchemaContext, enum: EnumType) -> None:
-    for each in enum.labels:
+def put_type(context: SchemaContext, descriptor: NamedType) -> None:
+    """Write the descriptor of a type. Raises 42602 or 54000."""
+    for each in descriptor.labels if isinstance(descriptor, EnumType) else ():
         if len(each.encode()) > NAME_BYTES_MAX:
             hint = f"a label can have at most {NAME_BYTES_MAX} bytes"
             raise SqlError("42602", f'invalid enum label "{each[:80]}"', hint=hint)
-    if len(spell_declared(enum.declared).encode()) > DEFINITION_BYTES_MAX:
+    is_long = len(spell_declared(descriptor.declared).encode()) > DEFINITION_BYTES_MAX
+    if is_long and isinstance(descriptor, EnumType):
         message = f"the labels of an enum type can take at most {DEFINITION_BYTES_MAX} bytes"
         raise SqlError("54000", message, hint="keep them in a table, and reference that with a foreign key")
-    if len(enum.comment.encode()) > COMMENT_BYTES_MAX:
+    if is_long or nesting_depth(descriptor.declared) > NESTING_MAX:
+        message = f"a type, with the types that it uses, can take {DEFINITION_BYTES_MAX} bytes and {NESTING_MAX} levels"
+        raise SqlError("54000", message)
+    if len(descriptor.comment.encode()) > COMMENT_BYTES_MAX:
         raise SqlError("54000", f"a comment can have at most {COMMENT_BYTES_MAX} bytes")
-    context.transaction.put(enum_key(enum.name), encode_descriptor(enum))
+    context.transaction.put(type_key(descriptor), encode_descriptor(descriptor))
     bump_catalog_version(context.transaction, context.rng)
 
 
-def _find(context: SchemaContext, name: str) -> Coro[EnumType]:
-    return find_enum(Enumeration(0, name), (yield from context.schema.enums(context.transaction)))
+def _find(context: SchemaContext, name: str) -> Coro[NamedType]:
+    reference = Enumeration(0, name)
+    found = find_enum(reference, (yield from load_types((reference,), context.schema, context.transaction)))
+    if isinstance(found, TypeDescriptor) and found.is_row_type:
+        raise SqlError("42809", f"{name} is a table's row type", hint="use ALTER TABLE or DROP TABLE")
+    return found
 
 
-def _users(context: SchemaContext, enum: EnumType) -> Coro[tuple[list[Table], list[View]]]:
-    tables, views = (yield from all_tables(context.transaction)), (yield from all_views(context.transaction))
-    return [each for each in tables if uses_type(each, enum)], [each for each in views if uses_type(each, enum)]
+def _changed(context: SchemaContext, old: NamedType, statement: AlterEnum) -> Coro[NamedType]:
+    action, name = statement.action, statement.new_name
+    if name:
+        yield from require_unused_type(context, name)
+        context.transaction.delete(type_key(old))
+        if isinstance(old, EnumType):
+            return replace(old, name=name)
+        assert isinstance(old.declared, Composite | Domain), "no other type has such a descriptor"
+        return replace(old, name=name, declared=replace(old.declared, name=name))
+    if action is None:
+        return old if statement.comment is None else replace(old, comment=statement.comment)
+    if not isinstance(old, EnumType):
+        raise SqlError("42809", f"{old.name} is not an enum")
+    if isinstance(action, AddLabel) and action.if_not_exists and action.label in old.labels:
+        context.state.session.notify(f'enum label "{action.label}" already exists, skipping', "42710")
+        return old
+    return replace(old, labels=_changed_labels(old.labels, action))
 
 
 def alter_enum(context: SchemaContext, statement: AlterEnum) -> Coro[None]:
     """Execute ALTER TYPE or COMMENT ON TYPE. Raises 42704, 42710, 22023 and others."""
-    old = yield from _find(context, statement.name)
-    action = statement.action
-    new = old if statement.comment is None else replace(old, comment=statement.comment)
-    if statement.new_name:
-        yield from _require_unused(context, statement.new_name)
-        context.transaction.delete(enum_key(old.name))
-        new = replace(old, name=statement.new_name)
-    elif isinstance(action, AddLabel) and action.if_not_exists and action.label in old.labels:
-        context.state.session.notify(f'enum label "{action.label}" already exists, skipping', "42710")
-    elif action is not None:
-        new = replace(old, labels=_changed_labels(old.labels, action))
-    if new == old:
+    old, action = (yield from _find(context, statement.name)), statement.action
+    if (new := (yield from _changed(context, old, statement))) == old:
         return
-    tables, views = yield from _users(context, old)
+    tables, views, types = yield from users_of(context, old)
     if isinstance(action, RenameLabel):
+        if types or any(composite_of(each) and contains_type(each, old) for table in tables for each in table.columns):
+            raise SqlError("0A000", f'renaming a label of type "{old.name}", which another type uses, is not supported')
         yield from _require_unmentioned(context, old, action.old, tables, views)
-    _put(context, new)
+    put_type(context, new)
+    for each in types:
+        put_type(context, replace(each, declared=updated_type(each.declared, old, new) or each.declared))
     for view in views:
         put_view(updated_view(view, old, new), context.transaction, context.rng)
     for table in tables:
@@ -112,7 +140,7 @@ def _changed_labels(labels: tuple[str, ...], action: AddLabel | RenameLabel) -> 
 
 
 def _require_unmentioned(
-    context: SchemaContext, enum: EnumType, label: str, tables: list[Table], views: list[View]
+    context: SchemaContext, enum: NamedType, label: str, tables: list[Table], views: list[View]
 ) -> Coro[None]:
     """Raise 0A000 if a stored text has the label as a literal. Nothing shows whether it means the label or text."""
     owners: list[Table | View] = [*tables, *views]
@@ -124,7 +152,7 @@ def _require_unmentioned(
             raise SqlError("0A000", message, hint="drop the view, constraint or index, and create it again afterwards")
 
 
-def _relabel_rows(context: SchemaContext, old: Table, new: Table, enum: EnumType, action: RenameLabel) -> Coro[Table]:
+def _relabel_rows(context: SchemaContext, old: Table, new: Table, enum: NamedType, action: RenameLabel) -> Coro[Table]:
     def with_default(column: Column) -> Column:
         if not column.default or not has_type(column, enum):
             return column
@@ -152,27 +180,20 @@ def _relabeled(column: Column, action: RenameLabel) -> ast.Cast:
 def drop_enums(context: SchemaContext, statement: DropEnum) -> Coro[None]:
     """Execute DROP TYPE. CASCADE drops the columns and the views that use it. Raises 42704 or 2BP01."""
     for name in dict.fromkeys(statement.names):
-        if statement.if_exists and not (yield from context.transaction.get(enum_key(name))):
+        if statement.if_exists and not any(
+            (yield from context.transaction.get_many((enum_key(name), user_type_key(name))))
+        ):
             context.state.session.notify(f'type "{name}" does not exist, skipping')
             continue
-        enum = yield from _find(context, name)
-        tables, views = yield from _users(context, enum)
-        if not statement.cascade and (tables or views):
-            dependent = f"table {tables[0].name}" if tables else f"view {views[0].name}"
-            raise dependency_error(f"drop type {name}", dependent, -1)
-        for view in views:
-            yield from drop_view(context, view.name)
-        for table in tables:
-            for column in [each for each in table.columns if has_type(each, enum)]:
-                drop = changes.DropMember("column", ast.Column("", column.name), True, True)
-                yield from drop_column(context, (yield from context.current(table)), drop)
-        context.transaction.delete(enum_key(name))
-        bump_catalog_version(context.transaction, context.rng)
+        found = yield from _find(context, name)
+        if statement.is_domain and not isinstance(found.declared, Domain):
+            raise SqlError("42809", f'"{name}" is not a domain')
+        yield from drop_type(context, found, statement.cascade, statement.names)
 
 
 def drop_enum(context: SchemaContext, name: str) -> Coro[None]:
     """Drop the type with this stored name, with CASCADE."""
-    return drop_enums(context, DropEnum((name,), False, True))
+    return drop_enums(context, DropEnum((name,), True, True))
 
 
 def move_enum(context: SchemaContext, old: str, new: str) -> Coro[None]:

@@ -3,7 +3,8 @@
 A value is its label, stored as TEXT. Its type holds the whole definition, so that writes, comparisons and the protocol
 need no catalog. ALTER TYPE updates that copy in every descriptor.
 
-A *reference* is such a type without labels. The parser makes one from a name, and a prepared statement keeps one with
+A *reference* is such a type without labels, and can stand for any type that a user has defined.
+The parser makes one from a name, and a prepared statement keeps one with
 the id, because it outlives changes of the type. sql_lite_frontend/planner/stored/enums.py resolves them.
 """
 
@@ -11,7 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from argosy.sql.base.datatypes.builtin.text import Text
-from argosy.sql.base.datatypes.definition import Converter, SortKey
+from argosy.sql.base.datatypes.definition import Converter, SortKey, UserType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, Typed
 
@@ -23,13 +24,15 @@ class UnresolvedTypeError(SqlError):
 
 
 @dataclass(frozen=True)
-class Enumeration(Text):
+class Enumeration(Text, UserType):
     """An enum type with its labels in sort order, or a reference. One by name has the `id` 0, and its `location`."""
 
     id: int
     name: str
     labels: tuple[str, ...] | None = None
     location: int = -1
+
+    category = "E"
 
     def __hash__(self) -> int:
         return hash(self.id)  # The labels may be many.

@@ -196,7 +196,7 @@ class _Opaque(Text):
 
 @dataclass(frozen=True)
 class Record(Text):
-    """A row as one value, in PostgreSQL's text format for records. `columns` holds names and catalog type names."""
+    """The type that views of earlier releases store for a record. `columns` holds names and catalog type names."""
 
     columns: tuple[tuple[str, str], ...]
 

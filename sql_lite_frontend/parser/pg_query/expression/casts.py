@@ -75,7 +75,7 @@ def _is_array(value: ast.Expression) -> TypeGuard[ast.Call]:
 
 
 def _is_leaf(value: ast.Expression) -> bool:
-    return isinstance(value, ast.Constant | ast.Parameter)
+    return isinstance(value, ast.Constant | ast.Parameter) or (isinstance(value, ast.Call) and value.name == "row of")
 
 
 def _bits_to_integer(text: str, declared: DataType | None, location: int) -> ast.Cast:

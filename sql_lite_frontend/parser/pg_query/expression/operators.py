@@ -49,7 +49,7 @@ def _prefix_operator(name: str, operand: ast.Expression, location: int) -> ast.E
 
 
 def _compare(translator: "Translator", name: str, left: Node, right: Node, location: int) -> ast.Expression:
-    if width := _width(left) or _width(right):
+    if (width := _width(left) or _width(right)) and _is_row(left) and _is_row(right):
         return compare_rows(
             name, _row(translator, left, width, 2), _row(translator, right, width, 2), location, POSTGRES
         )
@@ -65,8 +65,19 @@ def _compare(translator: "Translator", name: str, left: Node, right: Node, locat
 
 
 def _width(node: Node) -> int:
-    """Return the number of values in `(a, b)` or `ROW(a, b)`, or 0 for any other expression."""
-    return len(node["RowExpr"].get("args", ())) if "RowExpr" in node else 0
+    """Return the number of values in `(a, b)` or `ROW(a, b)`, or 0 for any other expression or if it has a `*`."""
+    values = node["RowExpr"].get("args", ()) if "RowExpr" in node else ()
+    return 0 if any(map(_is_star, values)) else len(values)
+
+
+def _is_star(node: Node) -> bool:
+    steps = node.get("ColumnRef", {}).get("fields") or node.get("A_Indirection", {}).get("indirection")
+    return bool(steps) and "A_Star" in steps[-1]
+
+
+def _is_row(node: Node) -> bool:
+    """Return whether an operand is compared field by field, and not as a composite value."""
+    return bool(_width(node)) or is_scalar_subquery(node)
 
 
 def _row(translator: "Translator", node: Node, width: int, copies: int) -> tuple[ast.Expression, ...]:
@@ -105,7 +116,7 @@ def _nullif(translator: "Translator", _: str, left: Node, right: Node, location:
 
 def _in_list(translator: "Translator", name: str, left: Node, right: Node, location: int) -> ast.Expression:
     items = right["List"]["items"]
-    if width := _width(left):
+    if (width := _width(left)) and all(map(_is_row, items)):
         row = _row(translator, left, width, len(items) + 1)
         test = row_in_list(row, [_row(translator, each, width, 2) for each in items], location, POSTGRES)
     else:
@@ -156,7 +167,7 @@ def _null_test(translator: "Translator", fields: Node) -> ast.Expression:
     operands = translator.expressions(node["RowExpr"]["args"] if _width(node) else (node,))
     tests = tuple(call("is_null", (each,), location) for each in operands)
     if fields["nulltesttype"] == "IS_NOT_NULL":
-        tests = tuple(map(negated, tests))
+        tests = tuple(negated(ast.AnyNull("is_null", (each,), location, dialect=POSTGRES)) for each in operands)
     return tests[0] if len(tests) == 1 else call("and", tests, location)
 
 

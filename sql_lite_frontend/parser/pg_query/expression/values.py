@@ -2,15 +2,17 @@
 
 import re
 from decimal import Decimal, InvalidOperation
+from itertools import groupby
 from typing import TYPE_CHECKING, NoReturn
 
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import PARAMETERS_MAX
+from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, PARAMETERS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, loses_digits, normalize_numeric
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import POSTGRES, SCHEMAS, Node, Rule, call, rule, unsupported
+from argosy.sql.parser.query.budget import expression_too_deep
 
 if TYPE_CHECKING:
     from argosy.sql.parser.pg_query.translator import Translator
@@ -81,24 +83,22 @@ def _array(translator: "Translator", fields: Node) -> ast.Call:
 
 
 def _indirection(translator: "Translator", fields: Node) -> ast.Expression:
-    """Translate `a[i]`, `a[i:j]`, `(record).name`, and the `(t).column` and `(t).*` of a table."""
-    steps, inner = fields["indirection"], fields["arg"].get("ColumnRef")
-    if (
-        "A_Indices" not in steps[0]
-        and inner is not None
-        and len(inner["fields"]) == 1
-        and "String" in inner["fields"][0]
-    ):
-        value: ast.Expression = _reference([*inner["fields"], steps[0]], translator.location(inner))
-        steps = steps[1:]
-    else:
-        value = translator.expression(fields["arg"])
-    if steps and "String" in steps[0]:
-        value = call("field of", (value, ast.Constant(steps[0]["String"]["sval"], Type.TEXT)), value.location)
-        steps = steps[1:]
-    if any("A_Indices" not in each for each in steps):
-        raise unsupported("this selection of fields from a composite value", value.location)
-    return _subscripted(translator, value, [each["A_Indices"] for each in steps]) if steps else value
+    """Translate a chain of subscripts and fields, as in `a[i]`, `a[i:j]`, `(x).name[i].other` and `(x).*`."""
+    value = translator.expression(fields["arg"])
+    if len(fields["indirection"]) > EXPRESSION_DEPTH_MAX:
+        raise expression_too_deep(value.location)
+    for is_subscript, steps in groupby(fields["indirection"], lambda each: "A_Indices" in each):
+        if is_subscript:
+            value = _subscripted(translator, value, [each["A_Indices"] for each in steps])
+            continue
+        for each in steps:
+            name = ast.Constant(each["String"]["sval"], Type.TEXT) if "String" in each else ast.Star("")
+            value = call("field of", (value, name), value.location)
+    return value
+
+
+def _row(translator: "Translator", fields: Node) -> ast.Call:
+    return call("row of", translator.expressions(fields.get("args")), translator.location(fields))
 
 
 def _subscripted(translator: "Translator", value: ast.Expression, indices: list[Node]) -> ast.Call:
@@ -122,5 +122,6 @@ RULES: dict[str, Rule[ast.Expression]] = {
     "ColumnRef": rule(_column, "fields"),
     "A_ArrayExpr": rule(_array, "elements"),
     "A_Indirection": rule(_indirection, "arg", "indirection"),
+    "RowExpr": rule(_row, "args", "row_format"),
     "SetToDefault": rule(_default),
 }

@@ -18,7 +18,7 @@ from argosy.sql.parser.schema import changes
 from argosy.sql.parser.statement import Tagged
 
 # No such object can be created, so DROP ... IF EXISTS has nothing to do.
-ABSENT_KINDS = ("materialized view", "foreign table", "trigger", "rule", "policy", "function", "procedure", "domain")
+ABSENT_KINDS = ("materialized view", "foreign table", "trigger", "rule", "policy", "function", "procedure")
 
 
 def _create_view(translator: Translator, node: Node) -> Tagged:
@@ -43,7 +43,7 @@ def _drop(translator: Translator, node: Node) -> Tagged:
     tag, cascade = f"DROP {kind.upper()}", node["behavior"] == "DROP_CASCADE"
     if kind in ABSENT_KINDS and if_exists:
         return changes.NoChange(f"{kind} does not exist, skipping"), tag
-    if kind in ("type", "extension"):
+    if kind in ("type", "domain", "extension"):
         return enums_and_extensions.drop(translator, node), tag
     if kind == "schema":
         return schemas.drop_schema(node), tag
@@ -62,7 +62,7 @@ def _truncate(translator: Translator, node: Node) -> Tagged:
 
 def _comment(translator: Translator, node: Node) -> Tagged:
     kind = object_kind(node["objtype"])
-    if kind in ("type", "extension"):
+    if kind in ("type", "domain", "extension"):
         return enums_and_extensions.comment(translator, node), "COMMENT"
     if kind == "schema":
         return schemas.comment_on_schema(node), "COMMENT"
@@ -89,6 +89,8 @@ SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], Tagged]] = {
     "AlterSeqStmt": alter_sequence,
     "AlterTableStmt": alter_table,
     "CommentStmt": _comment,
+    "CompositeTypeStmt": enums_and_extensions.create_composite,
+    "CreateDomainStmt": enums_and_extensions.create_domain,
     "CreateEnumStmt": enums_and_extensions.create_enum,
     "CreateExtensionStmt": enums_and_extensions.create_extension,
     "CreateSchemaStmt": schemas.create_schema,

@@ -1,0 +1,135 @@
+"""Binding of composite values: ROW, the whole row of a table, and the selection of a field."""
+
+from collections.abc import Sequence
+from operator import itemgetter
+from typing import TYPE_CHECKING, TypeGuard
+
+from argosy.sql.base.datatypes.builtin.fractions import value_type
+from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
+from argosy.sql.base.datatypes.pg_types import pg_type_of
+from argosy.sql.base.datatypes.user_types import Composite, base_type, composite_of, record_type
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.rows import Value
+from argosy.sql.base.types import Type
+from argosy.sql.expression.nodes import Constant, Expression, ImplicitField, Operation
+from argosy.sql.parser import ast
+from argosy.sql.planner.binding.coercion import to_client_type
+
+if TYPE_CHECKING:
+    from argosy.sql.planner.binder import Binder
+
+# The names of the AST's calls for `ROW(…)` and for `(value).name`, in which the name may be a `Star`.
+ROW, FIELD_OF = "row of", "field of"
+
+
+def _row(*values: Value) -> RowValue:
+    return RowValue(values)
+
+
+def make_row(values: Sequence[Expression], kind: Composite) -> Operation:
+    """Return the composite value with these fields, which must have their types already."""
+    return Operation(f"row {kind}", tuple(values), RECORD, False, _row, strict=False, declared=kind)
+
+
+def is_row_constructor(value: Expression) -> TypeGuard[Operation]:
+    """Return whether an expression is a result of `make_row`."""
+    return isinstance(value, Operation) and value.function is _row
+
+
+def unless_all_null(row: Operation) -> Expression:
+    """Return a result of `make_row`, or NULL if all its fields are."""
+    nulls = tuple(Operation("is_null", (each,), Type.BOOLEAN, False) for each in row.arguments)
+    is_empty = Operation("and", nulls, Type.BOOLEAN, False) if len(nulls) > 1 else nulls[0]
+    return Operation("case", (is_empty, Constant(None, RECORD), row), RECORD, True, declared=row.declared)
+
+
+def fields_of(value: Expression, name: str, location: int) -> Composite:
+    """Return the type of a value from which the field `name` is selected. Raises 42809 unless it is composite."""
+    if value.type is not RECORD or (kind := composite_of(value)) is None:
+        message = f"column notation .{name} applied to type {pg_type_of(value).sql_name}, which is not a composite type"
+        raise SqlError("42809", message, location)
+    return kind
+
+
+def select_field(value: Expression, name: str, location: int = -1) -> Expression:
+    """Bind `(value).name`. Raises 42809, 42703 or 42702."""
+    kind = fields_of(value, name, location)
+    positions = [position for position, each in enumerate(kind.members) if each.name == name]
+    if len(positions) > 1:
+        raise SqlError("42702", f'column reference "{name}" is ambiguous', location)
+    if not positions:
+        known = f'column "{name}" not found in data type {kind.name}'
+        raise SqlError(
+            "42703", known if kind.id else f'could not identify column "{name}" in record data type', location
+        )
+    return field_at(value, kind, positions[0])
+
+
+def field_at(value: Expression, kind: Composite, position: int) -> Expression:
+    """Return a field of a value of type `kind`."""
+    result = value_type(base_type(kind.members[position]))
+    return Operation(
+        f"field_{position + 1}", (value,), result.type, True, itemgetter(position), declared=result.declared
+    )
+
+
+def bind_field(node: ast.Call, binder: "Binder") -> Expression:
+    """Bind a call of `FIELD_OF`. Outside a list of values, `(value).*` is the value."""
+    value, name = node.arguments
+    if not isinstance(name, ast.Constant):
+        return binder.bind(value)
+    if (
+        isinstance(value, ast.Column)
+        and not value.table
+        and binder.scope.find_table(value.name)
+        and binder.scope.try_resolve(value) is None
+    ):
+        return binder.bind(ast.Column(value.name, name.value, value.location, value.dialect))
+    return select_field(binder.bind(value), name.value, node.location)
+
+
+def is_expansion(node: ast.Expression) -> TypeGuard[ast.Call]:
+    """Return whether a node is `(value).*`."""
+    return isinstance(node, ast.Call) and node.name == FIELD_OF and isinstance(node.arguments[1], ast.Star)
+
+
+def bind_row(node: ast.Call, binder: "Binder") -> Expression:
+    """Bind a call of `ROW`, in which `table.*` and `(value).*` stand for their fields. Raises 54011."""
+    values: list[Expression] = []
+    for each in node.arguments:
+        value = binder.bind(each)
+        if not isinstance(each, ast.Star) and not is_expansion(each):
+            values.append(to_client_type(value) if value.type in (Type.ANY, Type.EXACT_REAL) else value)
+            continue
+        kind = fields_of(value, "*", node.location)
+        values += (field_at(value, kind, position) for position in range(len(kind.members)))
+    if len(values) > COLUMNS_MAX:
+        raise SqlError("54011", f"ROW can have at most {COLUMNS_MAX} values", node.location)
+    return make_row(values, record_type((f"f{number}", each) for number, each in enumerate(values, 1)))
+
+
+def bind_table_row(table: str, binder: "Binder", location: int) -> Expression:
+    """Bind the whole row of an item of FROM. The padding of an outer join is NULL. Raises 42P01."""
+    if (scope := binder.scope.find_table(table)) is None:
+        raise SqlError("42P01", f'missing FROM-clause entry for table "{table}"', location)
+    fields = [each for each in scope.fields if each.table == table and not isinstance(each, ImplicitField)]
+    values = [
+        binder.bind(
+            ast.ResolvedColumn(each, location) if scope is binder.scope else ast.Column(table, each.name, location)
+        )
+        for each in fields
+    ]
+    source = scope.sources.get(table)
+    row = make_row(values, source.row_type if source else record_type((each.name, each) for each in fields))
+    return unless_all_null(row) if table in scope.padded and values else row
+
+
+def has_null_fields(value: Expression, needs_all: bool) -> Expression:
+    """Return whether a composite value is NULL, or else whether all its fields are, or any of them."""
+    test = all if needs_all else any
+
+    def compute(row: RowValue | None) -> bool:
+        return row is None or test(each is None for each in row)
+
+    return Operation(f"{test.__name__}_null", (value,), Type.BOOLEAN, False, compute, strict=False)

@@ -24,9 +24,8 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
-from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, TypeChange
-from argosy.sql.parser.utility.postgres_ast import Listen, Notify
 from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, CreateType, TypeChange
+from argosy.sql.parser.utility.postgres_ast import Listen, Notify
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.planned import parameter_types, prepare_statement
@@ -100,7 +99,10 @@ def _execute_schema_change(
     if context.rules.ignores_case:
         text = yield from respelled_text(context, parsed.statement, parsed.text)
         parsed = parsed if text == parsed.text else engine.parse(text)
+    context.loading.stores_new_types = False
     count = yield from change_schema(parsed, params, context)
+    if context.loading.stores_new_types:
+        yield from require_postgres_version(engine, APPLICATIONS_VERSION)
     if state.is_read_committed:
         yield from _wait_for_writers(context)
         yield from lock_written_descriptors(context.transaction)

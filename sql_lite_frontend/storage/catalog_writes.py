@@ -22,6 +22,7 @@ from argosy.sql.storage.key_encoding import (
     view_key,
 )
 from argosy.sql.storage.unpublished.transaction import as_loading
+from argosy.sql.storage.versions import has_application_type
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 
@@ -60,12 +61,18 @@ def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
         if column.declared in OID_ALIASES.values():
             message = f"a table column of type {str(column.declared).lower()} is not supported"
             raise SqlError("0A000", message, hint=f"make column {column.name} an oid or a text")
+    _note_types(table, transaction)
     transaction.put(table_key(table.name), encode_table(table))
     for each in table.indexes:
         transaction.put(index_key(sibling_name(table.name, each.name)), table.name.encode())
     for key in table.foreign_keys:
         transaction.put(reference_key(key.parent, table.name), table.name.encode())
     bump_catalog_version(transaction, rng)
+
+
+def _note_types(owner: Table | View, transaction: KvTransaction) -> None:
+    if any(map(has_application_type, owner.columns)) and (loading := as_loading(transaction)):
+        loading.stores_new_types = True
 
 
 def delete_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
@@ -82,6 +89,7 @@ def delete_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
 
 def put_view(view: View, transaction: KvTransaction, rng: Rng) -> None:
     """Write a view's descriptor."""
+    _note_types(view, transaction)
     transaction.put(view_key(view.name), encode_descriptor(view))
     bump_catalog_version(transaction, rng)
 

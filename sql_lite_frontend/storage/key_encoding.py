@@ -69,12 +69,16 @@ def _encode_array(array: Array) -> bytes:
     return b"".join((ARRAY, *elements, ARRAY_END, *map(encode_integer, shape)))
 
 
+def _encode_record(row: RowValue) -> bytes:
+    return b"".join((ARRAY, *(NULL_ELEMENT if each is None else encode_value(each) for each in row), ARRAY_END))
+
+
 ENCODERS: dict[type, Sender] = {
     **{each: PLAIN_TYPES[kind].key for each, kind in SQL_TYPES.items() if each is not RowValue},
     NotANumber: encode_real,
     tuple: PLAIN_TYPES[Type.ANY].key,
     Array: _encode_array,
-    RowValue: lambda row: _encode_array(Array(row)),
+    RowValue: _encode_record,
 }
 
 

@@ -4,11 +4,12 @@ from collections.abc import Iterator
 from dataclasses import fields, is_dataclass
 
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
+from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.registry import postgres_spelling
 from argosy.sql.base.types import Type
 from argosy.sql.parser.stored import postgres_source
-from argosy.sql.storage.descriptors import Sequence
+from argosy.sql.storage.descriptors import Column, Sequence
 
 POSTGRES_VERSION = 2
 _NEW_FIELDS = ("deferral", "nulls_not_distinct", "method", "triggers_disabled")
@@ -18,6 +19,11 @@ _TEXT_FIELDS = ("text", "default_text", "default_source", "generated", "generate
 def needs_postgres_version(node: object) -> bool:
     """Return whether a descriptor, or the AST of a schema change, has a type or a text of PostgreSQL's dialect."""
     return any(_is_postgres(name, value) for name, value in _leaves(node))
+
+
+def has_application_type(column: Column) -> bool:
+    """Return whether a column has a type that needs cluster version 8."""
+    return column.domain is not None or RECORD in (column.type, column.type.element)
 
 
 def _is_postgres(field: str, value: object) -> bool:

@@ -72,7 +72,7 @@ class Feed:
         try:
             yield from watch.open()
             while (batch := (yield from watch.next_batch(None))) is not None:
-                for message in read_messages(each.key[prefix_length:] for each in batch.changes):
+                for message in read_messages(each.key[prefix_length:] for each in batch.changes if each.value is None):
                     self._dispatch(message, batch.timestamp)
         except Exception as error:
             text = f"terminating connection because it would miss notifications: {error}"

@@ -11,6 +11,7 @@ from argosy.ranges.base.keys import (
     ETCD_SPACE,
     INTENT_KIND,
     RECORD_KIND,
+    SQL_SPACE,
     USER_SPACE,
     version_commit_ts,
 )
@@ -37,6 +38,7 @@ CONVERGENCE_TIMEOUT_SECONDS = 30.0
 POLL_SECONDS = 0.05
 RETRY_SECONDS = 0.2
 RANGES_MAX = 1_000
+NOTIFICATIONS = SQL_SPACE + b"\x20\x21\x32"  # the keys of sql_lite_frontend/storage/notifications.py
 
 
 def write_to_every_range(router: Router, database: KvDatabase) -> Coro[bool]:
@@ -56,7 +58,9 @@ def write_to_every_range(router: Router, database: KvDatabase) -> Coro[bool]:
 def _rewrite_key(database: KvDatabase, key: bytes) -> Coro[None]:
     def rewrite(transaction: KvTransaction) -> Coro[None]:
         value = yield from transaction.get(key)
-        if value is None:
+        if transaction.range_key(key).startswith(NOTIFICATIONS):  # A deletion there would be a notification.
+            transaction.put(key, b"")
+        elif value is None:
             transaction.delete(key)
         else:
             transaction.put(key, value)

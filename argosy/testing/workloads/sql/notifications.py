@@ -100,6 +100,7 @@ class NotificationWorkload(Workload):
                 self._read(session, listening)
             listening.is_complete = session.listener.error is None
             yield from session.close()
+        self.outcomes["complete listeners"] = sum(each.is_complete for each in self._listenings)
         self.outcomes["notifications"] = sum(len(each.received) for each in self._listenings)
 
     def check(self) -> None:

@@ -22,7 +22,7 @@ from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.counters import Counter, Counters
 from argosy.sql.storage.namespaces import Group, find_name, read_path
-from argosy.sql.storage.notifications import Outbox
+from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.table_sizes import TableSizes
 from argosy.sql.storage.unpublished.transaction import as_loading, published
 from argosy.txn.client.locks.locker import PATIENCE_SECONDS, Locker
@@ -199,7 +199,7 @@ class TransactionState:
         self.modes = DEFAULT_MODES
         self.deferred_checks: list[Any] = []
         self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
-        self.outbox: Outbox | None = None
+        self.outbox: NotificationOutbox | None = None
         self._reserved_ts = 0
         self.savepoints: list[SqlSavepoint] = []
         self._undo_actions: list[Callable[[], None]] = []
@@ -294,14 +294,14 @@ class TransactionState:
 
     def notify(self, channel: str, payload: str) -> None:
         """Send a notification at the commit. Raises 22023 or 54000."""
-        self.outbox = self.outbox or Outbox()
+        self.outbox = self.outbox or NotificationOutbox()
         self.outbox.notify(channel, payload, self.on_undo)
 
     def listen(self, channel: str, listens: bool) -> None:
         """Execute LISTEN or UNLISTEN at the commit. Raises 0A000 or 54000."""
         if self.session.backend is None:
             raise SqlError("0A000", "LISTEN and UNLISTEN are supported only on a PostgreSQL connection")
-        self.outbox = self.outbox or Outbox()
+        self.outbox = self.outbox or NotificationOutbox()
         self.outbox.subscribe(channel, listens, self.on_undo)
 
     def schedule(self, **work: Any) -> None:

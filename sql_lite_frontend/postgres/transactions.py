@@ -17,7 +17,7 @@ from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.key_encoding import VERSION_KEY
-from argosy.sql.storage.notifications import Outbox
+from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.sql.storage.versions import POSTGRES_VERSION
 from argosy.txn.client.retries.loop import RetryLoop
@@ -282,7 +282,7 @@ class Transactions(Session):
         self._listener.commit()
         yield from self._leave_queues()
 
-    def _prepare_outbox(self, outbox: Outbox, transaction: KvTransaction) -> Coro[bytes | None]:
+    def _prepare_outbox(self, outbox: NotificationOutbox, transaction: KvTransaction) -> Coro[bytes | None]:
         if outbox.subscriptions:
             yield from self._listener.prepare(outbox.subscriptions)
         if (message_id := (yield from super()._prepare_outbox(outbox, transaction))) is not None:

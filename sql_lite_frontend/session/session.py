@@ -40,7 +40,7 @@ from argosy.sql.statements.settings import execute_setting
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.key_names import describe_key
-from argosy.sql.storage.notifications import Outbox
+from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.unpublished.transaction import as_loading, published
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.revalidation import next_snapshot
@@ -352,7 +352,7 @@ class Session:
             yield from self._prepare_outbox(state.outbox, published(state.transaction))
         state.prepare_commit()
 
-    def _prepare_outbox(self, outbox: Outbox, transaction: KvTransaction) -> Coro[bytes | None]:
+    def _prepare_outbox(self, outbox: NotificationOutbox, transaction: KvTransaction) -> Coro[bytes | None]:
         """Add the notifications to a transaction that is about to commit. Returns the id of their message, if any."""
         if not outbox.notifications:
             return None

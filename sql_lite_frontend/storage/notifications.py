@@ -41,7 +41,7 @@ def notification_size(channel: str, payload: str) -> int:
     return OVERHEAD_BYTES + len(channel.encode()) + len(payload.encode())
 
 
-class Outbox:
+class NotificationOutbox:
     """The effects of NOTIFY, LISTEN and UNLISTEN that wait for the commit. `on_undo` lets a savepoint discard them.
 
     `notifications` holds the distinct channels and payloads in the order of their first use. `subscriptions` holds a

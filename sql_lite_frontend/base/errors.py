@@ -5,9 +5,6 @@ import re
 from argosy.txn.protocol.errors import ArgosyError
 
 LINE_BREAK = re.compile(r"\r\n?|\n")
-# The character between the schema and the bare name of an object (sql_lite_frontend/base/system/qualified.py).
-SEPARATOR = "\0"
-_MISSING_SCHEMA = re.compile(r'(?<![^\s"])\0(?=[^\s"])')
 
 SQLSTATE_NAMES = {
     "08006": "connection failure",
@@ -174,11 +171,6 @@ def count_line_breaks(text: str) -> int:
     return text.count("\n") + text.count("\r") - text.count("\r\n")
 
 
-def shown(text: str) -> str:
-    """Return a name, or a message with names, with a dot after each schema."""
-    return _MISSING_SCHEMA.sub("", text).replace(SEPARATOR, ".") if SEPARATOR in text else text
-
-
 class SqlError(ArgosyError):
     """The failure of a statement. `state` is the SQLSTATE, and `offset` is the position in the text, if known.
 
@@ -188,7 +180,6 @@ class SqlError(ArgosyError):
 
     def __init__(self, state: str, message: str, offset: int | None = None, hint: str = "", title: str = "") -> None:
         assert state in SQLSTATE_NAMES, f"SQLSTATE {state} is missing from SQLSTATE_NAMES"
-        message, hint = shown(message), shown(hint)
         super().__init__(message)
         self.state = state
         self.title = title or SQLSTATE_NAMES[state]
@@ -201,7 +192,7 @@ class SqlError(ArgosyError):
 
     def for_postgres(self, message: str = "", state: str = "", **fields: str) -> "SqlError":
         """Set what PostgreSQL connections report, because their frameworks parse it, and return the error."""
-        self.postgres_wording = state or self.state, shown(message) or self.message
+        self.postgres_wording = state or self.state, message or self.message
         self.fields.update(fields)
         return self
 

@@ -27,7 +27,7 @@ from argosy.sql.base.datatypes.user_types import Composite, Domain, Member, Type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import STORAGE_TYPES, Type, TypeInfo
-from argosy.sql.storage.descriptors import Check, Column, Index, Namespace, Sequence, Table, View
+from argosy.sql.storage.descriptors import Check, Column, Index, Sequence, Table, View
 from argosy.sql.storage.versions import needs_postgres_version
 
 T = TypeVar("T")
@@ -56,7 +56,7 @@ def decode_table(stored: bytes) -> Table:
     return _from_tuple(*parts) if version == TUPLE_FORMAT else decode_descriptor(Table, stored)
 
 
-def encode_descriptor(descriptor: Table | View | Sequence | Namespace | EnumType | TypeDescriptor) -> bytes:
+def encode_descriptor(descriptor: Table | View | Sequence | EnumType | TypeDescriptor) -> bytes:
     """Encode a descriptor in format 4 or 5."""
     version = POSTGRES_FORMAT if needs_postgres_version(descriptor) else NAMED_FORMAT
     return encode_plain((version, _to_plain(descriptor)))

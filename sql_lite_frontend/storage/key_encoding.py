@@ -26,7 +26,6 @@ collide with keys of the key-value API.
     0, 32, database id, 0, …                   the catalog of a created database (databases.py)
     0, 45, name                                the descriptor of a composite type or a domain
     0, 46, table id                            present once a descriptor has used the row type of the table
-    0, 40, name                                the descriptor of a schema (namespaces.py)
     0, 50, …                                   the tombstones that carry notifications (notifications.py)
     0, 51                                      present and empty if the database was created with LC_CTYPE 'C'
 
@@ -229,14 +228,6 @@ def row_type_use_key(table_id: int) -> bytes:
 def extension_key(name: str) -> bytes:
     """Return the key that records an extension."""
     return EXTENSIONS_PREFIX + encode_value(name)
-
-
-NAMESPACES_PREFIX = index_prefix(CATALOG_TABLE_ID, 40)
-
-
-def namespace_key(name: str) -> bytes:
-    """Return the key of a schema's descriptor."""
-    return NAMESPACES_PREFIX + encode_value(name)
 
 
 COUNTERS_PREFIX = index_prefix(CATALOG_TABLE_ID, 10)

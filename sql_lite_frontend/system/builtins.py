@@ -3,7 +3,8 @@
 from functools import cache
 from typing import NamedTuple
 
-from argosy.sql.base.datatypes.pg_types import PG_TYPES, PgType
+from argosy.sql.base.datatypes.pg_types import PG_TYPES, TYPES_BY_OID, PgType, pg_type_of
+from argosy.sql.base.datatypes.user_types import Composite, Domain
 from argosy.sql.planner.system.listing import Routine, builtin_routines
 from argosy.sql.system.type_names import OIDS, find_type, format_type
 
@@ -49,6 +50,10 @@ def type_functions(kind: PgType) -> TypeFunctions:
     name = "array" if kind.name.startswith("_") else {"money": "cash", "polygon": "poly"}.get(kind.name, kind.name)
     if (kind.element or kind).category == "E" or kind.name == "anyenum":
         name = "array" if kind.element else "enum"
+    elif kind.oid not in TYPES_BY_OID and isinstance(kind.declared, Composite | Domain):
+        name = "array" if kind.name.startswith("_") else "record"
+        if isinstance(kind.declared, Domain):
+            return type_functions(pg_type_of(kind.info))
     is_joined = name in _JOINED_NAMES or (name.startswith(_JOINED_PREFIXES) and not name.startswith("inter"))
     return TypeFunctions(*(name + "_" * (not is_joined) + each for each in ("in", "out", "recv", "send")))
 

@@ -12,10 +12,12 @@ from typing import Any, NamedTuple
 from zlib import crc32
 
 from argosy.sql.base.datatypes.builtin.enums import EnumType
-from argosy.sql.base.datatypes.pg_types import PgType, enum_type
+from argosy.sql.base.datatypes.pg_types import PgType, enum_type, pg_type_of
+from argosy.sql.base.datatypes.user_types import Composite, Domain, TypeDescriptor, nested_types
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, system_relations
+from argosy.sql.base.types import TypeInfo
 from argosy.sql.planner.stored.sequences import SEQUENCE_COLUMNS, row_key_sequence
 from argosy.sql.planner.system.tables import system_type
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Sequence, Table, View
@@ -40,6 +42,13 @@ class Attribute(NamedTuple):
     type_oid: int
     modifier: int
 
+    @property
+    def domain(self) -> PgType | None:
+        """The domain of the column, or the array type of one. `type_oid` is then the base type."""
+        column = self.column
+        domain = column.declared if isinstance(column.declared, Domain) else column.domain
+        return None if domain is None else pg_type_of(TypeInfo(column.type, True, domain), keeps_domain=True)
+
 
 @dataclass(eq=False, slots=True)
 class Relation:
@@ -47,7 +56,7 @@ class Relation:
 
     An index has the relation of its `table`. A table has `indexes` and `constraints`, and `is_referenced` if a foreign
     key refers to it. A sequence that belongs to a column has an `owner`. A user's table or view has a row type,
-    with the OID `type_oid`. The engine has no values of that type, but clients recognize tables by it.
+    with the OID `type_oid`. A composite type has a relation for its fields.
     """
 
     oid: int
@@ -135,7 +144,10 @@ class CatalogObjects:
         self.rules: dict[int, Relation] = {}
         self.row_types: dict[int, Relation] = {}
         self.enums: dict[int, EnumType] = {}
-        self.types: dict[int, PgType] = {}  # the enum types and their array types
+        self.types: dict[int, PgType] = {}  # the types that users have defined, and their array types
+        self.user_types: dict[int, TypeDescriptor] = {}  # the composite types and the domains
+        self.composites: dict[int, Relation] = {}
+        self.domain_checks: dict[int, tuple[int, str, str]] = {}  # the OID of the domain, the name and the text
         self.labels: dict[int, tuple[int, int, str]] = {}  # the OID of each label's type, its number and its text
         self.extensions: list[str] = []
         self.by_name = {(each.schema, each.name): each for each in self.relations.values()}
@@ -152,7 +164,7 @@ class CatalogObjects:
         for view in self.views:
             self.rules[self._member_oid(view, "rule", 0)] = view
         for each in (*self.tables, *self.views):
-            each.type_oid = self._member_oid(each, "type", 0)
+            each.type_oid = each.oid if each.kind == "r" else self._member_oid(each, "type", 0)
             self.row_types[each.type_oid] = each
 
     def for_dumps(self) -> "CatalogObjects":
@@ -168,6 +180,7 @@ class CatalogObjects:
             sources.append(table)
         objects = CatalogObjects(sources)
         objects.add_types(self.enums.values(), self.extensions)
+        objects.add_user_types(self.user_types.values())
         return objects
 
     def add_types(self, enums: Iterable[EnumType], extensions: Iterable[str]) -> None:
@@ -179,6 +192,25 @@ class CatalogObjects:
             self.types |= {kind.oid: kind, kind.array_oid: kind.array}
             for number, label in enumerate(enum.labels, 1):
                 self.labels[self._member_oid(kind, "label", label)] = kind.oid, number, label
+
+    def add_user_types(self, descriptors: Iterable[TypeDescriptor]) -> None:
+        """Add the composite types and the domains, and the row types that columns and those types use."""
+        used = [each.column.declared for table in (*self.tables, *self.views) for each in table.attributes]
+        for each in descriptors:
+            oid, declared = FIRST_OBJECT_OID + each.id, each.declared
+            self.user_types[oid] = each
+            used.append(declared)
+            if isinstance(declared, Composite):
+                fields = _attributes(
+                    Column(name, kind, False, declared=typed) for name, kind, typed in declared.members
+                )
+                self.composites[oid] = self._add(Relation(oid, PUBLIC, each.name, "c", fields, type_oid=oid))
+            elif isinstance(declared, Domain):
+                for name, text in declared.checks:
+                    self.domain_checks[self._member_oid(enum_type(declared, False), "c", name)] = oid, name, text
+        for inner in (inner for outer in used for inner in nested_types(outer) if inner.id):
+            for kind in (enum_type(inner, False), enum_type(inner, True)):
+                self.types.setdefault(kind.oid, kind)
 
     @property
     def indexes(self) -> list[Relation]:

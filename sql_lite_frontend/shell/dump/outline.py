@@ -10,8 +10,10 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import EnumType
+from argosy.sql.base.datatypes.user_types import Composite
 from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.planner.stored.defaults import default_sequence
+from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.dump.statements import loadable_table, require_loadable
 from argosy.sql.statements.reflection import definitions
 from argosy.sql.statements.reflection.objects import Catalog
@@ -39,6 +41,9 @@ def outline_dump(
     outline = Outline([], [], [], [])
     tables = [catalog.tables[each] for each in names if each in catalog.tables]
     objects: list[Table | View] = [*tables, *catalog.in_dependency_order(names)]
+    for owner in objects:
+        if any(each.domain or isinstance(each.declared, Composite) for each in owner.columns):
+            raise ShellError(f"{owner.name} has a column of a composite type or a domain; use pg_dump or a backup")
     for enum in enums:
         if set(catalog.names) <= set(names) or any(uses_type(each, enum) for each in objects):
             outline.first.append(definitions.enum_statement(enum))

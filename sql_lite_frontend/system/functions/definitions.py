@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection
 from functools import partial
 
+from argosy.sql.base.datatypes.user_types import Domain
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import NamedOid
@@ -53,6 +54,14 @@ def _expression(context: SystemContext, handle: str, _: int, pretty: bool = Fals
     oid = int(digits) if digits.isascii() and digits.isdigit() and len(digits) < 12 else 0
     if kind == "DEFAULT" and oid in objects.defaults:
         return definitions.default_text(*objects.defaults[oid], _style(context, pretty))
+    if kind == "CHECK" and oid in objects.domain_checks:
+        return f"({definitions.source_of(objects.domain_checks[oid][2])})"
+    if (
+        kind == "DOMAIN"
+        and oid in objects.user_types
+        and isinstance(domain := objects.user_types[oid].declared, Domain)
+    ):
+        return definitions.source_of(domain.default)
     if kind == "CHECK" and oid in objects.constraints and objects.constraints[oid].kind == "c":
         return definitions.check_text(objects.constraints[oid], _style(context, pretty))
     index = objects.relations.get(oid)
@@ -67,6 +76,8 @@ def _expression(context: SystemContext, handle: str, _: int, pretty: bool = Fals
 
 
 def _constraint(context: SystemContext, oid: int, pretty: bool = False) -> str | None:
+    if oid in context.objects.domain_checks:
+        return f"CHECK ({definitions.source_of(context.objects.domain_checks[oid][2])})"
     constraint = context.objects.constraints.get(oid)
     return None if constraint is None else definitions.constraint_definition(constraint, _style(context, pretty))
 

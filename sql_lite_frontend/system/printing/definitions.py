@@ -52,6 +52,11 @@ def print_expression(table: Relation, stored: str, style: Style, target_oid: int
         return Fragment(f"({source or stored})", ATOM, 0)
 
 
+def source_of(stored: str) -> str:
+    """Return a stored expression as it was written."""
+    return postgres_source(stored) or stored
+
+
 def used_columns(table: Relation, stored: str) -> tuple[int, ...]:
     """Return the numbers of the columns that a stored expression uses, in the order of their first use."""
     found = (table.attribute(each.name) for each in find_nodes(parse_stored_expression(stored), ast.Column))

@@ -4,14 +4,17 @@ from collections.abc import Iterator
 from functools import cache
 
 from argosy.sql.base.arrays import vector
-from argosy.sql.base.datatypes.pg_types import PG_TYPES, PgType
+from argosy.sql.base.datatypes.pg_types import PG_TYPES, PgType, pg_type_of, type_modifier
+from argosy.sql.base.datatypes.user_types import Domain
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.planner.system.listing import builtin_casts
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import NAMESPACES, OWNER_OID
+from argosy.sql.system.printing.definitions import source_of
 from argosy.sql.system.rows.registry import Row, RowSource
+from argosy.sql.system.rows.relations import node_tree
 from argosy.sql.system.type_names import OIDS
 
 NAMESPACE = NAMESPACES[PG_CATALOG]
@@ -25,13 +28,31 @@ def _function(name: str) -> NamedOid:
 def _types(context: SystemContext) -> Iterator[Row]:
     yield from _builtin_types()
     for each in context.objects.types.values():
-        yield dict(_type_row(each), typnamespace=NAMESPACES[PUBLIC])
+        if each.oid not in context.objects.row_types:
+            yield dict(_type_row(each), typnamespace=NAMESPACES[PUBLIC]) | _user_type_fields(each)
+    types = context.objects.types
     record = next(each for each in _builtin_types() if each["typname"] == "record")
     for oid, relation in context.objects.row_types.items():
         yield dict(
             record, oid=oid, typname=relation.name, typnamespace=NAMESPACES[relation.schema], typtype="c",
-            typcategory="C", typrelid=relation.oid, typarray=0,
+            typcategory="C", typrelid=relation.oid, typarray=types[oid].array_oid if oid in types else 0,
         )  # fmt: skip
+
+
+def _user_type_fields(kind: PgType) -> Row:
+    domain = kind.declared
+    if kind.element is None and kind.category == "C" and not isinstance(domain, Domain):
+        return dict(typtype="c", typrelid=kind.oid)
+    if not isinstance(domain, Domain):
+        return {}
+    base, collation = pg_type_of(domain.base, keeps_domain=True), pg_type_of(domain.base).collation
+    if kind.element is not None:
+        return dict(typcollation=collation)
+    default = dict(typdefault=source_of(domain.default), typdefaultbin=node_tree("DOMAIN", kind.oid))
+    return dict(
+        default if domain.default else {}, typtype="d", typbasetype=base.oid, typnotnull=domain.not_null,
+        typtypmod=type_modifier(domain.base), typndims=int(base.element is not None), typcollation=collation,
+    )  # fmt: skip
 
 
 @cache

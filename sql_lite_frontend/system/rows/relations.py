@@ -5,8 +5,10 @@ from itertools import zip_longest
 
 from argosy.sql.base.arrays import Array, vector
 from argosy.sql.base.datatypes.builtin.integers import INTEGER
+from argosy.sql.base.datatypes.user_types import nested_types
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.extensions import EXTENSIONS
+from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
@@ -63,7 +65,7 @@ def _classes(context: SystemContext) -> Iterator[Row]:
             oid=each.oid, relname=each.name, relnamespace=NAMESPACES[each.schema], relowner=OWNER_OID,
             reltype=each.type_oid,
             relam=INDEX_METHODS[each.source.method] if each.kind == "i" else HEAP_OID * (each.kind == "r"),
-            relfilenode=each.oid * (each.kind != "v"),
+            relfilenode=each.oid * (each.kind not in "vc"),
             reltuples=-1.0, relhasindex=bool(each.indexes), relpersistence="p", relkind=each.kind,
             relnatts=len(each.attributes), relchecks=sum(constraint.kind == "c" for constraint in each.constraints),
             relhasrules=each.kind == "v", relhastriggers=each.has_triggers, relispopulated=True,
@@ -75,16 +77,16 @@ def _attributes(context: SystemContext) -> Iterator[Row]:
     with_default = {(table, attribute.number) for table, attribute in context.objects.defaults.values()}
     for relation in context.objects.relations.values():
         is_table = relation.kind == "r"
-        for number, column, type_oid, modifier in (
-            index_attributes(relation) if relation.kind == "i" else relation.attributes
-        ):
-            kind = find_type(type_oid)
+        for attribute in index_attributes(relation) if relation.kind == "i" else relation.attributes:
+            number, column, type_oid, modifier = attribute
+            base, domain = find_type(type_oid), attribute.domain
+            kind, modifier = (base, modifier) if domain is None else (domain, -1)
             yield dict(
                 attrelid=relation.oid, attname=column.name, atttypid=kind.oid, attlen=kind.length, attnum=number,
                 attcacheoff=-1, atttypmod=modifier, attndims=int(kind.element is not None), attbyval=kind.by_value,
                 attalign=kind.alignment, attstorage=kind.storage, attnotnull=column.not_null and relation.kind != "i",
                 atthasdef=(relation, number) in with_default, attidentity=identity_code(column) if is_table else "",
-                attgenerated="s" if column.generated and is_table else "", attislocal=True, attcollation=kind.collation,
+                attgenerated="s" if column.generated and is_table else "", attislocal=True, attcollation=base.collation,
             )  # fmt: skip
 
 
@@ -116,6 +118,11 @@ def _indexes(context: SystemContext) -> Iterator[Row]:
 
 
 def _constraints(context: SystemContext) -> Iterator[Row]:
+    for oid, (type_oid, name, _) in context.objects.domain_checks.items():
+        yield dict(
+            oid=oid, conname=name, connamespace=NAMESPACES[PUBLIC], contype="c", convalidated=True, contypid=type_oid,
+            confupdtype=" ", confdeltype=" ", confmatchtype=" ", conislocal=True, conbin=node_tree("CHECK", oid),
+        )  # fmt: skip
     for each in context.objects.constraints.values():
         source, columns = each.source, constraint_columns(each)
         row: dict[str, Value] = dict(
@@ -160,9 +167,10 @@ def _descriptions(context: SystemContext) -> Iterator[Row]:
         for number, comment in ((0, each.comment), *((column.number, column.column.comment) for column in columns)):
             if comment:
                 yield dict(objoid=each.oid, classoid=PG_CLASS, objsubid=number, description=comment)
-    for oid, enum in context.objects.enums.items():
-        if enum.comment:
-            yield dict(objoid=oid, classoid=PG_TYPE, description=enum.comment)
+    for types in (context.objects.enums, context.objects.user_types):
+        for oid in types:
+            if comment := types[oid].comment:
+                yield dict(objoid=oid, classoid=PG_TYPE, description=comment)
     for name in context.objects.extensions:
         yield dict(objoid=EXTENSIONS[name].oid, classoid=PG_EXTENSION, description=EXTENSIONS[name].description)
     for constraint in context.objects.constraints.values():
@@ -177,13 +185,21 @@ def _dependencies(context: SystemContext) -> Iterator[Row]:
 
 
 def _type_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
-    for oid in objects.enums:
+    for oid, descriptor in objects.user_types.items():
+        for used in dict.fromkeys(each.id for each in nested_types(descriptor.declared) if each.id != descriptor.id):
+            yield PG_TYPE, oid, PG_TYPE, FIRST_OBJECT_OID + used, 0, "n"
+    for oid in objects.composites:
+        yield PG_CLASS, oid, PG_TYPE, oid, 0, "i"
+    for oid in objects.types.keys() & objects.row_types.keys():
+        yield PG_TYPE, oid, PG_CLASS, oid, 0, "i"
+        yield PG_TYPE, objects.types[oid].array_oid, PG_TYPE, oid, 0, "i"
+    for oid in (*objects.enums, *objects.user_types):
         yield PG_TYPE, oid, PG_NAMESPACE, NAMESPACES[PUBLIC], 0, "n"
         yield PG_TYPE, objects.types[oid].array_oid, PG_TYPE, oid, 0, "i"
     for relation in (*objects.tables, *objects.views):
         for each in relation.attributes:
-            if each.type_oid in objects.types:
-                yield PG_CLASS, relation.oid, PG_TYPE, int(each.type_oid), 0, "n"
+            if (oid := int(each.domain.oid if each.domain else each.type_oid)) in objects.types:
+                yield PG_CLASS, relation.oid, PG_TYPE, oid, 0, "n"
 
 
 def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:

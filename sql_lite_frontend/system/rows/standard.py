@@ -92,8 +92,13 @@ def _columns(context: SystemContext) -> Iterator[Row]:
             if key not in by_type:
                 by_type[key] = _type_columns(context, *key)
             text = default_text(relation, attribute) if (relation, number) in with_default else None
+            table, domain = _table(context, relation), attribute.domain
+            if domain is not None and domain.element is None:
+                table = dict(
+                    table, domain_catalog=table["table_catalog"], domain_schema=PUBLIC, domain_name=domain.name
+                )
             yield dict(
-                _table(context, relation) | by_type[key] | _identity(context, attribute), column_name=column.name,
+                table | by_type[key] | _identity(context, attribute), column_name=column.name,
                 ordinal_position=number, column_default=None if column.generated else text,
                 is_nullable=_yes(not column.not_null), dtd_identifier=str(number), is_self_referencing="NO",
                 is_generated="ALWAYS" if column.generated else "NEVER",

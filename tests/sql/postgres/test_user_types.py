@@ -1,4 +1,4 @@
-"""Composite types, row types, domains, bit strings and infinite dates."""
+"""Composite types, row types and domains."""
 
 from pathlib import Path
 

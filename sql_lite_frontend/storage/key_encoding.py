@@ -14,6 +14,7 @@ collide with keys of the key-value API.
     0, 6, name                                 a view descriptor
     0, 7, name                                 a sequence descriptor
     0, 8, parent name, child name              the name of a table with a foreign key that references the parent
+    0, 8, table id                             present once a descriptor has used the row type of the table
     0, 9, prefix                               the lease of a transaction on storage that it has not published yet
     0, 10, counter id                          the counter of a sequence
     0, 14, name                                the descriptor of an enum type
@@ -25,7 +26,6 @@ collide with keys of the key-value API.
     0, 31, name                                the name of a dropped database
     0, 32, database id, 0, …                   the catalog of a created database (databases.py)
     0, 45, name                                the descriptor of a composite type or a domain
-    0, 46, table id                            present once a descriptor has used the row type of the table
     0, 50, …                                   the tombstones that carry notifications (notifications.py)
     0, 51                                      present and empty if the database was created with LC_CTYPE 'C'
 
@@ -221,8 +221,12 @@ def user_type_key(name: str) -> bytes:
 
 
 def row_type_use_key(table_id: int) -> bytes:
-    """Return the key that records that descriptors may use a table's row type."""
-    return index_prefix(CATALOG_TABLE_ID, 46) + encode_integer(table_id)
+    """Return the key that records that descriptors may use a table's row type.
+
+    It lies beside the references, which DROP TABLE reads anyway. A large transaction merges its reads into spans, and
+    a key beyond the leases would make it conflict with their renewal.
+    """
+    return REFERENCES_PREFIX + encode_integer(table_id)
 
 
 def extension_key(name: str) -> bytes:

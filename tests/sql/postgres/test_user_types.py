@@ -4,6 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
+from argosy.sql.base.errors import SqlError
+from argosy.sql.session import versions
+
 SECTIONS = Path(__file__).with_name("user_types.txt").read_text().split("\n== ")[1:]
 
 
@@ -17,3 +21,40 @@ def empty_schema(pg):
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_statements_give_the_results_of_postgres(pg, section):
     pg.check_script(section)
+
+
+TYPED_TABLE = """
+CREATE DOMAIN positive AS int DEFAULT 7 CHECK (VALUE > 0);
+CREATE TYPE pair AS (n positive, name text);
+CREATE TABLE t (id int PRIMARY KEY, n positive, p pair, ps pair[]);
+"""
+
+
+def test_the_other_dialect_enforces_domains(pg, run):
+    pg(TYPED_TABLE)
+    for values in ("(1, 0, NULL, NULL)", "(1, 1, '(0,a)', NULL)"):
+        with pytest.raises(SqlError, match="23514"):
+            run(f"INSERT INTO t VALUES {values}")
+    run("INSERT INTO t (id, p) VALUES (1, '(2,a)')")
+    assert pg("SELECT n, (p).n + 1 FROM t") == [(7, 3)]
+
+
+def test_a_composite_parameter_passes_through_the_binary_format(pg):
+    pg(TYPED_TABLE)
+    (info,) = pg.prepare("insert", "INSERT INTO t (id, ps) VALUES (1, $1) RETURNING ps").parameter_types
+    ((value,),) = pg.execute("insert", '{"(1,a)",NULL,"(2,)"}').rows
+    assert value.items == ((1, "a"), None, (2, None))
+    assert binary_decoder(info)(binary_encoder(info)(value)) == value
+
+
+@pytest.mark.parametrize("statement", ["CREATE DOMAIN d AS int", "CREATE TYPE c AS (n int)", "CREATE TABLE u (r t)"])
+def test_the_types_need_cluster_version_8(pg, monkeypatch, statement):
+    def version_7(_):
+        yield from ()
+        return 7
+
+    pg("CREATE TABLE t (id int)")
+    monkeypatch.setattr(versions, "fetch_cluster_version", version_7)
+    monkeypatch.setattr(pg.session.engine, "cluster_version", 7)
+    assert "cluster version 8" in pg.error(statement).message
+    assert pg.error("SELECT FROM u").state == "42P01"

@@ -55,6 +55,6 @@ def test_the_types_need_cluster_version_8(pg, monkeypatch, statement):
 
     pg("CREATE TABLE t (id int)")
     monkeypatch.setattr(versions, "fetch_cluster_version", version_7)
-    monkeypatch.setattr(pg.session.engine, "cluster_version", 7)
+    monkeypatch.setattr(pg.engine, "cluster_version", 7)
     assert "cluster version 8" in pg.error(statement).message
     assert pg.error("SELECT FROM u").state == "42P01"

@@ -29,7 +29,7 @@ def _types(context: SystemContext) -> Iterator[Row]:
     yield from _builtin_types()
     for each in context.objects.types.values():
         if each.oid not in context.objects.row_types:
-            yield dict(_type_row(each), typnamespace=NAMESPACES[PUBLIC]) | _user_type_fields(each)
+            yield {**_type_row(each), "typnamespace": NAMESPACES[PUBLIC], **_user_type_fields(each)}
     types = context.objects.types
     record = next(each for each in _builtin_types() if each["typname"] == "record")
     for oid, relation in context.objects.row_types.items():

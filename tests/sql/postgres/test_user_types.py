@@ -7,6 +7,9 @@ import pytest
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session import versions
+from argosy.sql.shell.console.errors import ShellError
+from argosy.sql.shell.dump.outline import outline_dump
+from argosy.sql.statements.reflection.objects import read_catalog
 
 SECTIONS = Path(__file__).with_name("user_types.txt").read_text().split("\n== ")[1:]
 
@@ -58,3 +61,11 @@ def test_the_types_need_cluster_version_8(pg, monkeypatch, statement):
     monkeypatch.setattr(pg.engine, "cluster_version", 7)
     assert "cluster version 8" in pg.error(statement).message
     assert pg.error("SELECT FROM u").state == "42P01"
+
+
+@pytest.mark.parametrize("kind", ["positive", "positive[]", "pair", "pair[]", "t"])
+def test_the_shell_refuses_to_dump_a_table_with_such_a_column(pg, kind):
+    pg(f"{TYPED_TABLE} CREATE TABLE u (x {kind})")
+    catalog = pg.wait(pg.engine.database.run(read_catalog))
+    with pytest.raises(ShellError, match="u has a column of a composite type or a domain"):
+        pg.wait(outline_dump(["u"], catalog, [], pg.engine.counters))

@@ -6,7 +6,7 @@ simulator is imported only when a test uses it.
 """
 
 from collections.abc import Awaitable, Callable, Generator
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
 from zlib import crc32
 
 import pytest
@@ -31,11 +31,17 @@ class ClusterFactory:
 
         return testing.cluster(nodes, self.seed)
 
-    def run(self, main: "Callable[[AsyncSimulatedCluster], Awaitable[T]]", *, nodes: int = 3) -> T:
+    def run(
+        self,
+        main: "Callable[[AsyncSimulatedCluster], Awaitable[T]]",
+        *,
+        nodes: int = 3,
+        library: Literal["trio", "asyncio"] = "trio",
+    ) -> T:
         """Run the async function `main` against a simulated cluster. See `argosy.testing.run`."""
         from argosy import testing
 
-        return testing.run(main, nodes=nodes, seed=self.seed)
+        return testing.run(main, nodes=nodes, seed=self.seed, library=library)
 
 
 Clusters = ClusterFactory  # An alias kept for backward compatibility.
@@ -45,8 +51,8 @@ Clusters = ClusterFactory  # An alias kept for backward compatibility.
 def argosy_cluster(request: pytest.FixtureRequest) -> ClusterFactory:
     """Provide simulated Argosy clusters that use this test's seed.
 
-    Use `with argosy_cluster(nodes=3) as cluster:`, the same with `async with`, or `argosy_cluster.run(main)`. The
-    last two run only under trio, not under asyncio. See `argosy.testing` for the cluster's methods.
+    Use `with argosy_cluster(nodes=3) as cluster:`, the same with `async with` under trio, or
+    `argosy_cluster.run(main, library="asyncio")`. See `argosy.testing` for the cluster's methods.
     """
     seed = request.node.stash[SEED_KEY] = _choose_seed(request)
     return ClusterFactory(seed)

@@ -5,6 +5,7 @@ The implementations are imported on first use. Importing trio alone takes about 
 
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from contextvars import ContextVar
 from functools import partial
 from os import PathLike
 from pathlib import Path
@@ -30,6 +31,11 @@ ENTER_HINT = "enter it first using `with`, or use contextlib.ExitStack to keep i
 ReadMode = Literal["leader", "nearest"]
 SyncT = TypeVar("SyncT")
 AsyncT = TypeVar("AsyncT")
+
+# `argosy.testing` sets this for a simulated asyncio program. It takes a directory or None, `nearest` and the timeout.
+simulated_opener: ContextVar[Callable[[str | None, bool, float], DatabaseHandle] | None] = ContextVar(
+    "simulated_opener", default=None
+)
 
 
 class DatabaseContext(Generic[SyncT, AsyncT]):
@@ -133,6 +139,8 @@ def open(
     directory, tls_dir = (path if path == MEMORY_PATH else Path(path).absolute()), _absolute(tls_dir)
     node = listen, advertise, join, _check_locality(locality).labels(), tls_dir, bool(insecure), retention, join_seconds
     options = NodeOptions(directory, *node, shared=bool(shared))
+    if (opener := simulated_opener.get()) is not None:
+        return opener(str(directory), nearest, timeout)
     if shared:
         from argosy.runtime.shared.standby import connect_shared
 
@@ -169,6 +177,8 @@ def connect(
 
     nearest, timeout, tls_dir = is_nearest(reads), check_timeout(timeout), _absolute(tls_dir)
     seeds, origin = _join_addresses(addresses), _check_locality(locality)
+    if (opener := simulated_opener.get()) is not None:
+        return opener(None, nearest, timeout)
     return _client_handle(
         lambda: ClusterConnection(seeds, tls_dir, nearest=nearest, timeout=timeout, waits=True, locality=origin)
     )

@@ -3,7 +3,7 @@
 Programs that use Argosy get a cluster that fails on command (tests/argosy/testing/test_booking_example.py is a complete
 example):
 
-    with argosy.testing.cluster(nodes=3, seed=7) as c:            # `async with` gives the async API, trio only
+    with argosy.testing.cluster(nodes=3, seed=7) as c:            # under trio, `async with` gives the async API
         c.database[b"k"] = b"v"
         c.partition({1}, {2, 3})
         c.crash(c.leader(b"k"))
@@ -11,6 +11,7 @@ example):
         assert c.database[b"k"] == b"v"
 
     argosy.testing.run(main, nodes=3, seed=7)                     # `await main(c)`; trio.sleep is simulated too
+    argosy.testing.run(main, library="asyncio")                   # the same for an asyncio program
 
 Argosy's own tests derive the faults and the workload from the seed (see docs/internals/testing.md):
 
@@ -21,7 +22,9 @@ clocks, the network and the disks are simulated.
 
     controls.py       the fault commands of the public API, and the bootstrapped cluster behind them
     sync_cluster.py   `SimulatedCluster`, the sync API
-    trio_cluster.py   `AsyncSimulatedCluster`, the async API
+    async_cluster.py  `AsyncSimulatedCluster`, the async API
+    trio_cluster.py   the driver of trio programs
+    asyncio_*.py      the driver of asyncio programs, and their event loop
     sim/              simulated time, network, disks and nodes
     faults/           the fault schedule, and the code that injects each fault
     workloads/        client programs that record their histories
@@ -43,17 +46,15 @@ snapshot export. The node then quarantines the affected replicas or, if it canno
 Client crashes are not simulated. A transaction's coordinator runs on a node, and nodes do crash.
 """
 
-import importlib
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Literal, TypeVar
 
+from argosy.runtime.aio.host import running_library
 from argosy.runtime.entry import DatabaseContext
+from argosy.testing.async_cluster import AsyncSimulatedCluster
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sync_cluster import SimulatedCluster, open_sync_cluster
-
-if TYPE_CHECKING:
-    from argosy.testing.trio_cluster import AsyncSimulatedCluster
 
 __all__ = ["AsyncSimulatedCluster", "SimulatedCluster", "Violation", "cluster", "run"]
 
@@ -68,17 +69,14 @@ def cluster(nodes: int = 3, seed: int = 0) -> "DatabaseContext[SimulatedCluster,
     during which the cluster is frozen. Use `run` to simulate them too.
 
     Raises `Violation` at the end of the block if the database broke a guarantee, unless the block itself raised.
-    `async with` raises RuntimeError under asyncio, whose task order and clock the simulator cannot control.
+    `async with` raises RuntimeError under asyncio, whose running loop the simulator cannot control; use `run` there.
     """
 
     def asynchronous() -> "AbstractAsyncContextManager[AsyncSimulatedCluster]":
-        from argosy.runtime.aio.host import running_library
-
         if running_library() != "trio":
             raise RuntimeError(
-                "the async API of the simulated cluster runs only under trio, not under asyncio; use "
-                "argosy.testing.run(main) or a plain `with` block, or test asyncio code against argosy.open(...) on a "
-                "temporary directory"
+                "`async with` on a simulated cluster works only under trio, because asyncio needs a simulated event "
+                'loop; call argosy.testing.run(main, library="asyncio") from a function that is not async'
             )
         from argosy.testing.controls import ReadyCluster
         from argosy.testing.trio_cluster import open_async_cluster
@@ -88,21 +86,34 @@ def cluster(nodes: int = 3, seed: int = 0) -> "DatabaseContext[SimulatedCluster,
     return DatabaseContext(lambda: open_sync_cluster(nodes, seed), asynchronous)
 
 
-def run(main: "Callable[[AsyncSimulatedCluster], Awaitable[T]]", *, nodes: int = 3, seed: int = 0) -> T:
-    """Run `main(cluster)` under trio, entirely in simulated time, and return its result.
+def run(
+    main: Callable[[AsyncSimulatedCluster], Awaitable[T]],
+    *,
+    nodes: int = 3,
+    seed: int = 0,
+    library: Literal["trio", "asyncio"] = "trio",
+) -> T:
+    """Run `main(cluster)` under trio or asyncio, entirely in simulated time, and return its result.
 
-    The seed also determines `trio.sleep`, `trio.move_on_after` and the order in which tasks run. Waits for threads or
-    sockets are not deterministic, because simulated time keeps advancing during them.
+    Sleeps, timeouts and the order in which tasks run depend only on the seed.
+
+    Under asyncio, the program's own `async with argosy.connect(...)` or `argosy.open(...)` leads to the simulated
+    cluster. Sockets, subprocesses and calls from other threads raise RuntimeError, as does a deadlock. Under trio,
+    waits for threads or sockets are not deterministic, because simulated time keeps advancing during them.
     """
+    if library not in ("trio", "asyncio"):
+        raise ValueError(f"library must be 'trio' or 'asyncio', not {library!r}")
+    if running_library() is not None:
+        raise RuntimeError("argosy.testing.run starts its own event loop; call it from a function that is not async")
+    if library == "asyncio":
+        from argosy.testing.asyncio_cluster import run_under_asyncio
+
+        return run_under_asyncio(main, nodes, seed)
     from argosy.testing.trio_cluster import run_with_virtual_clock
 
-    return run_with_virtual_clock(main, nodes, seed)
-
-
-if not TYPE_CHECKING:  # With `__getattr__`, a type checker would accept any name.
-
-    def __getattr__(name: str) -> Any:
-        """Import the async API on first use, because importing trio is slow."""
-        if name == "AsyncSimulatedCluster":
-            return importlib.import_module("argosy.testing.trio_cluster").AsyncSimulatedCluster
-        raise AttributeError(f"module 'argosy.testing' has no attribute {name!r}")
+    try:
+        return run_with_virtual_clock(main, nodes, seed)
+    except RuntimeError as error:
+        if "no running event loop" in str(error):
+            error.add_note('To run an asyncio program, pass library="asyncio" to argosy.testing.run.')
+        raise

@@ -61,6 +61,11 @@ class ReadyCluster:
         simulation.bootstrap()
         self.run(_wait_for_replication(self.core.router, nodes))
 
+    @property
+    def has_failed(self) -> bool:
+        """Whether an exception has ended the simulation."""
+        return self._error is not None
+
     def require_open(self) -> None:
         """Raise RuntimeError if the cluster is closed or has failed."""
         if self._closed:

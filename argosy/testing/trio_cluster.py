@@ -1,4 +1,4 @@
-"""The async API of the simulated cluster, for trio. Time advances when all of the program's tasks are blocked.
+"""Runs a trio program against a simulated cluster. Time advances when all of the program's tasks are blocked.
 
 A background task drives the simulation. An optional trio clock shows simulated time, so that sleeps and timeouts are
 simulated too.
@@ -12,17 +12,13 @@ import trio
 import trio.testing
 from trio.lowlevel import enable_ki_protection
 
-from argosy.api.arguments import BytesOrStr, as_bytes
-from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.coroutine import Coro
 from argosy.runtime.aio.trio import TrioFuture
+from argosy.testing.async_cluster import AsyncSimulatedCluster
 from argosy.testing.controls import (
     CALL_SECONDS_MAX,
-    ClusterControls,
     ReadyCluster,
     call_timeout_error,
-    require_positive,
-    split_at,
 )
 from argosy.testing.sim.world import SimWorld
 
@@ -31,27 +27,6 @@ IDLE_POLL_SECONDS = 0.01
 TIME_SLICE_SECONDS_MAX = 1.0  # Simulated seconds between yields to trio, which can deliver Ctrl-C only when it runs.
 
 T = TypeVar("T")
-
-
-class AsyncSimulatedCluster(ClusterControls):
-    """A simulated cluster whose `database` has the same API as `async with argosy.connect(...)`.
-
-    Any number of tasks may use it. Time passes when all tasks are blocked and at least one waits for the database,
-    `run_for` or `split`. Under `argosy.testing.run`, it also passes when all tasks sleep, and trio's time equals `now`.
-    """
-
-    def __init__(self, ready_cluster: ReadyCluster, driver: "TimeDriver") -> None:
-        super().__init__(ready_cluster)
-        self._driver = driver
-        self.database = AsyncDatabase(ready_cluster.core, driver)
-
-    async def run_for(self, seconds: float) -> None:
-        """Wait until `seconds` of simulated time have passed."""
-        await self._driver.sleep(require_positive(seconds, "the duration of run_for"))
-
-    async def split(self, key: BytesOrStr) -> None:
-        """Split a range at `key`, waiting for other changes to it to finish. Raises `Unavailable`."""
-        await self._driver.run(split_at(self._ready_cluster.core.router, as_bytes(key)))
 
 
 class TimeDriver:

@@ -35,6 +35,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         GATEWAY,
         *COMMAND_LINE,
     ),
+    "anyio": ("argosy/testing/asyncio_loop.py",),  # only if the program under test has installed it
     "cryptography": ("node/transport/tls.py", "node/transport/certificates.py", "argosy/backup/encryption.py"),
     "boto3": ("argosy/backup/storage/s3.py",),
     "botocore": ("argosy/backup/storage/s3.py",),
@@ -89,6 +90,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (
+        "argosy/testing/asyncio_loop.py",
         "sql_lite_frontend/parser/pg_query/library.py",
         "node/storage/log/store.py",
         "node/base/fork.py",
@@ -118,8 +120,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/testing/sim/real_log_store.py",
     ),
     "multiprocessing": (),
-    "concurrent": ("argosy/backup/create.py", "argosy/backup/restore.py"),
-    "asyncio": ("node/drivers/asyncio.py", "argosy/runtime/aio/asyncio.py", "bench/*"),
+    "concurrent": ("argosy/backup/create.py", "argosy/backup/restore.py", "argosy/testing/asyncio_loop.py"),
+    "asyncio": ("node/drivers/asyncio.py", "argosy/runtime/aio/asyncio.py", "argosy/testing/asyncio_*.py", "bench/*"),
     "subprocess": (
         "node/storage/state/export_client.py",
         "node/base/child_process.py",

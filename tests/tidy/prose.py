@@ -12,7 +12,7 @@ LINK = re.compile(r"\]\((?!\w+:)([^)#]*)(?:#([^)]*))?\)")
 HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 SLEEPERS = ("time.sleep", "trio.sleep", "asyncio.sleep")
 # real processes; simulated time
-MAY_SLEEP = ("tests/live/", "tests/chaos/", "tests/argosy/testing/test_async_cluster.py")
+MAY_SLEEP = ("tests/live/", "tests/chaos/", "tests/argosy/testing/test_async", "tests/examples/test_order_service.py")
 
 
 def broken_references(root: Path) -> list[str]:

@@ -44,7 +44,7 @@ def test_async_with_outside_an_event_loop_suggests_an_alternative(tmp_path):
 
 
 def test_simulated_cluster_refuses_asyncio():
-    with pytest.raises(RuntimeError, match=r"only under trio, not under asyncio; use argosy\.testing\.run"):
+    with pytest.raises(RuntimeError, match=r'only under trio.*argosy\.testing\.run\(main, library="asyncio"\)'):
         asyncio.run(argosy.testing.cluster().__aenter__())
 
 

@@ -16,6 +16,7 @@ from argosy.node.protocol.tags import Tag
 FIRST_VERSION: Final = 1
 OPERATIONS_VERSION: Final = 7  # the cluster version that has session lists and leader preferences
 APPLICATIONS_VERSION: Final = 8  # the one that has composite types, domains and notifications
+ROUTINES_VERSION: Final = 9  # the one that has schemas, temporary tables, functions and triggers
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments
@@ -37,7 +38,7 @@ class VersionRange(NamedTuple):
 
 # Each range must include the highest version of the previous release.
 WIRE_VERSIONS: Final = VersionRange(1, 2)
-CLUSTER_VERSIONS: Final = VersionRange(1, 8)
+CLUSTER_VERSIONS: Final = VersionRange(1, 9)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

@@ -5,6 +5,10 @@ import re
 from argosy.txn.protocol.errors import ArgosyError
 
 LINE_BREAK = re.compile(r"\r\n?|\n")
+# The character between the schema and the bare name of an object (sql_lite_frontend/base/system/qualified.py).
+# Unicode reserves it for internal use, so a message that quotes a value does not contain it.
+SEPARATOR = "\ufdd0"
+_MISSING_SCHEMA = re.compile(rf'(?<![^\s"]){SEPARATOR}(?=[^\s"])')
 
 SQLSTATE_NAMES = {
     "08006": "connection failure",
@@ -84,6 +88,7 @@ SQLSTATE_NAMES = {
     "42846": "cannot cast",
     "42883": "undefined function",
     "428C9": "generated column",
+    "42939": "reserved name",
     "42P01": "undefined table",
     "42P02": "undefined parameter",
     "42P03": "duplicate cursor",
@@ -123,7 +128,6 @@ SUGGESTION_CUTOFF = 0.8  # Minimum similarity for a "did you mean" suggestion.
 # Maps feature names derived from sqlglot's node names to the syntax that the user wrote.
 FEATURE_NAMES = {
     "CONCAT": "concatenation of adjacent string literals",
-    "DB in a table": "a schema-qualified table name",
     "PARAMETER": "the @name syntax",
     "PROPERTIES in CREATE TABLE": "a table option such as TEMP or STRICT",
     "VAR": "DEFAULT outside INSERT and SET",
@@ -150,7 +154,6 @@ UNSUPPORTED_HINTS = {
     "NOTNULL()": "use x IS NOT NULL",
     "NVL()": "use COALESCE(x, y)",
     "LEN()": "use LENGTH(x)",
-    "DB in a table": "there is one schema, which is called public or main",
     "PARAMETER": "write parameters as ? or :name",
     "CONCAT": "use || to concatenate strings",
     "DUPLICATE in ON CONFLICT": "use ON CONFLICT (key) DO UPDATE SET …",
@@ -171,6 +174,11 @@ def count_line_breaks(text: str) -> int:
     return text.count("\n") + text.count("\r") - text.count("\r\n")
 
 
+def shown(text: str) -> str:
+    """Return a name, or a message with names, with a dot after each schema."""
+    return _MISSING_SCHEMA.sub("", text).replace(SEPARATOR, ".") if SEPARATOR in text else text
+
+
 class SqlError(ArgosyError):
     """The failure of a statement. `state` is the SQLSTATE, and `offset` is the position in the text, if known.
 
@@ -180,6 +188,7 @@ class SqlError(ArgosyError):
 
     def __init__(self, state: str, message: str, offset: int | None = None, hint: str = "", title: str = "") -> None:
         assert state in SQLSTATE_NAMES, f"SQLSTATE {state} is missing from SQLSTATE_NAMES"
+        message, hint = shown(message), shown(hint)
         super().__init__(message)
         self.state = state
         self.title = title or SQLSTATE_NAMES[state]
@@ -192,7 +201,7 @@ class SqlError(ArgosyError):
 
     def for_postgres(self, message: str = "", state: str = "", **fields: str) -> "SqlError":
         """Set what PostgreSQL connections report, because their frameworks parse it, and return the error."""
-        self.postgres_wording = state or self.state, message or self.message
+        self.postgres_wording = state or self.state, shown(message) or self.message
         self.fields.update(fields)
         return self
 

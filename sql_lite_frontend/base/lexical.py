@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SEPARATOR, SqlError
 
 # A name in brackets. The brackets of `ARRAY[1]`, `text[]` and `a[1]` are not quotes.
 BRACKETED_NAME = r"(?<!\b(?i:array))(?<!\b(?i:array) )(?:(?<![\w\])])|(?!\[[0-9:]+\]))\[[^\]\r\n]{1,128}\]"
@@ -85,12 +85,12 @@ def quote_text(text: str) -> str:
 
 def quote_identifier(name: str) -> str:
     """Quote a name. Generated SQL quotes every name, because it may be a keyword in this release or a later one."""
-    return '"' + name.replace('"', '""') + '"'
+    return '"' + name.replace('"', '""').replace(SEPARATOR, '"."') + '"'
 
 
 def quote_unless_plain(name: str) -> str:
     """Quote a name unless it is a plain word in lowercase. A keyword is not quoted."""
-    return name if _PLAIN_NAME.fullmatch(name) else quote_identifier(name)
+    return ".".join(each if _PLAIN_NAME.fullmatch(each) else quote_identifier(each) for each in name.split(SEPARATOR))
 
 
 def comment_end(text: str, start: int) -> int:

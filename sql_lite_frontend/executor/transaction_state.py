@@ -1,6 +1,6 @@
 """The state of a SQL session and its transaction besides the key-value writes, and the savepoints that restore it."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, tzinfo
 from math import inf
@@ -13,13 +13,17 @@ from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.settings import TRANSACTION_SETTINGS, default_value, seconds_of
+from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath
 from argosy.sql.executor.locks import StaleSnapshot
 from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.functions.environment import Environment, Sources
+from argosy.sql.parser import ast
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.counters import Counter, Counters
+from argosy.sql.storage.descriptors import Namespace
+from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
 from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.table_sizes import TableSizes
 from argosy.sql.storage.unpublished.transaction import as_loading, published
@@ -67,6 +71,21 @@ class SessionState:
     last_row_id: int = 0
     calls: ConnectionCalls | None = None
     backend: Any = None  # the `Backend` of a PostgreSQL session, for its system tables and functions
+    temporary_schema: str = ""  # It has a name from the session's first temporary object on.
+    on_commit: dict[int, str] = field(default_factory=dict)  # the clauses of temporary tables, by table id
+
+    def claim_temporary_schema(self, transaction: KvTransaction) -> Coro[Namespace]:
+        """Return the session's temporary schema, which may have no descriptor yet, and set `temporary_schema`."""
+        raise SqlError("0A000", "temporary objects are supported only on a PostgreSQL connection")
+
+    def path_inputs(self, state: "TransactionState | None") -> tuple[str, str, str] | None:
+        """Return `search_path`, the user and the temporary schema, or None if bare names always mean `public`."""
+        return None
+
+    def plan_key(self, key: tuple[str, Hashable], state: "TransactionState | None") -> tuple[str, Hashable]:
+        """Return the key under which this session caches a plan, given the one for the statement and its parameters."""
+        inputs = self.path_inputs(state)
+        return key if inputs is None else (key[0], (key[1], inputs))
 
     def drawn_values(self) -> DrawnValues:
         """Return what `currval`, `lastval` and `last_insert_rowid` now report."""
@@ -198,6 +217,20 @@ class TransactionState:
     def current_schema(self) -> Coro[Schema]:
         """Return the schema that the statement sees."""
         return self.catalog.current(published(self.transaction))
+
+    def search_path(self, schema: Schema) -> Coro[SearchPath]:
+        """Return the search path that is in effect."""
+        inputs = self.session.path_inputs(self)
+        return PUBLIC_PATH if inputs is None else (yield from read_path(schema, self.transaction, *inputs))
+
+    def find_name(self, schema: Schema, group: Group, written: str) -> Coro[str]:
+        """Return the stored name for a written one, as `namespaces.find_name` does along the present path."""
+        return (yield from find_name(schema, self.transaction, (yield from self.search_path(schema)), group, written))
+
+    def resolve(self, schema: Schema, table: ast.TableName) -> Coro[ast.TableName]:
+        """Return a reference to a table, a view or a sequence with its stored name."""
+        name = yield from self.find_name(schema, RELATIONS, table.written)
+        return table if name == table.name and not self.session.path_inputs(self) else table.resolved(name)
 
     def presume_schema(self, schema: Schema, until_ts: int) -> None:
         """Use a `pinned_schema`. The statement's first read raises StaleSnapshot if the pin does not cover it."""

@@ -4,12 +4,13 @@
 session are defined in sql_lite_frontend/parser/utility/session_ast.py.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.rows import Value
+from argosy.sql.base.system.qualified import bare_name, schema_of, written_name
 from argosy.sql.base.types import Type
 from argosy.sql.parser.utility.session_ast import Pragma as Pragma
 from argosy.sql.parser.utility.session_ast import Release as Release
@@ -201,7 +202,7 @@ Expression = (
 class TableName:
     """A table reference. `alias` qualifies its columns and defaults to the table name.
 
-    `schema` is `public`, `pg_catalog` or `information_schema` if a PostgreSQL statement names one.
+    `name` has the form of a stored name. `schema` is empty if the search path still has to supply one.
     """
 
     name: str
@@ -209,6 +210,15 @@ class TableName:
     location: int = -1
     schema: str = ""
     dialect: Dialect = Dialect.ARGOSY
+
+    @property
+    def written(self) -> str:
+        """The written name (sql_lite_frontend/base/system/qualified.py)."""
+        return written_name(self.schema, bare_name(self.name)) if self.schema else self.name
+
+    def resolved(self, stored: str) -> "TableName":
+        """Return the reference with the stored name that it was found to mean."""
+        return replace(self, name=stored, schema=schema_of(stored))
 
 
 @dataclass(frozen=True, slots=True)
@@ -542,6 +552,7 @@ class CreateTable:
     checks: tuple[CheckDef, ...] = ()
     foreign_keys: tuple[ForeignKeyDef, ...] = ()
     primary_key_name: str = ""
+    on_commit: str = ""  # `drop`, `delete rows` or `preserve rows`, for a temporary table
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ from importlib.util import find_spec
 
 from argosy.sql.base.errors import FEATURE_NAMES, UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.limits import NAME_BYTES_MAX
+from argosy.sql.base.system.qualified import SYSTEM_SCHEMAS, TEMPORARY, stored_name
 from argosy.sql.parser import ast
 
 try:
@@ -14,7 +15,7 @@ except ImportError as error:
     raise ImportError("SQL needs the `sql` extra: run pip install '.[sql]' in a clone of Argosy") from error
 
 IGNORED_ARGS = ("typed", "safe", "big_int")  # sqlglot's internal annotations
-SCHEMA_NAMES = ("public", "main")  # the names of the only schema in PostgreSQL and in SQLite
+SCHEMA_NAMES = ("public", "main")  # the names of the default schema in PostgreSQL and in SQLite
 
 
 def require_interpreted_sqlglot() -> None:
@@ -68,12 +69,13 @@ def parse_identifier(parsed: exp.Expr | None) -> str:
     return name
 
 
-def check_schema(parsed: exp.Expr | None) -> None:
-    """Raise 0A000 unless the qualifier of a name is absent or names the only schema."""
-    if parsed is not None and (name := parse_identifier(parsed)) not in SCHEMA_NAMES:
-        raise SqlError(
-            "0A000", f"schema {name} is not supported", location_of(parsed), UNSUPPORTED_HINTS["DB in a table"]
-        )
+def parse_schema(parsed: exp.Expr | None) -> str:
+    """Return the schema in the qualifier of a name, or the empty string for `public`. Raises 0A000."""
+    name = "" if parsed is None else parse_identifier(parsed)
+    if parsed is not None and name in (*SYSTEM_SCHEMAS, TEMPORARY):
+        hint = "only PostgreSQL connections have it"
+        raise SqlError("0A000", f"schema {name} is not supported", location_of(parsed), hint)
+    return "" if name in SCHEMA_NAMES else name
 
 
 def parse_table_name(parsed: exp.Expr) -> ast.TableName:
@@ -81,11 +83,12 @@ def parse_table_name(parsed: exp.Expr) -> ast.TableName:
     if not isinstance(parsed, exp.Table):
         raise unsupported(parsed, f"{node_name(parsed)} instead of a table's name")
     check_args(parsed, "a table", "this", "alias", "db")
-    check_schema(parsed.args.get("db"))
+    schema = parse_schema(parsed.args.get("db"))
     if not isinstance(parsed.this, exp.Identifier):
         raise unsupported(parsed, f"{node_name(parsed.this)} instead of a table's name")
     name = parse_identifier(parsed.this)
     alias = parsed.args.get("alias")
     if alias is not None:
         check_args(alias, "an alias", "this")
-    return ast.TableName(name, name if alias is None else parse_identifier(alias.this), location_of(parsed))
+    alias_name = name if alias is None else parse_identifier(alias.this)
+    return ast.TableName(stored_name(schema, name), alias_name, location_of(parsed), schema)

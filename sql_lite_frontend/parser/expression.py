@@ -13,11 +13,11 @@ from argosy.sql.functions.exact import from_literal
 from argosy.sql.parser import ast, functions_and_casts
 from argosy.sql.parser.conversion import (
     check_args,
-    check_schema,
     exp,
     location_of,
     node_name,
     parse_identifier,
+    parse_schema,
     parse_table_name,
     unsupported,
 )
@@ -150,7 +150,13 @@ class ExpressionParser(ExpressionBudget):
 
     def _column(self, parsed: exp.Expr) -> ast.Expression:
         check_args(parsed, "a column name", "this", "table", "db")
-        check_schema(parsed.args.get("db"))
+        if schema := parse_schema(parsed.args.get("db")):
+            raise SqlError(
+                "0A000",
+                f"schema {schema} in front of a column is not supported",
+                location_of(parsed),
+                "give the table an alias",
+            )
         table = parsed.args.get("table")
         name = "" if table is None else parse_identifier(table)
         if isinstance(parsed.this, exp.Star):

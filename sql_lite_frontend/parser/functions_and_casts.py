@@ -6,7 +6,7 @@ from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING, Enumeration, 
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.datatypes.registry import resolve_type, type_info
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
@@ -27,8 +27,8 @@ Convert = Callable[[exp.Expr], ast.Expression]
 def parse_column_type(parsed: exp.Expr, location: int) -> TypeInfo:
     """Convert a type name. Raises 0A000 or 42601."""
     name, sizes = parsed.meta["name"], parsed.meta["sizes"]
-    if name.removesuffix("[]") == ENUM_SPELLING and len(sizes) == 1:
-        return type_info(Enumeration(0, sizes[0], None, location), name != ENUM_SPELLING)
+    if name.removesuffix("[]") == ENUM_SPELLING and len(sizes) in (1, 2):
+        return type_info(Enumeration(0, SEPARATOR.join(sizes), None, location), name != ENUM_SPELLING)
     if not all(each.isascii() and each.isdigit() and len(each) < 12 for each in sizes):
         raise SqlError(
             "42601", f"the size of {name[:40]} must be an integer, as in VARCHAR(50) or NUMERIC(10, 2)", location

@@ -3,13 +3,14 @@
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.enums_and_extensions import TypeChange
+from argosy.sql.parser.schema.namespaces import NamespaceChange
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.parser.utility.block_ast import Block
 
 Planned = ast.Query | ast.Write | ast.WithWrites
 Definition = (
     ast.CreateTable | changes.CreateTableLike | changes.SchemaChange | TypeChange | ast.CreateSequence
-    | ast.AlterSequence | ast.DropSequence | changes.EmptySchema | changes.NoChange
+    | ast.AlterSequence | ast.DropSequence | NamespaceChange | changes.NoChange
 )  # fmt: skip
 Control = ast.TransactionStmt | ast.SubtransactionStmt | ast.SetConstraints | ast.SettingStmt | ast.LockTables
 Inspection = ast.Explain | ast.Show | ast.ForeignKeyCheck

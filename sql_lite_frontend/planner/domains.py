@@ -8,6 +8,7 @@ from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.user_types import Composite, Domain, base_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, Typed
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Expression, Field, Operation
@@ -61,12 +62,12 @@ def _for_domain(domain: Domain) -> Validator | None:
 
     def validate(value: Value) -> None:
         if value is None and domain.not_null:
-            raise SqlError("23502", f"domain {domain.name} does not allow null values")
+            raise SqlError("23502", f"domain {bare_name(domain.name)} does not allow null values")
         if inner is not None:
             inner(value)
         for name, test in tests:
             if test([(value,)], ())[0][0] is False:
-                message = f'value for domain {domain.name} violates check constraint "{name}"'
+                message = f'value for domain {bare_name(domain.name)} violates check constraint "{name}"'
                 raise SqlError("23514", message).for_postgres(constraint=name)
 
     return validate if inner or tests or domain.not_null else None

@@ -11,6 +11,7 @@ commands/                the statements that concern the session: SET, PREPARE, 
 copying.py               COPY FROM STDIN and COPY TO STDOUT
 state.py                 settings that roll back with their transaction, and notices
 connection_functions.py  the SQL functions that use settings or advisory locks, or sleep
+temporary.py             the temporary schema of a session, and the removal of abandoned ones
 advisory.py              advisory locks
 listening.py             the channels of LISTEN, and the watch that brings their notifications
 signals.py               the functions that cancel or end other sessions, or reset statistics

@@ -51,7 +51,7 @@ def _options(statement: Copy, style: TextStyle) -> CopyOptions | None:
 
 def _find_table(name: ast.TableName, state: TransactionState) -> Coro[Table | None]:
     schema = yield from state.current_schema()
-    return (yield from schema.table(state.transaction, name.name)) if name.schema in ("", "public") else None
+    return (yield from schema.table(state.transaction, (yield from state.resolve(schema, name)).name))
 
 
 def _copied_columns(statement: Copy, table: Table) -> list[Column]:
@@ -198,9 +198,10 @@ class CopyIn:
     def _start(self, state: TransactionState) -> Coro[None]:
         name = self._statement.table
         assert name is not None, "COPY FROM names a table"
+        schema = yield from state.current_schema()
+        name = yield from state.resolve(schema, name)
         table = yield from _find_table(name, state)
         if table is None:
-            schema = yield from state.current_schema()
             if kind := (yield from schema.kind_of(state.transaction, name.name)):
                 raise SqlError("42809", f'cannot copy to {kind} "{name.name}"')
             raise SqlError("42P01", f'relation "{name.name}" does not exist')

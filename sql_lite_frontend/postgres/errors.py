@@ -3,7 +3,8 @@
 import re
 from typing import NamedTuple
 
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SqlError, shown
+from argosy.sql.base.system.qualified import bare_name, schema_of
 
 # The engine raises these errors in many places, with the same few forms. Each maps to PostgreSQL's form.
 _WORDINGS = {
@@ -59,17 +60,18 @@ def client_error(
         matches = ((re.fullmatch(pattern, message), form) for pattern, form in _WORDINGS.get(state, ()))
         message = next((match.expand(form) for match, form in matches if match), message)
     if "table" in fields:
-        fields.setdefault("schema", "public")
+        fields.setdefault("schema", schema_of(fields["table"]))
+        fields["table"] = bare_name(fields["table"])
     position = None if offset is None or error.offset is None else offset + error.offset
     result = SqlError(state, message, position, "" if "SHOW " in hint else hint)  # That is the other dialect's SHOW.
-    result.fields = fields
+    result.fields = {name: shown(value) for name, value in fields.items()}
     return result
 
 
 def name_table(error: SqlError, table: str) -> None:
     """Complete a not-null violation, which knows only its column, with the table that the statement writes."""
     if error.state == "23502" and "column" in error.fields and "table" not in error.fields:
-        subject = f'column "{error.fields["column"]}" of relation "{table}"'
+        subject = f'column "{error.fields["column"]}" of relation "{bare_name(table)}"'
         error.for_postgres(f"null value in {subject} violates not-null constraint", table=table)
 
 

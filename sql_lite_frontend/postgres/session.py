@@ -253,7 +253,9 @@ class PostgresSession:
         self._transactions.rollback()
         self.listener.unlisten_all()
         yield from self._state.locks.unlock_all()
+        self._state.temporary.is_due = False
         yield from self._transactions.clean_up()
+        yield from self._state.release_temporary_schema()
 
     @property
     def committing(self) -> bool:

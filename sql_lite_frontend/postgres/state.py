@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 from datetime import tzinfo
 
-from argosy.sql.base.errors import SqlError
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError, shown
 from argosy.sql.base.settings import default_value
 from argosy.sql.executor.transaction_state import SessionState, TransactionState
 from argosy.sql.postgres.advisory import AdvisoryLocks
@@ -25,8 +26,11 @@ from argosy.sql.postgres.settings.definitions import (
     zone_of,
 )
 from argosy.sql.postgres.settings.formats import TextStyle
+from argosy.sql.postgres.temporary import TemporarySchema
+from argosy.sql.storage.descriptors import Namespace
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.txn.client.locks.locker import Locker
+from argosy.txn.client.transaction import KvTransaction
 
 CUSTOM_SETTINGS_MAX = 256
 NOTICES_MAX = 1_000  # per statement
@@ -63,6 +67,7 @@ class PostgresState(SessionState):
         self.locks = AdvisoryLocks(self.locker, engine.database_id)
         self.calls = self.own_calls = PostgresCalls(self)
         self.listener = Listener(engine.feed)
+        self.temporary = TemporarySchema(engine, self.on_commit)
         self.user = user
         self.notices: list[Notice] = []
         self.reset_values = self.settings
@@ -83,6 +88,22 @@ class PostgresState(SessionState):
         """Return the value of a setting outside a transaction, or the default of a pragma."""
         value = self.settings.get(name)
         return default_value(name) if value is None else value
+
+    def path_inputs(self, state: TransactionState | None) -> tuple[str, str, str]:
+        """Return `search_path`, the user and the temporary schema."""
+        local = None if state is None else state.modes.settings.get("search_path")
+        return self.settings["search_path"] if local is None else local, self.user, self.temporary_schema
+
+    def claim_temporary_schema(self, transaction: KvTransaction) -> Coro[Namespace]:
+        """Return the session's temporary schema, which may have no descriptor yet."""
+        namespace = yield from self.temporary.claim(transaction)
+        self.temporary_schema = namespace.name
+        return namespace
+
+    def release_temporary_schema(self) -> Coro[None]:
+        """Drop the temporary schema, if there is one."""
+        self.temporary_schema = ""
+        return self.temporary.release()
 
     def current_setting(self, name: str, missing_ok: bool, state: TransactionState | None) -> str | None:
         """Return the value that is in effect. Raises 42704 for an unknown name, unless `missing_ok`."""
@@ -162,11 +183,11 @@ class PostgresState(SessionState):
 
     def notify(self, message: str, sqlstate: str = "00000") -> None:
         """Queue a notice for the client."""
-        self._queue(Notice("NOTICE", sqlstate, message))
+        self._queue(Notice("NOTICE", sqlstate, shown(message)))
 
     def warn(self, message: str, sqlstate: str = "01000") -> None:
         """Queue a warning for the client."""
-        self._queue(Notice("WARNING", sqlstate, message))
+        self._queue(Notice("WARNING", sqlstate, shown(message)))
 
     def _queue(self, notice: Notice) -> None:
         if len(self.notices) < NOTICES_MAX and notice not in self.notices:  # A retry repeats its notices.

@@ -104,16 +104,19 @@ def describe_plan(prepared: Prepared, engine: EngineResources, state: Transactio
     parsed, schema = prepared.parsed, (yield from state.current_schema())
     statement = planned_part(parsed.statement)
     assert parsed.plan_key is not None, "a PostgreSQL statement has a key for its plan"
-    compiled: Executable | None = schema.plans.get(parsed.plan_key)
+    plan_key = state.session.plan_key(parsed.plan_key, state)
+    compiled: Executable | None = schema.plans.get(plan_key)
     if compiled is None:
         compiled = yield from build_plan(parsed, statement, prepared.parameter_types, schema, state)
-        schema.cache_plan(parsed.plan_key, compiled)
+        schema.cache_plan(plan_key, compiled)
     if any(each == UNKNOWN or enum_of(each) for each in prepared.parameter_types):
         # The statement may outlive the present labels of an enum type.
         inferred = [_without_labels(each) for each in compiled.prepared.param_types]
         prepared.parsed = cached_statement(parsed.text, parsed.statement, inferred)
         require_parameter_types(prepared)
-        if (key := prepared.parsed.plan_key) is not None and key not in schema.plans:
+        if (key := prepared.parsed.plan_key) is not None and (
+            key := state.session.plan_key(key, state)
+        ) not in schema.plans:
             schema.cache_plan(key, compiled)
     if statement is parsed.statement and (compiled.prepared.columns or isinstance(statement, ast.Query)):
         prepared.columns, prepared.column_types = compiled.prepared.columns, compiled.column_types

@@ -10,7 +10,7 @@ template cannot be used, the statement runs from its own text, which also report
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import tzinfo
 from decimal import Decimal
 
@@ -35,6 +35,7 @@ from argosy.sql.postgres.statements import Prepared, cached_statement, undescrib
 from argosy.sql.session.planned import prepare_statement
 from argosy.sql.session.resources import EngineResources
 
+PATHS_MAX = 64  # the search paths for which one template keeps a plan
 LIST_ITEMS_MAX = 16  # A longer IN list is faster as a set of constants.
 
 _STATEMENT = re.compile(r"\s*+(?:SELECT|INSERT|UPDATE|DELETE)\b", re.IGNORECASE)
@@ -83,7 +84,13 @@ class Template:
     types: tuple[TypeInfo, ...]
     lifted: tuple[tuple[int, bool], ...]
     fixed: tuple[tuple[int, str], ...]
-    plan: TemplatePlan | None = None
+    plans: dict[object, TemplatePlan] = field(default_factory=dict)  # by `SessionState.path_inputs`
+
+    def keep(self, path: object, plan: TemplatePlan) -> None:
+        """Remember the plan for a search path."""
+        if self.plans.pop(path, None) is None and len(self.plans) == PATHS_MAX:
+            del self.plans[next(iter(self.plans))]
+        self.plans[path] = plan
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,8 +132,8 @@ class Templates:
 def plan_template(template: Template, engine: EngineResources, state: TransactionState) -> Coro[TemplatePlan]:
     """Plan a template under the transaction's catalog version."""
     schema, source = (yield from state.current_schema()), template.source
-    if template.plan is not None and template.plan.version == schema.version:
-        return template.plan
+    if (known := template.plans.get(state.session.path_inputs(state))) and known.version == schema.version:
+        return known
     if not schema.caching or schema.version is None:
         return TemplatePlan(b"")  # No catalog has this version, so a later statement tries again.
     try:
@@ -139,7 +146,7 @@ def plan_template(template: Template, engine: EngineResources, state: Transactio
     if any(index.predicate for each in scans for index in each.table.indexes):
         return TemplatePlan(schema.version)  # Only a constant can show that a partial index applies.
     key, types = (source.text, (schema.version, template.types)), planned.param_types
-    schema.cache_plan(key, compile_with_origins(planned))
+    schema.cache_plan(state.session.plan_key(key, state), compile_with_origins(planned))
     parsed = replace(cached_statement(source.text, source.statement, types), plan_key=key, only_version=schema.version)
     quoted = tuple((i, types[i]) for i, each in enumerate(template.types) if each.type is Type.UNKNOWN)
     return TemplatePlan(schema.version, Prepared(parsed, source.tag, None), quoted)

@@ -1,6 +1,7 @@
 """PostgreSQL's transaction blocks on top of a `Session`: the failed state, interruption, and retries."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar
 
@@ -294,6 +295,8 @@ class Transactions(Session):
             yield from self._locks.fence(transaction)
         self.check_interruption()
         self.committing = transaction.has_writes
+        if self.committing:
+            self._settings.temporary.note_commit()
 
     def _on_commit_wait(self, is_waiting: bool) -> None:
         """Let a commit be cancelled while it waits for a lock, also by a request that came during its last attempt."""
@@ -324,7 +327,8 @@ class Transactions(Session):
     @property
     def needs_clean_up(self) -> bool:
         """Whether an ended transaction may have left anything in the cluster."""
-        return bool(self.engine.ended_leases) or self._retries is not None or self.has_unwanted_locks
+        has_leftovers = bool(self.engine.ended_leases) or self._settings.temporary.is_due
+        return has_leftovers or self._retries is not None or self.has_unwanted_locks
 
     def clean_up(self) -> Coro[None]:
         """Give up the turns, locks and unpublished storage of the transactions that have ended."""
@@ -334,6 +338,8 @@ class Transactions(Session):
                 self._retries = None
         yield from self.release_locks()
         yield from reclaim(self.engine, self.progress)
+        with suppress(SqlError):  # The commit has succeeded. The next statement tries again, and reports a failure.
+            yield from self._settings.temporary.finish_commit()
 
     # -- Retries -----------------------------------------------------------------------------------------------------
 

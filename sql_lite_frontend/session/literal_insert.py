@@ -52,7 +52,7 @@ def insert_literals(
     """Execute the statement if it is an INSERT of literals. Returns None, having done nothing, if it needs a plan."""
     if not _is_literal_insert(statement):
         return None
-    name = statement.table.name
+    name = (yield from state.resolve(schema, statement.table)).name
     if rules_of(statement.dialect).ignores_case:
         name = yield from schema.spelling(state.transaction, name)
     table = yield from schema.table(state.transaction, name)

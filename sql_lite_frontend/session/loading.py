@@ -133,6 +133,7 @@ def delete_all_rows(name: ast.TableName, state: TransactionState, engine: Engine
     """Empty a large table and return its number of rows. Returns None if the rows must be deleted one by one."""
     transaction = state.transaction
     schema = yield from state.current_schema()
+    name = yield from state.resolve(schema, name)
     table = yield from schema.table(transaction, (yield from schema.spelling(transaction, name.name)))
     if table is None or (state.enforces_foreign_keys and (yield from schema.referencing(transaction, table.name))):
         return None

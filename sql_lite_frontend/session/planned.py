@@ -33,6 +33,7 @@ from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.plan import PreparedPlan, Write
 from argosy.sql.planner.stored.enums import resolve_types
+from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
 from argosy.sql.planner.stored.views import expand_views, load_views
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.literal_insert import insert_literals
@@ -58,7 +59,7 @@ def execute_planned(
 ) -> Coro[Result]:
     """Execute a statement. If its plan is cached and the catalog version is pinned, its first request is for rows."""
     transaction = state.transaction
-    cache_key = parsed.plan_key or (parsed.text, tuple(map(type, params)))
+    cache_key = state.session.plan_key(parsed.plan_key or (parsed.text, tuple(map(type, params))), state)
     if not as_loading(transaction) and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
         if presumed is not None and presumed.reads_before_effects:
@@ -230,7 +231,7 @@ def execute_batches(
     yield from respect_fence(schema, parsed.statement.table.name, engine)
     plans: Plans = []
     for batch in batches:
-        cache_key = (parsed.text, batch.param_types)
+        cache_key = state.session.plan_key((parsed.text, batch.param_types), state)
         compiled = schema.plans.get(cache_key)
         if compiled is None or (yield from _is_outdated(compiled.prepared, state)):
             if creates_non_finite(parsed):
@@ -319,7 +320,13 @@ def prepare_statement(
     if not isinstance(statement, PLANNED_STATEMENTS):
         raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
     compute = state.workspace.compute
+    if not (path := (yield from state.search_path(schema))).is_public:
+        uses = yield from compute(partial(uses_in, statement), is_long)
+        found = yield from find_uses(uses, path, schema, state.transaction)
+        statement = yield from compute(partial(with_names, statement, found), is_long)
     names = yield from compute(partial(table_names, statement), is_long)
+    for name in names:
+        path.require_accessible(name)
     tables = yield from load_named_tables(names, schema, state.transaction)
     if None in tables.values():
         statement = yield from with_stored_names(statement, schema, state.transaction)

@@ -10,7 +10,7 @@ from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.bulk_insert import bulk_insert
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
-from argosy.sql.parser.schema import changes, enums_and_extensions
+from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums
 from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.statements.alter.statement import alter
@@ -18,6 +18,14 @@ from argosy.sql.statements.definition.copies import copy_indexes_and_comments, e
 from argosy.sql.statements.definition.sequences import alter_sequence, create_sequence, drop_sequences
 from argosy.sql.statements.definition.table import create_table
 from argosy.sql.statements.index import create_index
+from argosy.sql.statements.namespaces.definitions import resolve_definition
+from argosy.sql.statements.namespaces.statements import (
+    alter_schema,
+    create_schema,
+    drop_schemas,
+    drop_temporary,
+    set_schema,
+)
 from argosy.sql.statements.schema.comments import set_comment
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.removal import drop, truncate
@@ -27,11 +35,14 @@ from argosy.sql.statements.types.composites import create_type
 from argosy.sql.statements.types.dependents import keeping_row_type, note_row_type_uses, release_row_types
 from argosy.sql.statements.types.enums import alter_enum, create_enum, drop_enums
 from argosy.sql.statements.types.extensions import create_extension, drop_extensions
-from argosy.sql.statements.types.namespace import empty_schema
 from argosy.sql.storage.key_encoding import row_type_use_key, table_prefix
 
 _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
-    changes.EmptySchema: empty_schema,
+    namespaces.CreateSchema: create_schema,
+    namespaces.DropSchema: drop_schemas,
+    namespaces.AlterSchema: alter_schema,
+    namespaces.SetSchema: set_schema,
+    namespaces.DropTemporary: drop_temporary,
     enums_and_extensions.CreateEnum: create_enum,
     enums_and_extensions.CreateType: create_type,
     enums_and_extensions.AlterEnum: alter_enum,
@@ -43,6 +54,7 @@ _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
 
 def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
     """Execute a schema change. Returns the number of rows that CREATE TABLE ... AS stored, and otherwise -1."""
+    parsed = replace(parsed, statement=(yield from resolve_definition(context, parsed.statement)))
     if references := references_in(parsed.statement):
         types = yield from load_types(references, context.schema, context.transaction)
         note_row_type_uses(context, references, types)
@@ -93,6 +105,8 @@ def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bo
     if new is not None:
         context.loading.add_storage(table_prefix(new.storage_id))
         yield from adopt_references(context, new)
+        if statement.on_commit in ("drop", "delete rows"):
+            context.state.session.on_commit[new.id] = statement.on_commit
     return new is not None
 
 
@@ -107,7 +121,8 @@ def _create_table_as(context: SchemaContext, parsed: CachedStatement, params: tu
     for each in columns:  # The whole row of a table can become a column.
         if composite := composite_of(each):
             context.transaction.put(row_type_use_key(composite.id), b"")
-    created = yield from _create_table(context, ast.CreateTable(statement.table, columns, (), statement.if_not_exists))
+    definition = ast.CreateTable(statement.table, columns, (), statement.if_not_exists, on_commit=statement.on_commit)
+    created = yield from _create_table(context, definition)
     if not created or not statement.with_data:
         return -1
     insert = yield from prepare_statement(

@@ -414,7 +414,8 @@ class Session:
         """Return how to read the row if this is a point query with a plan for the pinned catalog version."""
         engine = self._engine
         schema, pin = engine.schemas.latest, engine.catalog_version.current
-        compiled: Executable | None = schema.plans.get(parsed.plan_key or (parsed.text, tuple(map(type, params))))
+        plan_key = self.session_state.plan_key(parsed.plan_key or (parsed.text, tuple(map(type, params))), None)
+        compiled: Executable | None = schema.plans.get(plan_key)
         if compiled is None or compiled.point_plan is None or pin is None or pin.value != schema.version:
             return None
         key = compiled.first_key(params)

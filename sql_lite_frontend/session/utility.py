@@ -5,10 +5,11 @@ from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import APPLICATIONS_VERSION
+from argosy.node.protocol.versions import APPLICATIONS_VERSION, ROUTINES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SqlError, shown
 from argosy.sql.base.system.extensions import EXTENSIONS
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.session_functions import SessionCalls
@@ -25,6 +26,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, CreateType, TypeChange
+from argosy.sql.parser.schema.namespaces import CreateSchema
 from argosy.sql.parser.utility.postgres_ast import Listen, Notify
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
@@ -67,7 +69,7 @@ def execute_utility(
                 lines = yield from (SessionCalls(schema, state).run(run) if prepared.uses_session else run())
             else:
                 lines = yield from _explain(prepared, params, engine)
-            return Result(("plan",), first_batch=[(line,) for line in lines], column_types=(TEXT,))
+            return Result(("plan",), first_batch=[(shown(line),) for line in lines], column_types=(TEXT,))
         case ast.Show() as statement:
             rows = yield from execute_show(statement, engine.database.router, schema, transaction)
             columns = SHOW_COLUMNS[statement.subject]
@@ -96,6 +98,8 @@ def _execute_schema_change(
         if isinstance(parsed.statement, CreateType):
             since = APPLICATIONS_VERSION
         yield from require_postgres_version(engine, since)
+    if isinstance(parsed.statement, CreateSchema) and parsed.statement.name != PUBLIC:
+        yield from require_postgres_version(engine, ROUTINES_VERSION)
     if context.rules.ignores_case:
         text = yield from respelled_text(context, parsed.statement, parsed.text)
         parsed = parsed if text == parsed.text else engine.parse(text)
@@ -131,7 +135,9 @@ def _wait_for_writers(context: SchemaContext) -> Coro[None]:
 
 def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionState) -> Coro[None]:
     """Execute LOCK TABLE. A view stands for its tables."""
-    transaction, mode, names = state.transaction, TABLE_MODES[statement.mode], [each.name for each in statement.tables]
+    transaction, mode, names = state.transaction, TABLE_MODES[statement.mode], list[str]()
+    for each in statement.tables:
+        names.append((yield from state.resolve(schema, each)).name)
     for name in names:
         table = yield from schema.table(transaction, name)
         if table is not None and mode and is_lockable(transaction, table):

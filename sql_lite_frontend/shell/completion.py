@@ -11,6 +11,7 @@ from prompt_toolkit.completion import CompleteEvent, Completer, Completion, Path
 from prompt_toolkit.document import Document
 
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.errors import shown
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.shell.catalog_cache import CatalogCache
 from argosy.sql.shell.console.formats import FORMATTERS
@@ -58,11 +59,11 @@ class SqlCompleter(Completer):
         elif name == ".mode":
             yield from _complete_prefix(rest, FORMATTERS)
         elif name == "\\d":
-            yield from _complete_prefix(rest, self._catalog.tables)
+            yield from _complete_prefix(rest, map(shown, self._catalog.tables))
         elif name in TABLE_COMMANDS:
-            yield from _complete_prefix(rest.rpartition(" ")[2], self._catalog.tables)
+            yield from _complete_prefix(rest.rpartition(" ")[2], map(shown, self._catalog.tables))
         elif name == ".import":
-            yield from _complete_prefix(rest.rpartition(" ")[2], (*self._catalog.tables, *IMPORT_OPTIONS))
+            yield from _complete_prefix(rest.rpartition(" ")[2], (*map(shown, self._catalog.tables), *IMPORT_OPTIONS))
         elif name == ".export":
             yield from self._complete_statement(document)
 
@@ -90,7 +91,7 @@ class SqlCompleter(Completer):
         tables = self._catalog.tables.values()
         keywords = [each if upper else each.lower() for each in KEYWORDS]
         yield from (column.name for each in tables if each.name in mentioned for column in each.columns)
-        yield from (each.name for each in tables)
+        yield from (shown(each.name) for each in tables)
         yield from keywords
         yield from rules_of(Dialect.ARGOSY).functions.public_names()
         yield from (column.name for each in tables if each.name not in mentioned for column in each.columns)

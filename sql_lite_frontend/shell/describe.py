@@ -4,11 +4,12 @@ from typing import TYPE_CHECKING
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.errors import shown
 from argosy.sql.base.rows import Row
 from argosy.sql.base.values import ilike
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.dml import column_default
-from argosy.sql.shell.console.arguments import find_table, parse_name, parse_name_list, split_word
+from argosy.sql.shell.console.arguments import find_table, parse_name_list, parse_table_name, split_word
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_value
 from argosy.sql.statements.reflection.definitions import foreign_key_text, object_statements, script_names
@@ -31,7 +32,7 @@ def describe(shell: "Shell", argument: str) -> None:
     if not argument:
         list_tables(shell, "")
         return
-    name, catalog = parse_name(argument), shell.catalog.current(shell.session.transaction)
+    name, catalog = parse_table_name(argument), shell.catalog.current(shell.session.transaction)
     if name in catalog.sequences:
         shell.show(SEQUENCE_HEADERS, iter([[_sequence_row(catalog.sequences[name])]]))
     elif view := catalog.views.get(name):
@@ -50,7 +51,7 @@ def _describe_table(shell: "Shell", table: Table, catalog: Catalog) -> None:
         rows = [(each.name, each.text + " NOT VALID" * (not each.validated)) for each in table.checks]
         shell.show(CHECK_HEADERS, iter([rows]))
     references: list[Row] = [
-        (key.name, child.name, foreign_key_text(child, key) + " NOT VALID" * (not key.validated))
+        (key.name, shown(child.name), foreign_key_text(child, key) + " NOT VALID" * (not key.validated))
         for child in catalog.tables.values()
         for key in child.foreign_keys
         if table.name in (child.name, key.parent)
@@ -61,7 +62,7 @@ def _describe_table(shell: "Shell", table: Table, catalog: Catalog) -> None:
 
 
 def _show_comments(shell: "Shell", objects: tuple[Table | View | Column | Index | Check | ForeignKey, ...]) -> None:
-    if rows := [(each.name, each.comment) for each in objects if each.comment]:
+    if rows := [(shown(each.name), each.comment) for each in objects if each.comment]:
         shell.show(("name", "comment"), iter([rows]))
 
 
@@ -70,7 +71,7 @@ def list_views(shell: "Shell", _: str) -> None:
     views = shell.catalog.current(shell.session.transaction).views.values()
     shell.show(
         ("view", "columns", "reads"),
-        iter([[(each.name, len(each.columns), ", ".join(each.dependencies)) for each in views]]),
+        iter([[(shown(each.name), len(each.columns), shown(", ".join(each.dependencies))) for each in views]]),
     )
 
 
@@ -81,13 +82,13 @@ def list_sequences(shell: "Shell", _: str) -> None:
 
 
 def _sequence_row(sequence: Sequence) -> Row:
-    return sequence.name, sequence.start, sequence.increment, sequence.minimum, sequence.maximum, sequence.cycle
+    return shown(sequence.name), sequence.start, sequence.increment, sequence.minimum, sequence.maximum, sequence.cycle
 
 
 def list_tables(shell: "Shell", _: str) -> None:
     """List all tables."""
     tables = shell.catalog.current_tables(shell.session.transaction).values()
-    rows: list[Row] = [(each.name, len(each.visible_columns), _key_names(each)) for each in tables]
+    rows: list[Row] = [(shown(each.name), len(each.visible_columns), _key_names(each)) for each in tables]
     shell.show(("table", "columns", "primary key"), iter([rows]))
 
 
@@ -97,7 +98,7 @@ def list_table_names(shell: "Shell", argument: str) -> None:
     if rest:
         raise ShellError(".tables takes one pattern", "put a pattern that contains spaces in quotes")
     catalog = shell.catalog.current(shell.session.transaction)
-    names = sorted((*catalog.tables, *catalog.views))
+    names = sorted(map(shown, (*catalog.tables, *catalog.views)))
     shell.show(("table",), iter([[(each,) for each in names if ilike(each, pattern.replace("*", "%") or "%")]]))
 
 
@@ -112,7 +113,7 @@ def show_schema(shell: "Shell", argument: str) -> None:
 def list_databases(shell: "Shell", _: str) -> None:
     """List the one database of the directory or cluster, with the names of its tables."""
     tables = shell.catalog.current_tables(shell.session.transaction)
-    shell.show(("database", "tables"), iter([[(shell.connection.target, ", ".join(tables))]]))
+    shell.show(("database", "tables"), iter([[(shell.connection.target, shown(", ".join(tables)))]]))
 
 
 def show_connection(shell: "Shell", _: str) -> None:
@@ -146,7 +147,7 @@ def list_functions(shell: "Shell", _: str) -> None:
 
 
 def _index_rows(table: Table) -> list[Row]:
-    key = [(table.name, "primary key", _key_names(table), True, "ready")] * (not table.has_hidden_key)
+    key = [(shown(table.name), "primary key", _key_names(table), True, "ready")] * (not table.has_hidden_key)
     return [*key, *(_index_row(table, each) for each in table.indexes)]
 
 
@@ -156,7 +157,7 @@ def _index_row(table: Table, index: Index) -> Row:
     )
     columns = ", ".join(keys) + (index.predicate and f" WHERE {index.predicate}")
     return (
-        table.name,
+        shown(table.name),
         index.name,
         columns,
         index.declared_unique,

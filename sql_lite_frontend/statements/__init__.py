@@ -3,6 +3,7 @@
 definition/  CREATE TABLE, columns, foreign keys and sequences
 alter/       ALTER TABLE, ALTER VIEW and ALTER INDEX
 schema/      views, comments, DROP, TRUNCATE, and what all schema changes share
+namespaces/  schemas and the search path
 types/       enum types and extensions
 reflection/  descriptions of the schema, as SQL and as JSON
 table.py     the purge of dropped data

@@ -33,6 +33,7 @@ from dataclasses import dataclass, replace
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
@@ -79,12 +80,14 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
     """Execute CREATE INDEX, and schedule the backfill if it needs one. Raises 42P01, 42P07, 23505 and others."""
     transaction, table = context.transaction, (yield from context.table(statement.table))
     index, autocommit = describe_index(table, statement), context.state.autocommit
-    existing = (yield from context.schema.index(transaction, index.name)) if index.name else None
+    existing = (
+        (yield from context.schema.index(transaction, sibling_name(table.name, index.name))) if index.name else None
+    )
     if existing is not None and existing[0].id == table.id and _can_resume(existing[1], index):
         if not autocommit:
             message = f"cannot resume the build of index {index.name} inside a transaction"
             raise SqlError("25001", message, statement.location, "run CREATE INDEX outside BEGIN, or with autocommit")
-        context.state.schedule(backfill=Backfill(index.name, table.id, existing[1].id))
+        context.state.schedule(backfill=Backfill(sibling_name(table.name, index.name), table.id, existing[1].id))
         return
     if existing is not None and statement.if_not_exists:
         context.state.session.notify(f'relation "{existing[1].name}" already exists, skipping', "42P07")
@@ -106,7 +109,7 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
         batch = yield from _read_batch(table, index, transaction, BACKFILL_BATCH_ROWS)
     _write_batch(batch, table, index, transaction, context.rng)
     if batch.resume_key is not None:
-        context.state.schedule(backfill=Backfill(index.name, table.id, index.id))
+        context.state.schedule(backfill=Backfill(sibling_name(table.name, index.name), table.id, index.id))
 
 
 def _is_large(context: SchemaContext, table: Table) -> Coro[bool]:

@@ -9,8 +9,10 @@ from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, format_range_ke
 from argosy.ranges.placement.protocol.admin import ListNodes, ListRanges, NodeStatus, RangeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.ranges.routing.router import Router
-from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
+from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError, shown
 from argosy.sql.base.rows import Row, Rows
+from argosy.sql.base.system.qualified import schema_of
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.statements.reflection.definitions import object_statements
@@ -81,12 +83,14 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
 def _catalog_rows(statement: ast.Show, catalog: Catalog) -> Rows:
     named = statement.table
     if statement.subject == "catalog":
-        return [catalog_row(each, catalog) for each in catalog.names if named is None or each == named.name]
+        # The drivers that list the catalog know only `public`.
+        names = (each for each in catalog.names if (each == named.name if named else schema_of(each) == PUBLIC))
+        return [catalog_row(each, catalog) for each in names]
     if named is None:
-        return [(each,) for each in getattr(catalog, statement.subject)]
+        return [(shown(each),) for each in getattr(catalog, statement.subject)]
     if catalog.find(named.name) is None:
         raise SqlError("42P01", f"table {named.name} does not exist", named.location, UNKNOWN_TABLE_HINT)
-    return [(named.name, each) for each in object_statements(named.name, catalog)]
+    return [(shown(named.name), each) for each in object_statements(named.name, catalog)]
 
 
 def _request(router: Router, message: object) -> Coro[Any]:
@@ -136,5 +140,5 @@ def _format_key(key: bytes, names: PrefixNames) -> str:
     for prefix, name in names:
         if key.startswith(prefix):
             rest = key[len(prefix) :]
-            return f"{name}/0x{rest.hex()}" if rest else name
+            return shown(f"{name}/0x{rest.hex()}" if rest else name)
     return format_range_key(key)

@@ -12,6 +12,7 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING, enum_of
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES, TEXT_FORM_TYPES, to_text
+from argosy.sql.base.errors import SEPARATOR
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX
@@ -70,5 +71,7 @@ def _numeric_literal(value: Decimal) -> str:
 def format_type(column: Column) -> str:
     """Return the column's type with its parameters."""
     storage, declared = column.type.element or column.type, element_declared(column.declared)
-    name = f"{ENUM_SPELLING}({format_literal(enum.name)})" if (enum := enum_of(column)) else str(declared or storage)
+    name = str(declared or storage)
+    if enum := enum_of(column):
+        name = f"{ENUM_SPELLING}({', '.join(map(format_literal, enum.name.split(SEPARATOR)))})"
     return name + "[]" * bool(column.type.element)

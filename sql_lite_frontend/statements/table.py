@@ -11,6 +11,7 @@ from dataclasses import replace
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import INDEXES_MAX
+from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.parser import ast
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.key_encoding import (
@@ -37,7 +38,11 @@ def add_index(
     columns = column_positions([each.name for each in table.columns], definition.columns, definition.name or "UNIQUE")
     index_names = [each.name for each in table.indexes]
     name, count = definition.name, 0
-    while not name or name in index_names or (yield from transaction.get(index_key(name))) is not None:
+    while (
+        not name
+        or name in index_names
+        or (yield from transaction.get(index_key(sibling_name(table.name, name)))) is not None
+    ):
         if definition.name:
             raise SqlError(
                 "42P07",

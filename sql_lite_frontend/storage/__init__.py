@@ -7,6 +7,7 @@ catalog.py              reads of the catalog, the catalog version and the schema
 catalog_dependency.py   what a transaction needs of the catalog to commit
 catalog_writes.py       changes to the catalog
 databases.py            the databases that CREATE DATABASE adds, each with a catalog of its own
+namespaces.py           the schemas of CREATE SCHEMA, and the lookup of names along a search path
 login_settings.py       the settings that PostgreSQL connections read at their login
 notifications.py        the notifications of a transaction, and the keys that carry them
 counters.py             the counters of sequences and row ids

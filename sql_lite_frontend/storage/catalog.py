@@ -17,6 +17,7 @@ from argosy.sql.base.datatypes.builtin.enums import EnumType
 from argosy.sql.base.datatypes.user_types import TypeDescriptor
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import PLAN_CACHE_SIZE
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_table
 from argosy.sql.storage.descriptors import Check, Column, ForeignKey, Index, Reference, Sequence, Table, View
 from argosy.sql.storage.key_encoding import (
@@ -56,6 +57,7 @@ class Schema:
     views: dict[str, View | None] = field(default_factory=dict)
     sequences: dict[str, Sequence | None] = field(default_factory=dict)
     references: dict[str, tuple[Reference, ...]] = field(default_factory=dict)
+    lookups: dict[tuple[object, ...], tuple[str, ...]] = field(default_factory=dict)  # for namespaces.py
     spellings: dict[str, str] = field(default_factory=dict)
     links: dict[str, Any] = field(default_factory=dict)  # the resolved foreign keys of each table
     enum_types: list[EnumType] | None = None
@@ -143,7 +145,7 @@ class Schema:
             return None
         table = yield from self.table(transaction, stored.decode())
         assert table is not None, f"index {name} belongs to a table that does not exist"
-        return table, next(each for each in table.indexes if each.name == name)
+        return table, next(each for each in table.indexes if each.name == bare_name(name))
 
 
 class SchemaCache:

@@ -138,17 +138,18 @@ class CatalogDependency(Revalidation):
 
 
 def find_in_catalog(
-    transaction: KvTransaction, prefix: bytes, select: Callable[[bytes, bytes], T | None]
+    transaction: KvTransaction, prefix: bytes, select: Callable[[bytes, bytes], T | None], end: bytes = b""
 ) -> Coro[list[T]]:
     """Return what `select` makes of each key with `prefix` and its value, unless that is None.
 
+    With an `end`, it visits the keys from `prefix` up to there instead.
     The transaction depends only on that result, whereas a scan would conflict with every change under the prefix.
     """
 
     def search(snapshot: KvTransaction) -> Coro[list[T]]:
         found, page = list[T](), ScanPage([], prefix)
         while page.resume_key is not None:
-            page = yield from snapshot.peek_page(page.resume_key, prefix_end(prefix), SCAN_ROWS_MAX, False)
+            page = yield from snapshot.peek_page(page.resume_key, end or prefix_end(prefix), SCAN_ROWS_MAX, False)
             found += [each for key, value in page.rows if (each := select(key, value)) is not None]
         return found
 

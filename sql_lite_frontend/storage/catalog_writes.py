@@ -5,6 +5,7 @@ from collections.abc import Callable
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.integers import OID_ALIASES
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.storage.descriptor_encoding import encode_descriptor, encode_table
 from argosy.sql.storage.descriptors import Index, Sequence, Table, View
 from argosy.sql.storage.key_encoding import (
@@ -63,7 +64,7 @@ def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
     _note_types(table, transaction)
     transaction.put(table_key(table.name), encode_table(table))
     for each in table.indexes:
-        transaction.put(index_key(each.name), table.name.encode())
+        transaction.put(index_key(sibling_name(table.name, each.name)), table.name.encode())
     for key in table.foreign_keys:
         transaction.put(reference_key(key.parent, table.name), table.name.encode())
     bump_catalog_version(transaction, rng)
@@ -101,7 +102,7 @@ def put_sequence(sequence: Sequence, transaction: KvTransaction, rng: Rng) -> No
 
 def unregister_index(table: Table, index: Index, transaction: KvTransaction) -> None:
     """Delete an index's name and any backfill progress from the catalog."""
-    transaction.delete(index_key(index.name))
+    transaction.delete(index_key(sibling_name(table.name, index.name)))
     if index.building:
         transaction.delete(backfill_key(table.storage_id, index.id))
 

@@ -15,7 +15,8 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.datatypes.keys import encode_integer
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SEPARATOR, SqlError
+from argosy.sql.base.system.qualified import TEMPORARY_PREFIX
 from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.catalog_writes import Rng, allocate_id, mark_dropped
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_descriptor, encode_table
@@ -31,11 +32,12 @@ EMPTY_TEMPLATES = ("template0", "template1")
 RESERVED_NAMES = (*DEFAULT_NAMES, *EMPTY_TEMPLATES)
 DATABASES_MAX = 1_000
 
+_SEPARATOR = SEPARATOR.encode()
 _NAMES_PREFIX = keys.index_prefix(keys.CATALOG_TABLE_ID, 30)
 _DROPPED_NAMES_PREFIX = keys.index_prefix(keys.CATALOG_TABLE_ID, 31)
 _SHARED_PREFIXES = (
     keys.NEXT_ID_KEY, keys.DROPPED_PREFIX, keys.LEASES_PREFIX, keys.COUNTERS_PREFIX, keys.POSTGRES_DEFAULTS_KEY,
-    _NAMES_PREFIX, _DROPPED_NAMES_PREFIX, keys.CATALOGS_PREFIX,
+    _NAMES_PREFIX, _DROPPED_NAMES_PREFIX, keys.CATALOGS_PREFIX, keys.TEMPORARY_SCHEMAS_PREFIX,
 )  # fmt: skip
 
 
@@ -100,6 +102,13 @@ def create_database(
     transaction.delete(_dropped_name_key(name))
 
 
+def _is_temporary(key: bytes) -> bool:
+    """Return whether a catalog key is that of a temporary schema, or of an object in one."""
+    name = key.removeprefix(keys.index_prefix_of(key))
+    first, end = (keys.encode_value(TEMPORARY_PREFIX + each) for each in "0:")
+    return first <= name < end and (key.startswith(keys.NAMESPACES_PREFIX) or _SEPARATOR in name)
+
+
 def _copy_catalog(source: bytes, target: bytes, loading: LoadingTransaction, rng: Rng) -> Coro[None]:
     """Copy a catalog, and give its tables and sequences copies of their rows and counters.
 
@@ -111,6 +120,8 @@ def _copy_catalog(source: bytes, target: bytes, loading: LoadingTransaction, rng
         raise SqlError("3D000", "the template database was dropped")
     for stored_key, value in rows:
         key = stored_key.removeprefix(source)
+        if _is_temporary(key):
+            continue
         if key.startswith(keys.TABLES_PREFIX):
             table, storage_id = decode_table(value), (yield from allocate_id(loading.kv))
             loading.add_storage(keys.table_prefix(storage_id))

@@ -3,7 +3,8 @@
 Format 4 stores a descriptor as (field name, value) pairs, without the fields that have their default. Format 3 stores a
 table as a tuple of fixed fields. It is written whenever it holds the whole descriptor, so that clients of earlier
 releases can use every table that needs no newer feature. Format 5 is format 4 for a descriptor that has a type or a
-text of PostgreSQL's dialect, which makes the clients that would misread it refuse it.
+text of PostgreSQL's dialect, which makes the clients that would misread it refuse it. Format 6 does the same for an
+object outside the schema `public`.
 
 Only this module knows how a declared type is stored.
 """
@@ -24,14 +25,14 @@ from argosy.sql.base.datatypes.builtin.text import Record
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.registry import REGISTERED_TYPES, TYPE_NAMES, resolve_type, type_info
 from argosy.sql.base.datatypes.user_types import Composite, Domain, Member, TypeDescriptor
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import STORAGE_TYPES, Type, TypeInfo
-from argosy.sql.storage.descriptors import Check, Column, Index, Sequence, Table, View
+from argosy.sql.storage.descriptors import Check, Column, Index, Namespace, Sequence, Table, View
 from argosy.sql.storage.versions import needs_postgres_version
 
 T = TypeVar("T")
-TUPLE_FORMAT, NAMED_FORMAT, POSTGRES_FORMAT = 3, 4, 5
+TUPLE_FORMAT, NAMED_FORMAT, POSTGRES_FORMAT, QUALIFIED_FORMAT = 3, 4, 5, 6
 TUPLE_FORMAT_TYPES = frozenset({"BOOLEAN", "INTEGER", "NUMERIC", "REAL", "TEXT", "BLOB", "DATE", "TIMESTAMP"})
 # Format 3 does not tell a UNIQUE constraint from a unique index, except by the generated name.
 GENERATED_UNIQUE_NAME = re.compile(r"_key\d*$")
@@ -45,7 +46,12 @@ def encode_table(table: Table) -> bytes:
     """Encode a table descriptor in the oldest format that holds it."""
     parts = _to_tuple(table)
     has_old_types = all(each.type.value in TUPLE_FORMAT_TYPES for each in table.columns)
-    if has_old_types and _from_tuple(*parts) == table and not needs_postgres_version(table):
+    if (
+        has_old_types
+        and SEPARATOR not in table.name
+        and _from_tuple(*parts) == table
+        and not needs_postgres_version(table)
+    ):
         return encode_plain((TUPLE_FORMAT, *parts))
     return encode_descriptor(table)
 
@@ -56,16 +62,16 @@ def decode_table(stored: bytes) -> Table:
     return _from_tuple(*parts) if version == TUPLE_FORMAT else decode_descriptor(Table, stored)
 
 
-def encode_descriptor(descriptor: Table | View | Sequence | EnumType | TypeDescriptor) -> bytes:
-    """Encode a descriptor in format 4 or 5."""
+def encode_descriptor(descriptor: Table | View | Sequence | Namespace | EnumType | TypeDescriptor) -> bytes:
+    """Encode a descriptor in format 4, 5 or 6."""
     version = POSTGRES_FORMAT if needs_postgres_version(descriptor) else NAMED_FORMAT
-    return encode_plain((version, _to_plain(descriptor)))
+    return encode_plain((QUALIFIED_FORMAT if SEPARATOR in descriptor.name else version, _to_plain(descriptor)))
 
 
 def decode_descriptor(kind: type[T], stored: bytes) -> T:
-    """Decode a descriptor of format 4 or 5. Raises 0A000 if it needs a later release."""
+    """Decode a descriptor of format 4, 5 or 6. Raises 0A000 if it needs a later release."""
     version, *parts = decode_plain(stored)
-    if version not in (NAMED_FORMAT, POSTGRES_FORMAT):
+    if version not in (NAMED_FORMAT, POSTGRES_FORMAT, QUALIFIED_FORMAT):
         raise _too_new(f"format {version}")
     descriptor: T = _from_plain(kind, parts[0])
     return descriptor

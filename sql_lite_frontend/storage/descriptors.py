@@ -14,6 +14,7 @@ from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NA
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.user_types import Composite, record_type
 from argosy.sql.base.limits import NAME_BYTES_MAX
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, index_prefix
 from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
@@ -357,11 +358,11 @@ class Table:
 
     def constraint_name(self, positions: Items[int], kind: str, count: int) -> str:
         """Generate a name for an unnamed constraint. `count` is the number of earlier candidates that were taken."""
-        suffix = f"_{kind}{count or ''}"
+        name, suffix = bare_name(self.name), f"_{kind}{count or ''}"
         parts = (self.columns[each].name if each < FIRST_EXPRESSION else "expr" for each in positions)
         if self.short_names:
-            return _short_name(self.name, "_".join(parts), suffix)
-        return "_".join((self.name, *parts)).encode()[: NAME_BYTES_MAX - len(suffix)].decode(errors="ignore") + suffix
+            return _short_name(name, "_".join(parts), suffix)
+        return "_".join((name, *parts)).encode()[: NAME_BYTES_MAX - len(suffix)].decode(errors="ignore") + suffix
 
 
 def _short_name(table: str, columns: str, suffix: str) -> str:
@@ -391,6 +392,15 @@ class View:
     text: str
     columns: tuple[Column, ...]
     dependencies: tuple[str, ...] = ()
+    comment: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Namespace:
+    """The descriptor of a schema."""
+
+    id: int
+    name: str
     comment: str = ""
 
 

@@ -25,6 +25,8 @@ collide with keys of the key-value API.
     0, 30, name                                the id of a created database
     0, 31, name                                the name of a dropped database
     0, 32, database id, 0, …                   the catalog of a created database (databases.py)
+    0, 40, name                                the descriptor of a schema (namespaces.py)
+    0, 41, name                                the database of a temporary schema, in all databases' shared catalog
     0, 45, name                                the descriptor of a composite type or a domain
     0, 50, …                                   the tombstones that carry notifications (notifications.py)
     0, 51                                      present and empty if the database was created with LC_CTYPE 'C'
@@ -232,6 +234,20 @@ def row_type_use_key(table_id: int) -> bytes:
 def extension_key(name: str) -> bytes:
     """Return the key that records an extension."""
     return EXTENSIONS_PREFIX + encode_value(name)
+
+
+TEMPORARY_SCHEMAS_PREFIX = index_prefix(CATALOG_TABLE_ID, 41)
+NAMESPACES_PREFIX = index_prefix(CATALOG_TABLE_ID, 40)
+
+
+def temporary_schema_key(name: str) -> bytes:
+    """Return the key that lists a temporary schema until it has been dropped."""
+    return TEMPORARY_SCHEMAS_PREFIX + encode_value(name)
+
+
+def namespace_key(name: str) -> bytes:
+    """Return the key of a schema's descriptor."""
+    return NAMESPACES_PREFIX + encode_value(name)
 
 
 COUNTERS_PREFIX = index_prefix(CATALOG_TABLE_ID, 10)

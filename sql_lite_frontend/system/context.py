@@ -8,12 +8,13 @@ from typing import NamedTuple
 
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.system.backend import Backend, Role
-from argosy.sql.base.system.relations import PUBLIC
+from argosy.sql.base.system.names import quote_name
+from argosy.sql.base.system.qualified import TEMPORARY, TEMPORARY_PREFIX, SearchPath, bare_name, qualified_name
+from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.storage.databases import DEFAULT_NAMES
 from argosy.sql.system.objects import (
     DATABASE_OID,
     FIRST_ROLE_OID,
-    NAMESPACES,
     OWNER_OID,
     SCHEMA_OWNER,
     SCHEMA_OWNER_OID,
@@ -51,7 +52,7 @@ class CatalogCache:
     """
 
     objects: CatalogObjects
-    tables: dict[int, tuple[tuple[str, str] | None, TableRows]] = field(default_factory=dict)
+    tables: dict[int, tuple[tuple[str, ...] | None, TableRows]] = field(default_factory=dict)
     _for_dumps: "CatalogCache | None" = None
 
     def for_dumps(self) -> "CatalogCache":
@@ -87,8 +88,8 @@ class SystemContext(ABC):
     (sql_lite_frontend/executor/generation/session_functions.py), so their callers must have no side effects.
     """
 
-    def __init__(self, backend: Backend) -> None:
-        self.backend = backend
+    def __init__(self, backend: Backend, path: SearchPath) -> None:
+        self.backend, self.path = backend, path
         self.statement_tables: dict[int, TableRows] = {}  # the tables that the statement has read, by OID
 
     @abstractmethod
@@ -148,15 +149,38 @@ class SystemContext(ABC):
         return {name: DATABASE_OID + each for name, each in ({default: 0} | self.created_databases()).items()}
 
     @cached_property
-    def search_path(self) -> list[str]:
-        """The schemas in the setting `search_path` that exist."""
-        names = (each.strip().strip('"') for each in self.setting("search_path").split(","))
-        return list(dict.fromkeys(each for each in names if each in NAMESPACES))
+    def searched(self) -> list[str]:
+        """The schemas in which a name is sought, in order, with those that the setting does not have to list."""
+        schemas = self.path.searched()
+        position = bool(self.path.temporary) and TEMPORARY not in self.path.schemas
+        return schemas if PG_CATALOG in schemas else [*schemas[:position], PG_CATALOG, *schemas[position:]]
+
+    def schemas_for(self, schema: str) -> list[str]:
+        """Return the schemas in which a name is sought, given the one that it is written with, which may be empty."""
+        return [self.path.temporary if schema == TEMPORARY else schema] if schema else self.searched
+
+    def find(self, schema: str, name: str) -> Relation | None:
+        """Return the relation that a name stands for, or None."""
+        return next(filter(None, (self.objects.by_name.get((each, name)) for each in self.schemas_for(schema))), None)
+
+    def is_visible(self, relation: Relation) -> bool:
+        """Return whether a relation's bare name stands for it."""
+        return self.find("", relation.name) is self.objects.by_name.get((relation.schema, relation.name))
+
+    def spell(self, stored: str) -> str:
+        """Return the name of a relation as SQL, with its schema unless the search path leads to it."""
+        relation = self.objects.find(stored)
+        is_visible = relation is not None and self.is_visible(relation)
+        return quote_name(bare_name(stored) if is_visible else qualified_name(stored))
+
+    def is_foreign_temporary(self, schema: str) -> bool:
+        """Return whether a schema is the temporary one of another session."""
+        return schema.startswith(TEMPORARY_PREFIX) and schema != self.path.temporary
 
     @cached_property
     def qualifies_names(self) -> bool:
-        """Whether names are written with the schema `public`. pg_dump asks for that with an empty search path."""
-        return PUBLIC not in self.search_path
+        """Whether stored texts are shown with the schema `public`. pg_dump asks for that with an empty search path."""
+        return self.path.writable[:1] != [PUBLIC]
 
     @cached_property
     def is_dump(self) -> bool:

@@ -16,11 +16,22 @@ from argosy.sql.base.datatypes.pg_types import PgType, enum_type, pg_type_of
 from argosy.sql.base.datatypes.user_types import Composite, Domain, TypeDescriptor, nested_types
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.names import quote_name
+from argosy.sql.base.system.qualified import bare_name, schema_of, stored_name, written_name
 from argosy.sql.base.system.relations import INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, system_relations
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.planner.stored.sequences import SEQUENCE_COLUMNS, row_key_sequence
 from argosy.sql.planner.system.tables import system_type
-from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Sequence, Table, View
+from argosy.sql.storage.descriptors import (
+    FIRST_EXPRESSION,
+    Check,
+    Column,
+    ForeignKey,
+    Index,
+    Namespace,
+    Sequence,
+    Table,
+    View,
+)
 from argosy.sql.system.type_names import type_key
 
 NAMESPACES = {PG_CATALOG: 11, PUBLIC: 2200, INFORMATION_SCHEMA: 13318}
@@ -73,17 +84,14 @@ class Relation:
     type_oid: int = 0
     owner: tuple["Relation", Attribute] | None = None
 
-    def text(self, qualified: bool) -> str:
-        """Return the name as SQL. It has its schema if it needs that, or if it is in `public` and `qualified`."""
-        is_bare = self.is_visible and not (qualified and self.schema == PUBLIC)
-        return quote_name(self.name) if is_bare else f"{self.schema}.{quote_name(self.name)}"
-
     @property
-    def is_visible(self) -> bool:
-        """Whether the name alone refers to this relation."""
-        return self.schema == PG_CATALOG or (
-            self.schema == PUBLIC and (PG_CATALOG, self.name) not in system_relations()
-        )
+    def stored_name(self) -> str:
+        """The name with the schema, as the catalog stores it."""
+        return stored_name(self.schema, self.name)
+
+    def text(self, qualified: bool) -> str:
+        """Return the name as SQL, with its schema if `qualified`."""
+        return quote_name(written_name(self.schema if qualified else "", self.name))
 
     @property
     def is_writable(self) -> bool:
@@ -137,7 +145,9 @@ def _system_relations() -> tuple[Relation, ...]:
 class CatalogObjects:
     """All relations and constraints by OID, in the order of creation. `defaults` has the columns with an expression."""
 
-    def __init__(self, sources: Iterable[Table | View | Sequence]) -> None:
+    def __init__(self, sources: Iterable[Table | View | Sequence], schemas: Iterable[Namespace] = ()) -> None:
+        self.schemas = list(schemas)
+        self.namespaces = NAMESPACES | {each.name: FIRST_OBJECT_OID + each.id for each in self.schemas}
         self.relations = {each.oid: each for each in _system_relations()}
         self.constraints: dict[int, Constraint] = {}
         self.defaults: dict[int, tuple[Relation, Attribute]] = {}
@@ -172,13 +182,13 @@ class CatalogObjects:
         sources = [each.source for each in (*self.views, *self.sequences)]
         for table in (each.source for each in self.tables):
             name = row_key_sequence(table)
-            if name and self.find(PUBLIC, name) is None:
+            if name and self.find(name) is None:
                 columns, position = list(table.columns), table.primary_key[0]
                 columns[position] = replace(columns[position], autoincrement=True, sequence=name)
                 sources.append(Sequence(FIRST_ROW_KEY_ID + table.id, name, owner_id=table.id))
                 table = replace(table, columns=tuple(columns))
             sources.append(table)
-        objects = CatalogObjects(sources)
+        objects = CatalogObjects(sources, self.schemas)
         objects.add_types(self.enums.values(), self.extensions)
         objects.add_user_types(self.user_types.values())
         return objects
@@ -204,7 +214,8 @@ class CatalogObjects:
                 fields = _attributes(
                     Column(name, kind, False, declared=typed) for name, kind, typed in declared.members
                 )
-                self.composites[oid] = self._add(Relation(oid, PUBLIC, each.name, "c", fields, type_oid=oid))
+                names = schema_of(each.name), bare_name(each.name)
+                self.composites[oid] = self._add(Relation(oid, *names, "c", fields, type_oid=oid))
             elif isinstance(declared, Domain):
                 for name, text in declared.checks:
                     self.domain_checks[self._member_oid(enum_type(declared, False), "c", name)] = oid, name, text
@@ -217,11 +228,13 @@ class CatalogObjects:
         """The indexes of all tables."""
         return [index for table in self.tables for index in table.indexes]
 
-    def find(self, schema: str, name: str) -> Relation | None:
-        """Return the relation with this name, or None. An empty schema stands for the search path."""
-        if schema:
-            return self.by_name.get((schema, name))
-        return self.by_name.get((PG_CATALOG, name)) or self.by_name.get((PUBLIC, name))
+    def find(self, stored: str) -> Relation | None:
+        """Return the relation with this stored name, or None."""
+        return self.by_name.get((schema_of(stored), bare_name(stored)))
+
+    def namespace_oid(self, stored: str) -> int:
+        """Return the OID of the schema of a stored name."""
+        return self.namespaces[schema_of(stored)]
 
     def _member_oid(self, owner: Relation | PgType, kind: str, key: int | str) -> int:
         oid = FIRST_MEMBER_OID + crc32(f"{owner.oid} {kind} {key}".encode()) % (OID_MAX - FIRST_MEMBER_OID)
@@ -232,7 +245,7 @@ class CatalogObjects:
 
     def _add(self, relation: Relation) -> Relation:
         self.relations[relation.oid] = relation
-        self.by_name.setdefault((PUBLIC, relation.name), relation)  # Argosy's indexes have names of their own.
+        self.by_name.setdefault((relation.schema, relation.name), relation)  # Argosy's indexes have names of their own.
         return relation
 
     def _add_object(self, source: Table | View | Sequence) -> Relation:
@@ -242,7 +255,11 @@ class CatalogObjects:
         else:
             kind, columns = ("r", source.visible_columns) if isinstance(source, Table) else ("v", source.columns)
         oid = FIRST_OBJECT_OID + source.id
-        return self._add(Relation(oid, PUBLIC, source.name, kind, _attributes(columns), source, source.comment))
+        return self._add(
+            Relation(
+                oid, schema_of(source.name), bare_name(source.name), kind, _attributes(columns), source, source.comment
+            )
+        )
 
     def _add_members(self, relation: Relation) -> None:
         table: Table = relation.source
@@ -256,7 +273,7 @@ class CatalogObjects:
             column = attribute.column
             if (column.has_default and not identity_code(column)) or column.generated:
                 self.defaults[self._member_oid(relation, "default", column.id)] = relation, attribute
-            if column.sequence and (sequence := self.find(PUBLIC, column.sequence)):
+            if column.sequence and (sequence := self.find(column.sequence)):
                 sequence.owner = relation, attribute
 
     def _add_index(self, relation: Relation, index: Index, name: str, comment: str) -> None:
@@ -267,7 +284,7 @@ class CatalogObjects:
             for each in (*index.columns, *index.included)
         ]
         oid, is_key = self._member_oid(relation, "index", index.id), index.is_primary or index.constraint
-        created = self._add(Relation(oid, PUBLIC, name, "i", _attributes(columns), index, comment, relation))
+        created = self._add(Relation(oid, relation.schema, name, "i", _attributes(columns), index, comment, relation))
         relation.indexes.append(created)
         if is_key:
             kind, numbers = "p" if index.is_primary else "u", tuple(each + 1 for each in index.columns)
@@ -290,7 +307,7 @@ class CatalogObjects:
     def _add_foreign_key(self, table: Relation, key: ForeignKey) -> None:
         numbers = tuple(each + 1 for each in table.source.positions_of(key.column_ids))
         constraint = self._add_constraint(table, "f", key.name, numbers, key, key.comment)
-        parent = self.find(PUBLIC, key.parent)
+        parent = self.find(key.parent)
         if parent is None or parent.kind != "r":
             return
         constraint.parent, parent.is_referenced = parent, True

@@ -3,7 +3,7 @@
 import re
 
 from argosy.sql.base.datatypes.builtin.times import INTERVAL_MASKS
-from argosy.sql.base.datatypes.definition import LENGTH_HEADER
+from argosy.sql.base.datatypes.definition import LENGTH_HEADER, UserType
 from argosy.sql.base.datatypes.pg_types import (
     TYPES_BY_NAME,
     TYPES_BY_OID,
@@ -13,7 +13,8 @@ from argosy.sql.base.datatypes.pg_types import (
     type_modifier,
 )
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.system.relations import PUBLIC
+from argosy.sql.base.system.qualified import schema_of
+from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.base.types import Typed
 
 OIDS = {name: each.oid for name, each in TYPES_BY_NAME.items()}
@@ -51,6 +52,15 @@ def oid_of(kind: PgType, qualified: bool = False) -> int:
     return oid
 
 
+def type_schema(kind: PgType) -> str:
+    """Return the schema of a type."""
+    return (
+        schema_of(kind.declared.name)
+        if isinstance(kind.declared, UserType) and kind.oid not in TYPES_BY_OID
+        else PG_CATALOG
+    )
+
+
 def find_type(oid: int) -> PgType:
     """Return the type for a result of `oid_of`."""
     return oid.kind if isinstance(oid, EnumOid) else TYPES_BY_OID[oid]
@@ -77,7 +87,7 @@ def element_oid(oid: int) -> int:
 def format_type(oid: int, modifier: int | None = None) -> str:
     """Return the SQL name of a type. A modifier of -1 says that there is none, and None that it is not known."""
     if isinstance(oid, EnumOid):
-        return f"{PUBLIC}." * oid.qualified + oid.kind.sql_name
+        return f"{PUBLIC}." * (oid.qualified and type_schema(oid.kind) == PUBLIC) + oid.kind.sql_name
     kind = TYPES_BY_OID.get(oid)
     if kind is None:
         return "???" if oid else "-"
@@ -120,12 +130,17 @@ def parse_type(text: str) -> tuple[PgType, int] | None:
     return kind.array if match["array"] else kind, modifier
 
 
-def parse_enum_name(text: str) -> tuple[str, bool] | None:
-    """Return the name in a text that could name an enum type, and whether it asks for the array type."""
+def parse_enum_name(text: str) -> tuple[str, str, bool] | None:
+    """Return the schema and the name in a text that could name an enum type, and whether it asks for the array type."""
     match = _TYPE_NAME.fullmatch(" ".join(text.split()))
-    if match is None or match["modifiers"] or (match["schema"] or PUBLIC).lower().strip('"') != PUBLIC:
+    if match is None or match["modifiers"]:
         return None
-    return match["quoted"] or match["words"].lower(), bool(match["array"])
+    schema = match["schema"] or ""
+    return (
+        schema[1:-1] if schema.startswith('"') else schema.lower(),
+        match["quoted"] or match["words"].lower(),
+        bool(match["array"]),
+    )
 
 
 def _name(oid: int) -> str:

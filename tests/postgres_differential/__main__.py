@@ -58,7 +58,7 @@ def run_seed(pair: Pair, seed: int, counts: Counter) -> tuple[list[str], list[st
             raise Diverged
         return not theirs.state
 
-    for text in ("ROLLBACK", f"DROP TABLE IF EXISTS {', '.join(TABLES)} CASCADE"):
+    for text in ("ROLLBACK", "RESET search_path", f"DROP TABLE IF EXISTS {', '.join(TABLES)} CASCADE"):
         pair.answers(Statement(text))
     try:
         Scenario(seed, execute).run()

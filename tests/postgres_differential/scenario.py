@@ -7,6 +7,7 @@ from random import Random
 from tests.postgres_differential.expressions import NUMBERS, PARTIAL, UNCHECKED, ZONES, Expressions
 from tests.postgres_differential.idioms import Idioms
 from tests.postgres_differential.queries import Queries
+from tests.postgres_differential.schemas import use_schemas
 from tests.postgres_differential.values import KINDS, ORDERED, Statement, fill, quote
 
 TABLES = ("t1", "t2", "t3")
@@ -40,6 +41,7 @@ class Scenario:
         for name in TABLES:
             self.send(f"SELECT * FROM {name}")
         Idioms(self.rng, self.execute).run()
+        use_schemas(self.rng, self.execute)
 
     def send(self, pattern, style="literal", **options):
         return self.execute(fill(self.rng, pattern, style, **options))

@@ -33,6 +33,7 @@ from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.settings.definitions import CONNECTIONS_MAX
+from argosy.sql.postgres.temporary import remove_abandoned
 from argosy.txn.activity.client import find_gateways
 from argosy.txn.activity.messages import (
     Answer,
@@ -46,11 +47,14 @@ from argosy.txn.activity.messages import (
     SignalOwnSession,
     SignalSession,
 )
-from argosy.txn.protocol.errors import ClusterTooOld, Unavailable
+from argosy.txn.leases.client import SHARED_TTL_SECONDS
+from argosy.txn.protocol.errors import ArgosyError, ClusterTooOld, Unavailable
 
 STARTING_MAX: Final = 1_000  # With this many connections not logged in, a new one displaces the oldest.
 STARTUP_SECONDS: Final = 20.0
 ACCESS_CHECK_SECONDS: Final = 1.0
+FIRST_SWEEP_SECONDS: Final = 1.5 * SHARED_TTL_SECONDS  # The lease of a predecessor has expired by then.
+SWEEP_SECONDS: Final = 60.0
 REMOTE_CANCELS_MAX: Final = 16  # They need no login, so they must not crowd out the requests of users.
 ENGINES_MAX: Final = 32  # At most this many engines keep their caches without a connection.
 
@@ -63,6 +67,7 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
     async with trio.open_nursery() as nursery:
         nursery.start_soon(restarting, gateway.log, server.follow_access_rules)
         nursery.start_soon(restarting, gateway.log, server.share_resources)
+        nursery.start_soon(restarting, gateway.log, server.remove_abandoned_schemas)
         nursery.start_soon(restarting, gateway.log, partial(server.siblings.receive_cancels, server.cancel))
         nursery.start_soon(restarting, gateway.log, partial(answer_questions, gateway, "pg", server.answer))
         while True:
@@ -116,6 +121,15 @@ class _Server:
         """Suspend slow expressions, and return the memory of finished statements."""
         with self._shared.preemption.timer():
             await return_memory(self._trim_caches, self._workspace.pool)
+
+    async def remove_abandoned_schemas(self) -> None:
+        """Drop the temporary objects of sessions whose gateway has died, which may be this one's predecessor."""
+        gateway = self._shared.gateway
+        await trio.sleep(FIRST_SWEEP_SECONDS)
+        while True:
+            with suppress(ArgosyError):
+                await gateway.run(remove_abandoned(partial(PostgresEngine, gateway.database.router)))
+            await trio.sleep(SWEEP_SECONDS)
 
     def _trim_caches(self) -> None:
         for engine in self._engines.values():

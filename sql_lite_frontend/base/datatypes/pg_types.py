@@ -16,6 +16,7 @@ from argosy.sql.base.datatypes.registry import PLAIN_TYPES, REGISTERED_TYPES, ty
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.names import quote_name
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.text_formats.encodings import UTF8, Encoding
 from argosy.sql.base.types import Type, Typed, TypeInfo
 
@@ -199,12 +200,12 @@ def enum_type(enum: UserType, is_array: bool) -> PgType:
     elif category == "C" and not enum.id:
         oid, array_oid = enum.catalog.oid, enum.catalog.array_oid
     if is_array:
-        names, element = (f"_{enum.name}", f"{name}[]"), enum_type(enum, False)
+        names, element = (f"_{bare_name(enum.name)}", f"{name}[]"), enum_type(enum, False)
         kind = _EnumPgType(
             array_oid, *names, 0, -1, "A", "d" if layout[2] == "d" else "i", "x", enum.storage.array, enum, element
         )
     else:
-        kind = _EnumPgType(oid, enum.name, name, array_oid, *layout, enum.storage, enum)
+        kind = _EnumPgType(oid, bare_name(enum.name), name, array_oid, *layout, enum.storage, enum)
     return _ENUM_TYPES.setdefault((enum, is_array), kind)
 
 

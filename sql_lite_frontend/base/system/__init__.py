@@ -4,6 +4,7 @@
     extensions      the extensions that can be created
     named_oid       the values of regclass and the other reg* types
     names           the keywords, and the quoting and parsing of names
+    qualified       the names of objects in schemas, and the search path
     relations       the names, OIDs and columns of the system tables
     catalog_tables  the column lists of pg_catalog's tables
     catalog_views   the column lists of pg_catalog's views

@@ -2,7 +2,7 @@
 
 import re
 
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.lexical import quote_identifier, quote_unless_plain
 from argosy.sql.base.limits import NAME_BYTES_MAX
 
@@ -35,8 +35,10 @@ _QUALIFIED = re.compile(rf"(?:(?:{_PART}\.)?{_PART}\.)?{_PART}")
 
 
 def quote_name(name: str) -> str:
-    """Return a name, in double quotes if it needs them."""
-    return quote_identifier(name) if name in KEYWORDS else quote_unless_plain(name)
+    """Return a name, which may have a schema, in double quotes if it needs them."""
+    return ".".join(
+        quote_identifier(each) if each in KEYWORDS else quote_unless_plain(each) for each in name.split(SEPARATOR)
+    )
 
 
 def parse_name(text: str) -> tuple[str, str]:

@@ -21,7 +21,7 @@ REG_TYPES = (
 )  # fmt: skip
 
 _SIGNATURES = """
-version() text; current_database() name; current_catalog() name; current_schema() name; current_schemas(bool) name[];
+version() text; current_database() name; current_catalog() name; current_schema() name?; current_schemas(bool) name[];
 current_user() name; current_role() name; session_user() name; user() name; getpgusername() name; system_user() text?;
 pg_backend_pid() int4; pg_is_in_recovery() bool; pg_my_temp_schema() oid; pg_is_other_temp_schema(oid) bool;
 pg_postmaster_start_time() timestamptz?; inet_client_addr() inet?; inet_client_port() int4?; inet_server_addr() inet?;

@@ -11,10 +11,11 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
+from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.functions.session import SESSION_FUNCTIONS
@@ -61,6 +62,8 @@ class SessionCalls:
     def __init__(self, schema: Schema, state: TransactionState) -> None:
         self._schema = schema
         self._state = state
+        self._path = PUBLIC_PATH
+        self._names: dict[str, str] = {}  # the stored names of the sequences, by the texts that name them
         self._drawn: dict[str, _Drawn] = {}
         self._moves: list[tuple[Sequence, int, bool]] = []  # this attempt's calls of setval
         self._moves_done = 0
@@ -70,6 +73,7 @@ class SessionCalls:
     def run(self, attempt: Callable[[], Coro[T]]) -> Coro[T]:
         """Run a statement, starting it again whenever a function has to wait. Raises 54000 if that never ends."""
         state = self._state
+        self._path = yield from state.search_path(self._schema)
         state.session_functions = self._call
         try:
             return (yield from state.atomically(self._run_attempts(attempt)))
@@ -109,13 +113,23 @@ class SessionCalls:
         drawn.last_range = range(0)
 
     def _sequence(self, text: str) -> _Drawn:
-        name = object_name(text)
+        name = self._names.get(text) or self._names.setdefault(text, self._sequence_name(object_name(text)))
         if name not in self._drawn:
             sequence = self._schema.sequences.get(name)
             if sequence is None:
                 raise _Wait(partial(require_sequence, name, self._schema, self._state.transaction))
             self._drawn[name] = _Drawn(sequence)
         return self._drawn[name]
+
+    def _sequence_name(self, written: str) -> str:
+        """Return the stored name of the first such sequence along the search path, or else one that none has."""
+        names = self._path.candidates(written)
+        for name in names if len(names) > 1 else ():
+            if name not in self._schema.sequences:
+                raise _Wait(partial(self._schema.sequence, self._state.transaction, name))
+            if self._schema.sequences[name] is not None:
+                return name
+        return names[-1] if names else SEPARATOR + written
 
     def _draw(self, drawn: _Drawn) -> Coro[None]:
         yield from self._apply_moves()
@@ -141,7 +155,7 @@ class SessionCalls:
         """The context of PostgreSQL's system tables and functions."""
         from argosy.sql.executor.system.context import StatementContext
 
-        return StatementContext(self._schema, self._state, _wait)
+        return StatementContext(self._schema, self._state, _wait, self._path)
 
     def _call(self, name: str, *arguments: Value) -> Value:
         calls = self._state.session.calls
@@ -201,7 +215,7 @@ class SessionCalls:
 
     def pg_get_serial_sequence(self, table_name: str, column_name: str) -> str | None:
         """Return the name of the sequence that a column owns, in the form that `nextval` takes."""
-        name = object_name(table_name)
+        name = PUBLIC_PATH.candidates(object_name(table_name))[0]
         if name not in self._schema.tables:
             raise _Wait(partial(self._schema.table, self._state.transaction, name))
         table = self._schema.tables[name]
@@ -210,7 +224,7 @@ class SessionCalls:
         column = next((each for each in table.visible_columns if each.name == column_name), None)
         if column is None:
             raise SqlError("42703", f"column {column_name[:80]} does not exist in table {name}")
-        return f"public.{quote_unless_plain(column.sequence)}" if column.sequence else None
+        return quote_unless_plain(qualified_name(column.sequence)) if column.sequence else None
 
     def pg_notify(self, channel: str | None, payload: str | None) -> str:
         """Send a notification at the commit."""

@@ -7,6 +7,7 @@ from typing import NoReturn
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.backend import Backend
+from argosy.sql.base.system.qualified import SearchPath
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.generation.keys import last_key
 from argosy.sql.executor.system.lock_listing import list_locks
@@ -16,6 +17,7 @@ from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.databases import created_databases, databases_with_c_ctype
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 from argosy.sql.storage.key_encoding import SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, prefix_end
+from argosy.sql.storage.namespaces import all_namespaces
 from argosy.sql.system.context import CatalogCache, ShownLock, Size, SystemContext, TableRows
 from argosy.sql.system.functions.library import FUNCTIONS
 from argosy.sql.system.objects import CatalogObjects, Relation
@@ -45,8 +47,8 @@ def _decode(prefix: bytes, stored: bytes) -> Table | View | Sequence:
 class StatementContext(SystemContext):
     """The context of one statement. `wait` ends its attempt, runs a request and starts the statement again."""
 
-    def __init__(self, schema: Schema, state: TransactionState, wait: Wait) -> None:
-        super().__init__(state.session.backend or Backend())
+    def __init__(self, schema: Schema, state: TransactionState, wait: Wait, path: SearchPath) -> None:
+        super().__init__(state.session.backend or Backend(), path)
         self._schema = schema
         self._state = state
         self._wait = wait
@@ -124,7 +126,10 @@ class StatementContext(SystemContext):
             for _, stored in (yield from self._state.transaction.scan(prefix, prefix_end(prefix))):
                 descriptors.append(_decode(prefix, stored))
                 yield from self._state.workspace.pace(ROWS_PER_DESCRIPTOR)
-        objects, transaction = CatalogObjects(descriptors), self._state.transaction
+        objects, transaction = (
+            CatalogObjects(descriptors, (yield from all_namespaces(self._state.transaction))),
+            self._state.transaction,
+        )
         objects.add_types((yield from all_enums(transaction)), (yield from all_extensions(transaction)))
         objects.add_user_types((yield from all_user_types(transaction)))
         self._schema.system_catalog = CatalogCache(objects)

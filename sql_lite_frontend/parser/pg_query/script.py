@@ -64,7 +64,7 @@ def parse_script(text: str) -> list[PostgresStatement]:
 def _translate(node: Node, text: str, start: int, offset: int) -> PostgresStatement:
     translator = Translator(text, start)
     try:
-        statement, tag = _statement(translator, node)
+        statement, tag = translator.whole(lambda: _statement(translator, node))
     except SqlError as error:
         statement, tag = Refused(error.with_text(text)), ""
     except RecursionError:
@@ -97,7 +97,8 @@ def parse_query(text: str) -> ast.Query:
     """Parse the text of a stored query. Raises SqlError."""
     tree = _only_statement(text)
     require_no_parameters(tree, "a view", -1)
-    return Translator(text).query(tree)
+    translator = Translator(text)
+    return translator.whole(lambda: translator.query(tree))
 
 
 def parse_expression(text: str) -> ast.Expression:

@@ -7,11 +7,13 @@ from collections.abc import Callable
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_unless_plain
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import dml
 from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, rule, strings, unsupported, unwrap
 from argosy.sql.parser.pg_query.schema import databases
 from argosy.sql.parser.pg_query.translator import Translator
+from argosy.sql.parser.schema.namespaces import DropTemporary
 from argosy.sql.parser.statement import Statement, Tagged
 from argosy.sql.parser.utility import postgres_ast
 from argosy.sql.parser.utility.postgres_ast import ALL_COLUMNS, COLUMN_OPTIONS, TEXT_OPTIONS
@@ -114,7 +116,7 @@ def _transaction_modes(nodes: list[Node] | None) -> tuple[bool | None, str]:
 
 
 def _set_constraints(translator: Translator, fields: Node) -> Tagged:
-    names = tuple(translator.table_name(each).name for each in fields.get("constraints", ()))
+    names = tuple(bare_name(translator.table_name(each).name) for each in fields.get("constraints", ()))
     return ast.SetConstraints(names, "deferred" in fields), "SET CONSTRAINTS"
 
 
@@ -124,7 +126,7 @@ def _show(_: Translator, fields: Node) -> Tagged:
 
 def _discard(_: Translator, fields: Node) -> Tagged:
     target = fields["target"].removeprefix("DISCARD_")
-    return postgres_ast.Discard(target.lower()), f"DISCARD {target}"
+    return DropTemporary() if target == "TEMP" else postgres_ast.Discard(target.lower()), f"DISCARD {target}"
 
 
 def _notify(_: Translator, fields: Node) -> Tagged:

@@ -3,12 +3,13 @@
 import re
 from array import array
 from bisect import bisect_left
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX
-from argosy.sql.base.system.relations import PUBLIC, find_system_relation
+from argosy.sql.base.system.qualified import SYSTEM_SCHEMAS, stored_name
+from argosy.sql.base.system.relations import find_system_relation
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression import casts, function_calls, operators, sql_json, values
@@ -41,6 +42,9 @@ class Translator(ExpressionBudget):
         self.databases: set[str] = set()
         self.queries = QueryTranslator(self)
         self._start = start
+        self._tables: dict[str, set[str]] = {}  # the schemas of the tables without an alias, by their bare name
+        self._namesakes: dict[str, set[str]] = {}
+        self._qualifiers: dict[tuple[str, str], int] = {}
         # The offsets of the bytes that do not begin a character.
         self._continuations = (
             None if text.isascii() else array("i", map(re.Match.start, _CONTINUATION_BYTE.finditer(text.encode())))
@@ -126,13 +130,37 @@ class Translator(ExpressionBudget):
         """Translate a RangeVar or its fields. The session checks a database name."""
         fields = range_var.get("RangeVar", range_var)
         name, schema, location = fields["relname"], fields.get("schemaname", ""), self.location(fields)
-        if schema not in ("", PUBLIC) and not find_system_relation(schema, name):
-            hint = "all tables are in the schema public"
-            raise SqlError("42P01", f'relation "{schema}.{name}" does not exist', location, hint)
+        if schema in SYSTEM_SCHEMAS and not find_system_relation(schema, name):
+            raise SqlError("42P01", f'relation "{schema}.{name}" does not exist', location)
         if "catalogname" in fields:
             self.databases.add(fields["catalogname"])
-        alias = fields["alias"]["aliasname"] if "alias" in fields else name
-        return ast.TableName(name, alias, location, schema, POSTGRES)
+        alias = fields["alias"]["aliasname"] if "alias" in fields else self._own_alias(schema, name)
+        return ast.TableName(
+            name if schema in SYSTEM_SCHEMAS else stored_name(schema, name), alias, location, schema, POSTGRES
+        )
+
+    def _own_alias(self, schema: str, name: str) -> str:
+        self._tables.setdefault(name, set()).add(schema)
+        return f"{schema}.{name}" if schema in self._namesakes.get(name, ()) and schema else name
+
+    def qualifier(self, schema: str, table: str, location: int) -> str:
+        """Return the alias that `schema.table` stands for in front of a column."""
+        self._qualifiers.setdefault((schema, table), location)
+        return f"{schema}.{table}" if schema in self._namesakes.get(table, ()) else table
+
+    def whole(self, translate: Callable[[], T]) -> T:
+        """Run the translation of a whole statement. Raises 42P01 if a column has a schema that its table lacks.
+
+        If columns tell tables of the same name apart by their schemas, a second run gives each an alias of its own.
+        """
+        result = translate()
+        for (schema, table), location in self._qualifiers.items():
+            if table in self._tables and not self._tables[table] & {schema, ""}:
+                raise SqlError("42P01", f'invalid reference to FROM-clause entry for table "{table}"', location)
+        self._namesakes = {
+            table: self._tables[table] for _, table in self._qualifiers if len(self._tables.get(table, ())) > 1
+        }
+        return translate() if self._namesakes else result
 
     def column_type(self, type_name: Node) -> TypeInfo:
         """Translate a TypeName or its fields."""

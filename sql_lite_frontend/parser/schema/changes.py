@@ -63,6 +63,7 @@ class CreateTableAs:
     query: ast.Query
     if_not_exists: bool = False
     with_data: bool = True
+    on_commit: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,13 +222,6 @@ class Alter:
     target: ast.TableName
     actions: tuple[Action, ...]
     if_exists: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class EmptySchema:
-    """CREATE SCHEMA public or DROP SCHEMA public. `mode` is `create`, `restrict` or `cascade`."""
-
-    mode: str
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,16 +10,18 @@ from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.alter_table import parse_alter, read_cascade
 from argosy.sql.parser.schema.enums_and_extensions import TypeChange, parse_create_enum, parse_drop_enum
 from argosy.sql.parser.schema.indexes import parse_create_index, read_expression
+from argosy.sql.parser.schema.namespaces import NamespaceChange, parse_create_schema, parse_drop_schema
 from argosy.sql.parser.stored import parse_postgres_query, postgres_source
 from argosy.sql.parser.tokens import TokenReader
 
 SCHEMA_KEYWORDS = ("CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT")
+Parsed = changes.SchemaChange | TypeChange | NamespaceChange
 ConvertQuery = Callable[[exp.Expr], ast.Query | ast.Write]  # converts sqlglot's tree of a statement to the AST
 
 
-def parse_schema_change(reader: TokenReader, convert: ConvertQuery) -> changes.SchemaChange | TypeChange:
+def parse_schema_change(reader: TokenReader, convert: ConvertQuery) -> Parsed:
     """Parse a statement that starts with one of SCHEMA_KEYWORDS, unless it defines a new table or a sequence."""
-    statement: changes.SchemaChange | TypeChange
+    statement: Parsed
     if index := reader.accept_any("CREATE INDEX", "CREATE UNIQUE INDEX"):
         statement = parse_create_index(reader, "UNIQUE" in index)
     elif view := reader.accept_any("CREATE VIEW", "CREATE OR REPLACE VIEW"):
@@ -36,6 +38,10 @@ def parse_schema_change(reader: TokenReader, convert: ConvertQuery) -> changes.S
         statement = _truncate(reader)
     elif reader.accept("COMMENT", "ON"):
         statement = _comment(reader)
+    elif reader.accept("CREATE", "SCHEMA"):
+        statement = parse_create_schema(reader)
+    elif reader.accept("DROP", "SCHEMA"):
+        statement = parse_drop_schema(reader)
     elif reader.accept("CREATE", ENUM_SPELLING):
         statement = parse_create_enum(reader)
     elif reader.accept("DROP", ENUM_SPELLING):

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text, quote_unless_plain
 from argosy.sql.base.rows import Rows
+from argosy.sql.base.system.qualified import written_name
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.parser import ast
@@ -17,6 +19,7 @@ from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
+from argosy.sql.planner.stored.views import pin_literal, rewrite
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.storage.catalog import Column, Table
 
@@ -25,11 +28,12 @@ _QUALIFIED_NAME = re.compile(rf"\s*(?:({_NAME})\s*\.\s*)?({_NAME})\s*")
 
 
 def object_name(text: str) -> str:
-    """Return the name in a text such as `public."Order_id_seq"`, which follows the rules for names in SQL."""
+    """Return the written name in a text such as `public."Order_id_seq"`, which follows the rules for names in SQL."""
     match = _QUALIFIED_NAME.fullmatch(text)
-    if match is None or (match[1] and _unquote(match[1]) not in ("public", "main")):
+    if match is None:
         raise SqlError("42P01", f"{text[:80]!r} is not the name of a table or sequence")
-    return _unquote(match[2])
+    schema = _unquote(match[1] or "")
+    return written_name(PUBLIC if schema == "main" else schema, _unquote(match[2]))
 
 
 def _unquote(name: str) -> str:
@@ -48,7 +52,9 @@ def nextval_sequence(node: object) -> str:
     (argument,) = node.arguments
     while isinstance(argument, ast.Cast):
         argument = argument.argument
-    return object_name(argument.value) if isinstance(argument, ast.Constant) and isinstance(argument.value, str) else ""
+    if not isinstance(argument, ast.Constant) or not isinstance(argument.value, str):
+        return ""
+    return object_name(argument.value).removeprefix(written_name(PUBLIC, ""))
 
 
 def default_sequence(column: Column) -> str:
@@ -67,7 +73,7 @@ def bind_default(column: Column, context: PlanContext) -> Expression:
 
 
 def _bind_stored(column: Column, text: str, binder: Binder) -> Expression:
-    value = binder.bind(resolve_default(parse_stored_expression(text), column))
+    value = binder.bind(resolve_default(rewrite(parse_stored_expression(text), pin_literal), column))
     return rules_of(stored_dialect(text)).to_default(column, value, binder.site("DEFAULT", -1))
 
 

@@ -2,6 +2,7 @@
 
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX
 from argosy.sql.base.lexical import quote_identifier, quote_text
+from argosy.sql.base.system.qualified import bare_name, qualified_name
 from argosy.sql.base.types import Type
 from argosy.sql.parser.stored import embed_postgres
 from argosy.sql.storage.descriptors import Column, Sequence, Table, View
@@ -16,7 +17,7 @@ SEQUENCE_COLUMNS = (
 
 def sequence_view(sequence: Sequence) -> View:
     """Return the view that a query reads in place of a sequence."""
-    name = quote_text(f"public.{quote_identifier(sequence.name)}")
+    name = quote_text(quote_identifier(qualified_name(sequence.name)))
     first = sequence.start if sequence.restart is None else sequence.restart
     query = f"SELECT coalesce(n, '{first}'), 0::int8, n IS NOT NULL FROM (SELECT pg_sequence_last_value({name}) AS n) s"
     return View(sequence.id, sequence.name, embed_postgres(query), SEQUENCE_COLUMNS)
@@ -29,12 +30,12 @@ def row_key_sequence(table: Table) -> str:
     """
     position, name = table.generated_key, table.name + ROW_KEY_SUFFIX
     needs_one = position is not None and not table.has_hidden_key and not table.columns[position].sequence
-    return name if needs_one and len(name.encode()) <= NAME_BYTES_MAX else ""
+    return name if needs_one and len(bare_name(name).encode()) <= NAME_BYTES_MAX else ""
 
 
 def row_key_view(table: Table) -> View:
     """Return the view that a query reads in place of `row_key_sequence`. Its last value is the highest key."""
     key = quote_identifier(table.columns[table.primary_key[0]].name)
-    highest = f"SELECT max({key})::int8 AS n FROM public.{quote_identifier(table.name)}"
+    highest = f"SELECT max({key})::int8 AS n FROM {quote_identifier(table.name)}"
     query = f"SELECT greatest(n, 1), 0::int8, coalesce(n > 0, false) FROM ({highest}) s"
     return View(table.id, row_key_sequence(table), embed_postgres(query), SEQUENCE_COLUMNS)

@@ -1,13 +1,18 @@
 """Expansion of views: before a statement is planned, each view that it reads becomes a subquery in FROM."""
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import fields, is_dataclass, replace
 from functools import lru_cache
 from typing import TypeVar, cast
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.datatypes.pg_types import named_type
+from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.limits import QUERY_DEPTH_MAX
+from argosy.sql.base.system.names import parse_name, quote_name
+from argosy.sql.base.system.qualified import qualified_name, schema_of, written_name
+from argosy.sql.base.system.relations import find_system_relation
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
 from argosy.sql.parser.stored import parse_postgres_query, postgres_source
@@ -18,6 +23,7 @@ from argosy.sql.storage.catalog import Schema, View
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
+_REGCLASS = named_type("regclass").info.declared
 VIEWS_PER_STATEMENT_MAX = 256  # counting each use, also by other views
 
 
@@ -60,6 +66,44 @@ def find_nodes(node: object, kind: type[T]) -> list[T]:
     return found
 
 
+def relation_literal(node: object) -> tuple[str, int] | None:
+    """Return the written name in `nextval('s')` or `'t'::regclass` and the like, and its location, or else None."""
+    if isinstance(node, ast.Call) and node.name in ("nextval", "currval", "setval") and node.arguments:
+        literal = node.arguments[0]
+    elif isinstance(node, ast.Cast) and node.declared == _REGCLASS:
+        literal = node.argument
+    else:
+        return None
+    while isinstance(literal, ast.Cast):
+        literal = literal.argument
+    if not isinstance(literal, ast.Constant) or not isinstance(literal.value, str) or literal.value.isdigit():
+        return None
+    with suppress(SqlError):
+        schema, name = parse_name(literal.value)
+        return None if find_system_relation(schema, name) else (written_name(schema, name), literal.location)
+    return None
+
+
+def with_relation_literal(node: T, stored: str) -> T:
+    """Return a node that has a `relation_literal` with this object in its place, unless that was not found."""
+    found = relation_literal(node)
+    if found is None or not schema_of(stored):
+        return node
+    text = quote_name(qualified_name(stored))
+    return rewrite(
+        node,
+        lambda each: (
+            replace(each, value=text) if isinstance(each, ast.Constant) and each.location == found[1] else None
+        ),
+    )
+
+
+def pin_literal(node: object) -> object:
+    """Return a part of a stored text with `public` in its `relation_literal`, or None if it needs no change."""
+    found = relation_literal(node)
+    return None if found is None or SEPARATOR in found[0] else with_relation_literal(node, found[0])
+
+
 def expand_views(statement: T, views: Mapping[str, View]) -> T:
     """Return the statement with subqueries in place of `views`, which must include the views that those read.
 
@@ -84,7 +128,9 @@ def expand_views(statement: T, views: Mapping[str, View]) -> T:
         if depth == QUERY_DEPTH_MAX or count > VIEWS_PER_STATEMENT_MAX:
             message = f"a statement can read at most {VIEWS_PER_STATEMENT_MAX} views, nested {QUERY_DEPTH_MAX} deep"
             raise SqlError("54001", message, location)
-        query = rewrite(parse_view_query(view.text), lambda each: expand(each, depth + 1, location))
+        query = rewrite(
+            parse_view_query(view.text), lambda each: expand(each, depth + 1, location) or pin_literal(each)
+        )
         return ast.DerivedTable(query, node.alias, tuple(each.name for each in view.columns), True, location)
 
     return rewrite(statement, lambda each: expand(each, 0, -1))

@@ -98,6 +98,8 @@ class Commands:
     def start(self, portal: Portal, last: bool) -> Coro[None]:
         """Execute a portal's statement up to its first rows. Unless it is the `last`, it opens a transaction."""
         transactions, statement = self._transactions, portal.prepared.parsed.statement
+        if self._state.temporary_schema:
+            yield from self._state.temporary.prepare_statement(transactions.state is None)
         self._is_alone = last and transactions.state is None
         if not last and not _runs_outside_blocks(statement):
             transactions.open()
@@ -133,17 +135,19 @@ class Commands:
 
     def _run_template(self, portal: Portal, statement: TemplateUse) -> Coro[Result]:
         template, state = statement.template, self._transactions.state
-        if template.plan is None or template.plan.version != self._engine.schemas.latest.version:
-            template.plan = yield from self._transactions.within(partial(plan_template, template, self._engine))
-        prepared = template.plan.prepared
+        plan = template.plans.get(path := self._state.path_inputs(state))
+        if plan is None or plan.version != self._engine.schemas.latest.version:
+            plan = yield from self._transactions.within(partial(plan_template, template, self._engine))
+            template.keep(path, plan)
+        prepared = plan.prepared
         values: Row | None = tuple(statement.values)
-        if template.plan.quoted:
-            values = template.plan.decode(statement.values, self._state.text_style(state).zone)
+        if plan.quoted:
+            values = plan.decode(statement.values, self._state.text_style(state).zone)
         if prepared is not None and values is not None:
             try:
                 return (yield from self._run_in_engine(portal, prepared, values))
             except OtherVersion:
-                template.plan = None
+                template.plans.pop(path, None)
             except SqlError as error:
                 error.offset = None  # It refers to the template.
                 raise
@@ -346,6 +350,7 @@ class Commands:
             yield from self._close(portal, pg.CloseCursor(""))
             yield from self._deallocate(portal, pg.Deallocate(""))
             yield from state.locks.unlock_all()
+            yield from state.release_temporary_schema()
         if statement.target in ("all", "sequences"):
             state.current_values, state.last_value = {}, None
 
@@ -369,7 +374,7 @@ class Commands:
         def require_tables(state: TransactionState) -> Coro[None]:
             schema = yield from state.current_schema()
             for each in statement.tables:
-                if each.schema in ("", "public") and not (yield from schema.kind_of(state.transaction, each.name)):
+                if not (yield from schema.kind_of(state.transaction, (yield from state.resolve(schema, each)).name)):
                     raise SqlError("42P01", f'relation "{each.name}" does not exist')
 
         if statement.tables:

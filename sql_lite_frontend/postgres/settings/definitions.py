@@ -11,6 +11,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.settings import BOOLEANS, DURATION, DURATION_UNITS, SETTINGS, checked_value, seconds_of
 from argosy.sql.base.system.backend import SERVER_VERSION
 from argosy.sql.base.system.extensions import TRIGRAM_THRESHOLDS
+from argosy.sql.base.system.qualified import path_items
 from argosy.sql.base.text_formats.dates import find_zone
 from argosy.sql.base.text_formats.encodings import find_encoding
 
@@ -172,14 +173,10 @@ def _date_style(name: str, value: str) -> str:
     return "ISO, YMD" if "ymd" in words else "ISO, MDY"
 
 
-def _search_path(name: str, value: str) -> str:
-    """Check a path. Schemas that do not exist are skipped, so any path that has `public` finds the same tables."""
-    if value == '""' or "public" in (each.strip().strip('"') for each in value.lower().split(",")):
-        return value
-    try:
-        return checked_value(name, value)
-    except SqlError:
-        raise _unsupported(name, value, "all tables are in the schema public") from None
+def _search_path(_: str, value: str) -> str:
+    """Check the syntax of a path. It may list schemas that do not exist, which are skipped."""
+    path_items(value)
+    return value
 
 
 def _choice(choices: tuple[str, ...], name: str, value: str) -> str:

@@ -3,6 +3,8 @@
 import re
 from collections.abc import Mapping
 
+from argosy.sql.base.system.qualified import stored_name
+from argosy.sql.parser.conversion import SCHEMA_NAMES
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.storage.catalog import Table
 
@@ -35,9 +37,18 @@ def parse_name(text: str) -> str:
     return match[1].replace('""', '"') if match[1] is not None else match[2].lower()
 
 
+def parse_table_name(text: str) -> str:
+    """Parse the name of a table, which may have a schema, and return its stored name. Raises `ShellError`."""
+    first = NAME_PATTERN.match(text)
+    if first is None or not text.startswith(".", first.end()):
+        return parse_name(text)
+    schema = parse_name(first[0])
+    return stored_name("" if schema in SCHEMA_NAMES else schema, parse_name(text[first.end() + 1 :]))
+
+
 def parse_name_list(text: str) -> list[str]:
-    """Parse identifiers that are separated by spaces or commas. Raises `ShellError` if one is invalid."""
-    return [parse_name(each) for each in LIST_ITEM_PATTERN.findall(text)]
+    """Parse names of tables that are separated by spaces or commas. Raises `ShellError` if one is invalid."""
+    return [parse_table_name(each) for each in LIST_ITEM_PATTERN.findall(text)]
 
 
 def find_table(tables: Mapping[str, Table], name: str) -> Table:

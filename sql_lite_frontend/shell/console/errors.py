@@ -6,7 +6,7 @@ A SQL error is printed as its SQLSTATE and message, the source line with a caret
 from rich.cells import cell_len
 
 from argosy.node.base.terminal import escape_control_chars
-from argosy.sql.base.errors import LINE_BREAK, SqlError
+from argosy.sql.base.errors import LINE_BREAK, SqlError, shown
 from argosy.sql.shell.console.splitter import is_command
 
 CONTEXT_CHARS_MAX = 100  # The maximum number of characters shown of the source line.
@@ -19,8 +19,8 @@ class ShellError(Exception):
     """
 
     def __init__(self, message: str, hint: str = "") -> None:
-        super().__init__(message)
-        self.hint = hint
+        super().__init__(shown(message))
+        self.hint = shown(hint)
 
 
 def format_error(error: Exception, source: str = "", first_line: int = 1) -> str:

@@ -7,8 +7,10 @@ interrupted or cut short cannot be loaded unnoticed.
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
+from argosy.sql.base.errors import shown
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.rows import Row
+from argosy.sql.base.system.qualified import TEMPORARY_PREFIX, is_temporary
 from argosy.sql.session.result import translate_errors
 from argosy.sql.session.session import Session
 from argosy.sql.shell.console.arguments import find_table, parse_name_list
@@ -18,8 +20,11 @@ from argosy.sql.shell.console.splitter import DUMP_END, DUMP_START
 from argosy.sql.shell.dump.outline import Outline, outline_dump
 from argosy.sql.shell.dump.statements import dumped_columns, insert_statements, staging_table_name
 from argosy.sql.shell.transfer.context import TransferContext
+from argosy.sql.statements.reflection.definitions import schema_statement
 from argosy.sql.statements.reflection.objects import read_catalog
 from argosy.sql.storage.catalog import Table, all_enums
+from argosy.sql.storage.descriptors import Namespace
+from argosy.sql.storage.namespaces import all_namespaces
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import ArgosyError
 
@@ -34,9 +39,13 @@ def dump_tables(context: TransferContext, argument: str) -> None:
         names = list(dict.fromkeys((catalog.find(each) or find_table(catalog.tables, each)).name for each in names))
         counters = context.session.session_state.counters
         enums = context.run(translate_errors(all_enums(transaction)))
+        enums = [each for each in enums if not is_temporary(each.name)]
         outline = context.run(translate_errors(outline_dump(names or catalog.names, catalog, enums, counters)))
+        outline.first[:0] = _schema_statements(
+            context.run(translate_errors(all_namespaces(transaction))), outline, not names
+        )
         for warning in outline.warnings:
-            screen.warn(warning)
+            screen.warn(shown(warning))
         count = 0
 
         def on_rows(rows: int) -> None:
@@ -46,6 +55,13 @@ def dump_tables(context: TransferContext, argument: str) -> None:
                 progress(count, None)
 
         screen.show_script(_script(context, outline, staging_table_name(catalog.names), on_rows))
+
+
+def _schema_statements(namespaces: list[Namespace], outline: Outline, is_whole: bool) -> list[str]:
+    """Return the statements that create all schemas, or those that the definitions of a partial dump mention."""
+    text = "".join((*outline.first, *(each for _, statements in outline.tables for each in statements), *outline.last))
+    lasting = (each for each in namespaces if not each.name.startswith(TEMPORARY_PREFIX))
+    return [schema_statement(each) for each in lasting if is_whole or f"{quote_identifier(each.name)}." in text]
 
 
 @contextmanager

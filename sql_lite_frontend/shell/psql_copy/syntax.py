@@ -13,15 +13,13 @@ from argosy.sql.copying.options import (
     build_options,
     decode_backslashes,
 )
-from argosy.sql.parser.conversion import SCHEMA_NAMES
-from argosy.sql.shell.console.arguments import parse_name
+from argosy.sql.shell.console.arguments import parse_name, parse_table_name
 from argosy.sql.shell.console.errors import ShellError
 
 USAGE = "TABLE|(QUERY) FROM|TO FILE [OPTIONS]"
 OPTIONS = "FORMAT text|csv, HEADER, DELIMITER, NULL, ENCODING, QUOTE, ESCAPE, FORCE_QUOTE, FORCE_NOT_NULL, FORCE_NULL"
 USAGE_HINT = f"usage: \\copy {{TABLE [(COLUMN, …)] | (QUERY)}} {{FROM | TO}} 'FILE' [WITH] (OPTION, …), with {OPTIONS}"
 TOKEN = re.compile(r"""[eE]'(?:[^'\\]|\\.|'')*+'|'(?:[^']|'')*+'|"(?:[^"]|"")*+"|[^\s(),'"]+|\S""")
-QUALIFIED_NAME = re.compile(r'("[^"]+"|\w+)\.(.+)', re.DOTALL)
 QUERY_TOKEN = re.compile(r"""'[^']*'|"[^"]*"|/\*.*?\*/|[()]""")
 
 
@@ -81,12 +79,7 @@ class _Tokens:
         name = self.word()
         while self.rest and (name.endswith(".") or self.rest[0].startswith(".")):
             name += self.word()
-        qualified = QUALIFIED_NAME.fullmatch(name)
-        if qualified is None:
-            return parse_name(name)
-        if (schema := parse_name(qualified[1])) not in SCHEMA_NAMES:
-            raise ShellError(f"schema {schema} is not supported", "there is one schema, which is called public or main")
-        return parse_name(qualified[2])
+        return parse_table_name(name)
 
     def names(self) -> tuple[str, ...]:
         """Consume a list of names, whose parentheses are optional."""

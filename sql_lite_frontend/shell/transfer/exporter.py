@@ -19,7 +19,7 @@ from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.rows import Rows
 from argosy.sql.parser import ast
 from argosy.sql.session.result import Result
-from argosy.sql.shell.console.arguments import NAME_PATTERN, parse_name, split_word
+from argosy.sql.shell.console.arguments import NAME_PATTERN, parse_table_name, split_word
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import Formatter, format_csv, format_json_lines, format_markdown, format_row_count
 from argosy.sql.shell.console.progress import progress_bar
@@ -74,7 +74,8 @@ def export_rows(context: TransferContext, argument: str) -> None:
 
 def _query_text(context: TransferContext, source: str) -> str:
     """Return the query for a table name or a query. Raises `ShellError` or `SqlError` for anything else."""
-    text = f"SELECT * FROM {quote_identifier(parse_name(source))}" if NAME_PATTERN.fullmatch(source) else source
+    is_name = re.fullmatch(rf"{NAME_PATTERN.pattern}(?:\.{NAME_PATTERN.pattern})?", source)
+    text = f"SELECT * FROM {quote_identifier(parse_table_name(source))}" if is_name else source
     try:
         statement = context.engine.parse(text).statement
     except SqlError:

@@ -10,7 +10,7 @@ from typing import Any
 
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.types import Type
-from argosy.sql.shell.console.arguments import parse_name, parse_names, split_word
+from argosy.sql.shell.console.arguments import parse_name, parse_names, parse_table_name, split_word
 from argosy.sql.shell.console.errors import ShellError
 
 SYNTAX = (
@@ -67,7 +67,7 @@ def parse_arguments(argument: str) -> tuple[Path, str, Options]:
         rest = _parse_option(rest, options).lstrip()
     if options.delimiter is not None and options.delimiter == ('"' if options.quote is None else options.quote):
         raise ShellError("DELIMITER and QUOTE must be different characters")
-    return Path(file).expanduser(), parse_name(table[0]), options
+    return Path(file).expanduser(), parse_table_name(table[0]), options
 
 
 def _parse_option(text: str, options: Options) -> str:

@@ -5,8 +5,10 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.qualified import bare_name, schema_of, sibling_name
 from argosy.sql.parser import ast
 from argosy.sql.statements.alter.shape import find_column, require_new_column, require_new_constraint
+from argosy.sql.statements.definition.sequences import change_sequence
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.index_definition import choose_index_name
 from argosy.sql.statements.schema.source_text import rename_column as rename_in_text
@@ -19,13 +21,33 @@ from argosy.sql.storage.key_encoding import view_key
 
 def rename_table(context: SchemaContext, table: Table, name: ast.Column) -> Coro[None]:
     """Rename a table. Its indexes and constraints keep their names. Raises 42P07."""
-    yield from context.require_unused(name.name, name.location)
-    renamed = replace(
-        _with_texts(table, without_qualifiers), name=name.name, primary_key_name=table.primary_key_constraint
-    )
+    return move_table(context, table.name, sibling_name(table.name, name.name), name.location)
+
+
+def move_table(context: SchemaContext, old: str, new: str, location: int = -1) -> Coro[None]:
+    """Give a table another stored name. Its indexes and sequences follow it into another schema. Raises 42P07."""
+    table = yield from context.table(ast.TableName(old, old))
+    yield from context.require_unused(new, location)
+    renamed = replace(_with_texts(table, without_qualifiers), name=new, primary_key_name=table.primary_key_constraint)
+    changes_schema = schema_of(old) != schema_of(new)
+    for index in table.indexes if changes_schema else ():
+        yield from choose_index_name(context, replace(renamed, indexes=()), index, location)
     context.save(table, renamed)
-    yield from _update_references(context, table.name, lambda key: replace(key, parent=name.name), name.name)
-    yield from follow_table_rename(context, table.name, name.name)
+    yield from _update_references(context, old, lambda key: replace(key, parent=new), new)
+    yield from follow_table_rename(context, old, new)
+    for sequence in filter(None, (each.sequence for each in table.columns if changes_schema)):
+        options = (("name", sibling_name(new, bare_name(sequence))),)
+        yield from change_sequence(sequence, options, context.state, context.rng)
+
+
+def move_view(context: SchemaContext, old: str, new: str, location: int = -1) -> Coro[None]:
+    """Give a view another stored name. Raises 42P07."""
+    view = yield from context.schema.view(context.transaction, old)
+    assert view is not None, "the caller has found the view"
+    yield from context.require_unused(new, location)
+    context.transaction.delete(view_key(old))
+    put_view(replace(view, name=new), context.transaction, context.rng)
+    yield from follow_table_rename(context, old, new)
 
 
 def rename_column(context: SchemaContext, table: Table, column: ast.Column, name: ast.Column) -> Coro[None]:
@@ -97,10 +119,7 @@ def rename_constraint(context: SchemaContext, table: Table, old: ast.Column, nam
 def rename_in_view(context: SchemaContext, view: View, column: ast.Column | None, name: ast.Column) -> Coro[None]:
     """Rename a view, or one of its columns. Raises 42P07, 42703 or 42701."""
     if column is None:
-        yield from context.require_unused(name.name, name.location)
-        context.transaction.delete(view_key(view.name))
-        put_view(replace(view, name=name.name), context.transaction, context.rng)
-        yield from follow_table_rename(context, view.name, name.name)
+        yield from move_view(context, view.name, sibling_name(view.name, name.name), name.location)
         return
     find_column(view, column)
     require_new_column(view, name)

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
+from argosy.sql.base.system.qualified import bare_name, sibling_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.statements.alter import columns, constraints, renaming
@@ -26,7 +27,9 @@ def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
     elif takes_any_relation and kind == "sequence":
         for action in actions:
             assert isinstance(action, changes.Rename), "every action renames the relation"
-            yield from change_sequence(target.name, (("name", action.name.name),), context.state, context.rng)
+            yield from change_sequence(
+                target.name, (("name", sibling_name(target.name, action.name.name)),), context.state, context.rng
+            )
     elif not kind and statement.if_exists:
         context.state.session.notify(f'relation "{target.name}" does not exist, skipping')
     elif not kind or (statement.kind == "view" and kind != "view"):
@@ -51,7 +54,9 @@ def _renames_relation(action: changes.Action) -> bool:
 def _table_of_index(context: SchemaContext, target: ast.TableName) -> Coro[Table | None]:
     found = yield from context.schema.index(context.transaction, target.name)
     tables = [found[0]] if found else (yield from all_tables(context.transaction))
-    return next((each for each in tables if found or each.primary_key_constraint == target.name), None)
+    return next(
+        (each for each in tables if found or sibling_name(each.name, each.primary_key_constraint) == target.name), None
+    )
 
 
 def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
@@ -62,7 +67,7 @@ def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]
     for action in statement.actions:
         assert isinstance(action, changes.Rename), "an index can only be renamed"
         if table is not None:
-            yield from renaming.rename_constraint(context, table, ast.Column("", target.name), action.name)
+            yield from renaming.rename_constraint(context, table, ast.Column("", bare_name(target.name)), action.name)
 
 
 def _apply(context: SchemaContext, table: Table, action: changes.Action) -> Coro[object]:

@@ -11,6 +11,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.integers import sequence_limits, sequence_type
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.qualified import bare_name, schema_of, sibling_name
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
@@ -28,6 +29,7 @@ from argosy.sql.storage.catalog_writes import (
 )
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.key_encoding import TABLES_PREFIX, new_counter_id, sequence_counter_key, sequence_key
+from argosy.sql.storage.namespaces import RELATIONS
 from argosy.txn.client.transaction import KvTransaction
 
 
@@ -51,8 +53,9 @@ def create_owned_sequence(
     """Create the sequence of a column, and return its name. The caller stores that name in the column."""
     settings = {"declared": sequence_type(column), **dict(options)}
     name, numbers = settings.get("name", ""), count()
+    name = name and sibling_name(table.name, bare_name(name))
     while not name:
-        name = replace(table, columns=(column,)).constraint_name((0,), "seq", next(numbers))
+        name = sibling_name(table.name, replace(table, columns=(column,)).constraint_name((0,), "seq", next(numbers)))
         if (yield from Schema(caching=False).kind_of(state.transaction, name)):
             name = ""
     sequence = yield from _new_sequence(name, settings, state, rng)
@@ -100,7 +103,10 @@ def alter_sequence(statement: ast.AlterSequence, state: TransactionState, rng: R
     if statement.options and not (
         statement.if_exists and (yield from schema.sequence(state.transaction, name)) is None
     ):
-        yield from change_sequence(name, statement.options, state, rng)
+        options = tuple(
+            (key, sibling_name(name, bare_name(value)) if key == "name" else value) for key, value in statement.options
+        )
+        yield from change_sequence(name, options, state, rng)
     elif not statement.if_exists:
         yield from require_sequence(name, schema, state.transaction)
 
@@ -134,9 +140,12 @@ def _set_owner(sequence: Sequence, owner: ast.Column | None, state: TransactionS
                 put_table(_with_column(table, position, sequence=""), transaction, rng)
     if owner is None:
         return replace(sequence, owner_id=0)
-    new_owner = yield from Schema(caching=False).table(transaction, owner.table)
+    schema = Schema(caching=False)
+    new_owner = yield from schema.table(transaction, (yield from state.find_name(schema, RELATIONS, owner.table)))
     if new_owner is None:
         raise SqlError("42P01", f"table {owner.table} does not exist", owner.location)
+    if schema_of(new_owner.name) != schema_of(sequence.name):
+        raise SqlError("55000", "sequence must be in same schema as table it is linked to", owner.location)
     position = column_position(new_owner, owner)
     if other := new_owner.columns[position].sequence:
         message, hint = (

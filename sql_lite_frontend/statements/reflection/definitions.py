@@ -8,6 +8,7 @@ from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING, EnumType
 from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES, SMALLINT, sequence_limits
 from argosy.sql.base.datatypes.registry import postgres_spelling
 from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.base.types import Type
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.stored.defaults import default_sequence
@@ -19,6 +20,7 @@ from argosy.sql.storage.descriptors import (
     Column,
     ForeignKey,
     Index,
+    Namespace,
     Sequence,
     Table,
     View,
@@ -173,7 +175,7 @@ def is_serial(table: Table, column: Column, catalog: Catalog) -> bool:
         return False
     sequence, name = (
         catalog.sequences[column.sequence],
-        replace(table, columns=(column,)).constraint_name((0,), "seq", 0),
+        sibling_name(table.name, replace(table, columns=(column,)).constraint_name((0,), "seq", 0)),
     )
     usual = (None, "") if not column.declared else (SMALLINT, "AS SMALLINT")
     return column.type is Type.INTEGER and (column.declared, _options(sequence)) == usual and sequence.name == name
@@ -233,6 +235,12 @@ def view_statements(view: View) -> list[str]:
     ]
 
 
+def schema_statement(namespace: Namespace) -> str:
+    """Return the statement that creates a schema, unless it exists."""
+    comment = f" COMMENT {format_literal(namespace.comment)}" * bool(namespace.comment)
+    return f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(namespace.name)}{comment}"
+
+
 def enum_statement(enum: EnumType) -> str:
     """Return the statement that creates an enum type. The dumps of two tables can share a type, so it may exist."""
     labels, comment = ", ".join(map(format_literal, enum.labels)), enum.comment and format_literal(enum.comment)
@@ -246,7 +254,9 @@ def enum_statement(enum: EnumType) -> str:
 def _table_comments(table: Table, catalog: Catalog) -> list[str]:
     comments = [*_comment(f"TABLE {quote_identifier(table.name)}", table.comment), *_column_comments(table)]
     for index in table.indexes:
-        comments += _comment(f"INDEX {quote_identifier(index.name)}", "" if index.method else index.comment)
+        comments += _comment(
+            f"INDEX {quote_identifier(sibling_name(table.name, index.name))}", "" if index.method else index.comment
+        )
     for each in implicit_sequences(table, catalog):
         comments += _comment(f"SEQUENCE {quote_identifier(each.sequence)}", catalog.sequences[each.sequence].comment)
     return comments + constraint_comment(table, table.primary_key_constraint, table.primary_key_comment)

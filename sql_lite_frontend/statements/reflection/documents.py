@@ -3,6 +3,7 @@
 import json
 
 from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES
+from argosy.sql.base.errors import shown
 from argosy.sql.statements.reflection.definitions import default_text
 from argosy.sql.statements.reflection.objects import Catalog
 from argosy.sql.statements.sql_text import format_type
@@ -19,7 +20,7 @@ def catalog_row(name: str, catalog: Catalog) -> tuple[str, str, str]:
         kind, document = "view", _view(catalog.views[name], catalog)
     else:
         kind, document = "sequence", _sequence(catalog.sequences[name], catalog)
-    return kind, name, json.dumps(document)
+    return kind, shown(name), json.dumps(document)
 
 
 def _table(table: Table, catalog: Catalog) -> Document:
@@ -50,14 +51,16 @@ def _view(view: View, catalog: Catalog) -> Document:
     return {
         "columns": [_column(each, catalog, False) for each in view.columns],
         "query": view.text,
-        "dependencies": view.dependencies,
+        "dependencies": list(map(shown, view.dependencies)),
         "comment": view.comment or None,
     }
 
 
 def _sequence(sequence: Sequence, catalog: Catalog) -> Document:
     tables = (each for each in catalog.tables.values() if each.id == sequence.owner_id)
-    owners = [[table.name, each.name] for table in tables for each in table.columns if each.sequence == sequence.name]
+    owners = [
+        [shown(table.name), each.name] for table in tables for each in table.columns if each.sequence == sequence.name
+    ]
     return {
         "type": SEQUENCE_TYPES[sequence.declared] or "BIGINT",
         "start": sequence.start,
@@ -80,7 +83,7 @@ def _column(column: Column, catalog: Catalog, is_generated_key: bool) -> Documen
         "default": default_text(column) or None,
         "autoincrement": is_generated_key or bool(column.sequence),
         "identity": column.identity or None,
-        "sequence": None if sequence is None else {"name": sequence.name, **_sequence(sequence, catalog)},
+        "sequence": None if sequence is None else {"name": shown(sequence.name), **_sequence(sequence, catalog)},
         "generated": column.generated[1:-1].strip() or None,
         "comment": column.comment or None,
     }
@@ -113,7 +116,7 @@ def _foreign_key(table: Table, key: ForeignKey, catalog: Catalog) -> Document:
     return {
         "name": key.name,
         "columns": _names(table, table.positions_of(key.column_ids)),
-        "parent": key.parent,
+        "parent": shown(key.parent),
         "parent_columns": key.parent_columns or parent_key,
         "on_delete": key.on_delete,
         "on_update": key.on_update,

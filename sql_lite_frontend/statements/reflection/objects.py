@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.storage.catalog import Sequence, Table, View, all_sequences, all_tables, all_views
 from argosy.txn.client.transaction import KvTransaction
 
@@ -35,9 +36,9 @@ class Catalog:
 
 
 def read_catalog(transaction: KvTransaction) -> Coro[Catalog]:
-    """Return the catalog as `transaction` sees it."""
+    """Return the catalog as `transaction` sees it, without temporary objects."""
     return Catalog(
-        {each.name: each for each in (yield from all_tables(transaction))},
-        {each.name: each for each in (yield from all_views(transaction))},
-        {each.name: each for each in (yield from all_sequences(transaction))},
+        {each.name: each for each in (yield from all_tables(transaction)) if not is_temporary(each.name)},
+        {each.name: each for each in (yield from all_views(transaction)) if not is_temporary(each.name)},
+        {each.name: each for each in (yield from all_sequences(transaction)) if not is_temporary(each.name)},
     )

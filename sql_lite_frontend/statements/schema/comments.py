@@ -39,7 +39,7 @@ def set_comment(context: SchemaContext, statement: Comment) -> Coro[None]:
         found = yield from schema.index(transaction, target.name)
         if found is None:
             raise SqlError("42704", f"index {target.name} does not exist", target.location)
-        context.save(found[0], replace(found[0], indexes=_commented(found[0].indexes, target.name, text)))
+        context.save(found[0], replace(found[0], indexes=_commented(found[0].indexes, found[1].name, text)))
     else:
         table = yield from context.table(target)
         context.save(table, _on_table(table, kind, member, text))

@@ -8,6 +8,7 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Rows
+from argosy.sql.base.system.qualified import SearchPath
 from argosy.sql.executor.locks import StaleSnapshot
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.nodes import Field
@@ -16,6 +17,7 @@ from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_writes import Rng, delete_table, put_table
 from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.namespaces import Group
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.unpublished.transaction import LoadingTransaction
 from argosy.txn.client.transaction import KvTransaction
@@ -42,6 +44,14 @@ class SchemaContext:
     def transaction(self) -> KvTransaction:
         """The transaction of the change."""
         return self.loading.kv
+
+    def path(self) -> Coro[SearchPath]:
+        """Return the search path."""
+        return self.state.search_path(self.schema)
+
+    def find(self, group: Group, written: str) -> Coro[str]:
+        """Return the stored name that a written name stands for. No object has it if none was found."""
+        return self.state.find_name(self.schema, group, written)
 
     def table(self, name: ast.TableName) -> Coro[Table]:
         """Return a table. Raises 42P01 or 42809."""

@@ -4,6 +4,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX, INDEXES_MAX
+from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import CreateIndex
@@ -74,7 +75,7 @@ def choose_index_name(context: SchemaContext, table: Table, index: Index, locati
     if len(table.indexes) == INDEXES_MAX:
         raise SqlError("54000", f"a table can have at most {INDEXES_MAX} indexes", location)
     name, count = index.name, 0
-    while not name or (yield from context.transaction.get(index_key(name))) is not None:
+    while not name or (yield from context.transaction.get(index_key(sibling_name(table.name, name)))) is not None:
         if index.name:
             hint = "choose another name, or use CREATE INDEX IF NOT EXISTS"
             raise SqlError("42P07", f"index {name} already exists", location, hint)

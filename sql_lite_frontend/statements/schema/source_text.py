@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 
 from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import tokenize
 from argosy.sql.parser.pg_query.schema.tokens import Token, tokens_of
@@ -61,6 +62,13 @@ def replace_names(text: str, names: Mapping[int, str]) -> str:
     return _apply(text, ((each.start, each.end, quote_identifier(name)) for each, name in last_tokens))
 
 
+def replace_whole_names(text: str, replacements: Mapping[int, str]) -> str:
+    """Replace the name, with its schema, or the literal at each location with SQL text."""
+    tokens = _tokens(text)
+    parts = ((_dotted_name(tokens, location), each) for location, each in replacements.items())
+    return _apply(text, ((tokens[part[0]].start, tokens[part[-1]].end, each) for part, each in parts))
+
+
 def rename_column(text: str, old: str, new: str) -> str:
     """Rename a column in a stored expression, which may be empty."""
     return text and rename_at(text, [offset for each, offset in _columns(text) if each.name == old], new)
@@ -75,11 +83,11 @@ def without_qualifiers(text: str) -> str:
 
 def replace_table(text: str, name: str, replacement: str) -> str:
     """Replace each reference to a table in a query. A reference without an alias gets the table's name as one."""
-    tokens, edits = _tokens(text), []
+    tokens, edits, bare = _tokens(text), [], bare_name(name)
     for each in find_nodes(parse_view_query(text), ast.TableName):
         if each.name == name:
             parts = _dotted_name(tokens, each.location)
             following = tokens[parts[-1] + 1].word.strip('"`[]') if parts[-1] + 1 < len(tokens) else ""
-            alias = "" if each.alias != name or following in ("as", name.lower()) else f" AS {quote_identifier(name)}"
+            alias = "" if each.alias != bare or following in ("as", bare.lower()) else f" AS {quote_identifier(bare)}"
             edits.append((tokens[parts[0]].start, tokens[parts[-1]].end, replacement + alias))
     return _apply(text, edits)

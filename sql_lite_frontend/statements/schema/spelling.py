@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.lexical import find_spelling
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.statement import Statement
@@ -42,7 +43,7 @@ def respelled_text(context: SchemaContext, statement: Statement, text: str) -> C
     name, names = "", list[str]()
     for each in _existing_relations(statement):
         if (name := (yield from context.schema.spelling(context.transaction, each.name))) != each.name:
-            edits[each.location] = name
+            edits[each.location] = bare_name(name)
     uses: list[object] = [statement] if isinstance(statement, changes.CreateIndex) else []
     for new in find_nodes(statement, ast.CreateTable):
         names += [column.name for column in new.columns]

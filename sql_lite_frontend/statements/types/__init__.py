@@ -1,9 +1,8 @@
-"""The statements on enum types, extensions and the schema `public`.
+"""The statements on enum types and extensions.
 
 composites.py   CREATE TYPE ... AS (...) and CREATE DOMAIN
 dependents.py   the objects that depend on a type
 enums.py       CREATE, ALTER and DROP TYPE
 uses.py        the columns, expressions and views that use an enum type
 extensions.py  CREATE and DROP EXTENSION
-namespace.py   CREATE and DROP SCHEMA
 """

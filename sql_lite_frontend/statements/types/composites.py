@@ -15,11 +15,13 @@ from argosy.sql.base.datatypes.user_types import (
 )
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser.schema.enums_and_extensions import CreateType
 from argosy.sql.planner.domains import bind_domain_check
 from argosy.sql.planner.stored.moments import with_offsets
 from argosy.sql.statements.definition.columns import with_default
+from argosy.sql.statements.namespaces.creation import new_name
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.types.enums import put_type, require_unused_type
 from argosy.sql.storage.catalog import Column
@@ -29,7 +31,7 @@ from argosy.sql.storage.key_encoding import user_type_key
 
 def create_type(context: SchemaContext, statement: CreateType) -> Coro[None]:
     """Create a composite type or a domain. Raises 42710, 42701, 42P16, 54011 and the errors of its expressions."""
-    name, fields = statement.name, statement.fields
+    name, fields = (yield from new_name(context, statement.name)), statement.fields
     if statement.if_not_exists and (yield from context.transaction.get(user_type_key(name))):
         return
     yield from require_unused_type(context, name)
@@ -58,13 +60,13 @@ def _domain(context: SchemaContext, statement: CreateType, type_id: int, name: s
     default = value.default_text or (inherited.default if inherited and inherited.storage is value.type else "")
     domain = Domain(type_id, name, TypeInfo(value.type, True, value.declared), value.not_null, default)
     if value.default is not None:
-        column = Column(name, value.type, False, declared=base_type(value).declared, domain=inherited)
+        column = Column(bare_name(name), value.type, False, declared=base_type(value).declared, domain=inherited)
         yield from with_default(column, value.default, default, context.state, value.location)
     checks = dict[str, str]()
     for wanted, text in statement.checks:
         if wanted in checks:
             raise SqlError("42710", f'constraint "{wanted}" for domain "{name}" already exists')
-        generated = (f"{name}_check{number or ''}" for number in count())
+        generated = (f"{bare_name(name)}_check{number or ''}" for number in count())
         text = with_offsets(text, bind_domain_check(domain, text)[1], context.state.session.zone(context.state))
         checks[wanted or next(each for each in generated if each not in checks)] = text
     return replace(domain, checks=tuple(checks.items()))

@@ -189,3 +189,13 @@ def drop_enums(context: SchemaContext, statement: DropEnum) -> Coro[None]:
         if statement.is_domain and not isinstance(found.declared, Domain):
             raise SqlError("42809", f'"{name}" is not a domain')
         yield from drop_type(context, found, statement.cascade, statement.names)
+
+
+def drop_enum(context: SchemaContext, name: str) -> Coro[None]:
+    """Drop the type with this stored name, with CASCADE."""
+    return drop_enums(context, DropEnum((name,), True, True))
+
+
+def move_enum(context: SchemaContext, old: str, new: str) -> Coro[None]:
+    """Give a type another stored name."""
+    return alter_enum(context, AlterEnum(old, new_name=new))

@@ -8,12 +8,13 @@ from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.definition import DataType, UserType
 from argosy.sql.base.datatypes.user_types import Domain, nested_types, with_type
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import postgres_source
 from argosy.sql.planner.stored.enums import NamedType, references_in
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query
-from argosy.sql.statements.schema.source_text import rename_at
+from argosy.sql.statements.schema.source_text import replace_whole_names
 from argosy.sql.storage.descriptors import Column, Index, Table, View
 
 
@@ -64,7 +65,7 @@ def mentions_label(owner: Table | View, label: str) -> bool:
 
 def _renamed(text: str, parse: Callable[[str], object], old: NamedType, new: NamedType) -> str:
     locations = _locations(text, parse, old.name) if old.name != new.name else []
-    return rename_at(text, locations, new.name) if locations else text
+    return replace_whole_names(text, dict.fromkeys(locations, quote_identifier(new.name))) if locations else text
 
 
 def updated_type(declared: DataType | None, old: NamedType, new: NamedType) -> DataType | None:

@@ -8,12 +8,13 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import NamedOid
 from argosy.sql.base.system.names import quote_name
-from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, system_relations
+from argosy.sql.base.system.qualified import qualified_name
+from argosy.sql.base.system.relations import PG_CATALOG, system_relations
 from argosy.sql.base.system.signatures import VISIBILITY_KINDS
 from argosy.sql.planner.system.listing import Routine
 from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
-from argosy.sql.system.functions.lookup import to_alias, type_name
+from argosy.sql.system.functions.lookup import to_alias, type_is_visible, type_name
 from argosy.sql.system.objects import Attribute, Relation
 from argosy.sql.system.printing import definitions
 from argosy.sql.system.printing.expressions import BOOL
@@ -45,7 +46,7 @@ def require_attribute(relation: Relation, name: str) -> Attribute:
 
 
 def _style(context: SystemContext, pretty: bool) -> Style:
-    return Style(pretty, context.qualifies_names, context.backend.text_encoder, context.is_dump)
+    return Style(pretty, context.qualifies_names, context.backend.text_encoder, context.is_dump, context.spell)
 
 
 def _expression(context: SystemContext, handle: str, _: int, pretty: bool = False) -> str | None:
@@ -107,7 +108,7 @@ def _rule(context: SystemContext, oid: int, _: bool = False) -> str | None:
 def _serial_sequence(context: SystemContext, table: str, column: str) -> str | None:
     relation = context.objects.relations.get(to_alias("regclass", context, table))
     sequence = "" if relation is None else require_attribute(relation, column).column.sequence
-    return f"{PUBLIC}.{quote_name(sequence)}" if sequence else None
+    return quote_name(qualified_name(sequence)) if sequence else None
 
 
 def _function(describe: Callable[[Routine], str]) -> Callable[[SystemContext, int], str | None]:
@@ -139,6 +140,10 @@ def _builtin_visibility(oids: Callable[[], Collection[int]]) -> Callable[[System
 def _relation_property(compute: Callable[[Relation], Value], context: SystemContext, oid: int, *_: Value) -> Value:
     relation = context.objects.relations.get(oid)
     return None if relation is None else compute(relation)
+
+
+def _relation_is_visible(context: SystemContext, oid: int) -> Value:
+    return _relation_property(context.is_visible, context, oid)
 
 
 def _column_is_updatable(context: SystemContext, oid: int, number: int, _: bool) -> bool:
@@ -189,8 +194,8 @@ FUNCTIONS: dict[str, Callable[..., Value]] = {
     "pg_get_function_identity_arguments": _function(builtins.argument_list),
     "obj_description": _object_description,
     "col_description": lambda context, oid, number: _description(context, {0: oid, 1: PG_CLASS, 2: number}),
-    "pg_table_is_visible": partial(_relation_property, lambda relation: relation.is_visible),
-    "pg_type_is_visible": lambda context, oid: True if type_name(context, oid) else None,
+    "pg_table_is_visible": _relation_is_visible,
+    "pg_type_is_visible": type_is_visible,
     "pg_function_is_visible": _builtin_visibility(builtins.functions),
     "pg_operator_is_visible": _builtin_visibility(builtins.operators),
     "pg_collation_is_visible": _builtin_visibility(builtins.COLLATIONS.values),

@@ -5,18 +5,18 @@ from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
-from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID
+from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID, PgType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.system.names import parse_name, quote_name, split_types
-from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
+from argosy.sql.base.system.qualified import written_name
+from argosy.sql.base.system.relations import PG_CATALOG
 from argosy.sql.base.text_formats.numbers import OID_LIMIT
 from argosy.sql.planner.system.listing import Routine
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
-from argosy.sql.system.objects import NAMESPACES
-from argosy.sql.system.type_names import format_type, oid_of, parse_enum_name, parse_type
+from argosy.sql.system.type_names import format_type, parse_enum_name, parse_type, type_schema
 
 
 class AliasType(NamedTuple):
@@ -29,27 +29,43 @@ class AliasType(NamedTuple):
 
 
 def _relation_oid(context: SystemContext, text: str) -> int | None:
-    relation = context.objects.find(*parse_name(text))
+    relation = context.find(*parse_name(text))
     return None if relation is None else relation.oid
 
 
 def _relation_name(context: SystemContext, oid: int) -> str | None:
     relation = context.objects.relations.get(oid)
-    return None if relation is None else relation.text(context.qualifies_names)
+    return None if relation is None else context.spell(relation.stored_name)
 
 
 def _type_oid(context: SystemContext, text: str) -> int | None:
     if (found := parse_type(text)) is not None:
         return found[0].oid
-    if (named := parse_enum_name(text)) is not None:
-        for each in sorted(context.objects.types.values(), key=lambda each: each.oid):
-            if each.name == named[0]:
-                return each.array.oid if named[1] else each.oid
+    if (named := parse_enum_name(text)) is not None and (kind := _user_type(context, *named[:2])):
+        return kind.array.oid if named[2] else kind.oid
     with suppress(SqlError):  # The name of a type can have brackets, which that of a table cannot.
-        schema, name = parse_name(text)
-        relation = context.objects.find(schema or PUBLIC, name)
+        relation = context.find(*parse_name(text))
         return None if relation is None else relation.type_oid or None
     return None
+
+
+def _user_type(context: SystemContext, schema: str, name: str) -> PgType | None:
+    """Return the type that a user has defined under a name, which is sought along the path if it has no schema."""
+    named = {
+        type_schema(each): each
+        for each in sorted(context.objects.types.values(), reverse=True, key=lambda each: each.oid)
+        if each.name == name
+    }
+    return next((named[each] for each in context.schemas_for(schema) if each in named), None)
+
+
+def type_is_visible(context: SystemContext, oid: int) -> bool | None:
+    """Return whether a type's bare name stands for it, or None if there is no such type."""
+    if (relation := context.objects.row_types.get(oid)) is not None:
+        return context.is_visible(relation)
+    if (kind := context.objects.types.get(oid)) is not None:
+        return _user_type(context, "", kind.name) is kind
+    return True if oid in TYPES_BY_OID else None
 
 
 def type_name(context: SystemContext, oid: int, modifier: int | None = None) -> str | None:
@@ -57,9 +73,12 @@ def type_name(context: SystemContext, oid: int, modifier: int | None = None) -> 
     if oid in TYPES_BY_OID:
         return format_type(oid, modifier)
     if oid in context.objects.types:
-        return format_type(oid_of(context.objects.types[oid], context.qualifies_names))
+        kind = context.objects.types[oid]
+        name = (kind.element if kind.element and kind.sql_name.endswith("[]") else kind).name
+        text = quote_name(name if type_is_visible(context, oid) else written_name(type_schema(kind), name))
+        return text + "[]" * kind.sql_name.endswith("[]")
     relation = context.objects.row_types.get(oid)
-    return None if relation is None else relation.text(context.qualifies_names)
+    return None if relation is None else context.spell(relation.stored_name)
 
 
 def _listed(oids: Callable[[SystemContext], Mapping[str, int]], noun: str, state: str = "42704") -> AliasType:
@@ -102,7 +121,7 @@ def _routines(routines: Callable[[], Mapping[int, Routine]], noun: str, with_arg
 ALIAS_TYPES = {
     "regclass": AliasType(_relation_oid, _relation_name, "relation", "42P01"),
     "regtype": AliasType(_type_oid, type_name, "type"),
-    "regnamespace": _listed(lambda _: NAMESPACES, "schema", "3F000"),
+    "regnamespace": _listed(lambda context: context.objects.namespaces, "schema", "3F000"),
     "regrole": _listed(lambda context: {each.name: oid for oid, each in context.roles.items()}, "role"),
     "regcollation": _listed(lambda _: builtins.COLLATIONS, "collation"),
     "regproc": _routines(builtins.functions, "function", False),

@@ -9,6 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.backend import Role
 from argosy.sql.base.system.names import quote_name
+from argosy.sql.base.system.qualified import SYSTEM_SCHEMAS
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
@@ -70,18 +71,20 @@ def _is_writable(context: SystemContext, kind: str, target: str | int) -> bool |
         relation = find_relation(context, target)
         if relation is not None and kind == "sequence" and relation.kind != "S":
             raise SqlError("42809", f'"{relation.name}" is not a sequence')
-        return None if relation is None else relation.schema == PUBLIC
+        return None if relation is None else relation.schema not in SYSTEM_SCHEMAS
     if kind == "type":
         return False if type_name(context, to_alias("regtype", context, target)) else None
     if kind == "function":
         return False if to_alias("regprocedure", context, target) in builtins.functions() else None
-    builtin = {"schema": NAMESPACES, "language": builtins.LANGUAGES, "tablespace": builtins.TABLESPACES}
+    builtin = {"schema": context.objects.namespaces, "language": builtins.LANGUAGES, "tablespace": builtins.TABLESPACES}
     oids_by_name = context.databases if kind == "database" else builtin.get(kind, {})
     if isinstance(target, str) and target not in oids_by_name:
         state = {"schema": "3F000", "database": "3D000"}.get(kind, "42704")
         raise SqlError(state, f'{kind.replace("_", " ")} "{target[:63]}" does not exist')
     oid = oids_by_name[target] if isinstance(target, str) else target
-    return (kind != "schema" or oid == NAMESPACES[PUBLIC]) if oid in oids_by_name.values() else None
+    return (
+        (kind != "schema" or oid not in map(NAMESPACES.get, SYSTEM_SCHEMAS)) if oid in oids_by_name.values() else None
+    )
 
 
 def _has_privilege(kind: str, context: SystemContext, *arguments: Value) -> bool | None:

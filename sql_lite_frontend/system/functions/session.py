@@ -11,7 +11,7 @@ from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.backend import SERVER_VERSION
-from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
+from argosy.sql.base.system.qualified import TEMPORARY
 from argosy.sql.base.temporal import epoch_to_timestamptz
 from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, TABLESPACES, UTF8
@@ -26,8 +26,12 @@ _SIZE = re.compile(r"\s*+([+-]?(?:\d{1,40}\.?\d{0,40}|\.\d{1,40})(?:e[+-]?\d{1,2
 
 def _schemas(context: SystemContext, with_implicit: bool) -> Array:
     """Return the existing schemas in the search path."""
-    explicit = context.search_path
-    return Array([PG_CATALOG] * (with_implicit and PG_CATALOG not in explicit) + explicit)
+    listed = context.path.searched(with_temporary=TEMPORARY in context.path.schemas)
+    return Array(context.searched if with_implicit else listed)
+
+
+def _is_other_temporary(context: SystemContext, oid: int) -> bool:
+    return any(each == oid and context.is_foreign_temporary(name) for name, each in context.objects.namespaces.items())
 
 
 def _user_name(context: SystemContext, oid: int) -> str:
@@ -124,11 +128,13 @@ FUNCTIONS: dict[str, Callable[..., Value]] = {
         ("current_user", "current_role", "session_user", "user", "getpgusername"), lambda context: context.backend.user
     ),
     **dict.fromkeys(("current_database", "current_catalog"), lambda context: context.backend.database),
-    **dict.fromkeys(("pg_is_in_recovery", "pg_is_other_temp_schema", "pg_jit_available"), _constant(False)),
-    **dict.fromkeys(("pg_my_temp_schema", "pg_trigger_depth"), _constant(0)),
+    **dict.fromkeys(("pg_is_in_recovery", "pg_jit_available"), _constant(False)),
+    "pg_trigger_depth": _constant(0),
+    "pg_my_temp_schema": lambda context: context.objects.namespaces.get(context.path.temporary, 0),
+    "pg_is_other_temp_schema": _is_other_temporary,
     "version": _constant(f"PostgreSQL {SERVER_VERSION} on Argosy, 64-bit"),
     "system_user": _constant(None),
-    "current_schema": _constant(PUBLIC),  # Objects are created there whatever the search path says.
+    "current_schema": lambda context: next(iter(_schemas(context, False).items), None),
     "current_schemas": _schemas,
     "pg_backend_pid": lambda context: context.backend.process_id,
     "pg_blocking_pids": _blocking_pids,

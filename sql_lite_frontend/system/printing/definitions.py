@@ -69,7 +69,7 @@ def default_text(table: Relation, attribute: Attribute, style: Style = PLAIN) ->
     if stored := column.generated or column.default_text or column.default_source:
         return print_expression(table, stored, style, type_oid).text
     if column.identity:
-        return f"nextval({relation_literal(PUBLIC, column.sequence, style.qualified)})"
+        return f"nextval({relation_literal(PUBLIC, column.sequence, style)})"
     value = column_default(column).value
     value = value[1] if column.type is Type.ANY and value is not None else value
     if isinstance(value, float | Decimal) and Decimal(value).is_finite():  # Its literal had one of the exact types.
@@ -107,7 +107,7 @@ def _foreign_key(constraint: Constraint, style: Style) -> str:
             key.parent_columns
         )
     else:
-        target = f"{parent.text(style.qualified)}({_column_list(parent, constraint.parent_columns)})"
+        target = f"{style.spell(parent.stored_name)}({_column_list(parent, constraint.parent_columns)})"
     parts = [f"FOREIGN KEY ({_column_list(constraint.table, constraint.columns)}) REFERENCES {target}"]
     parts += ["MATCH FULL"] * key.match_full
     actions = ("UPDATE", key.on_update), ("DELETE", key.on_delete)
@@ -161,7 +161,7 @@ def index_definition(relation: Relation, style: Style = PLAIN) -> str:
     keys = index_keys(relation, style)[: len(index.columns)]
     keys = [f"{key} {quote_name(name)}" if name else key for key, name in zip_longest(keys, index.operator_classes)]
     ordered = ", ".join(key + " DESC" * (offset in index.descending) for offset, key in enumerate(keys))
-    target = table.text(style.qualified or not style.pretty)
+    target = style.spell(table.stored_name) if style.pretty else table.text(qualified=True)
     where = index.predicate and f" WHERE {print_expression(table, index.predicate, style, BOOL).text}"
     head = f"CREATE {'UNIQUE ' * index.declared_unique}INDEX {quote_name(relation.name)}"
     return (
@@ -176,7 +176,11 @@ def view_definition(view: Relation, qualified: bool = False) -> str | None:
     text = postgres_source(view.source.text) or view.source.text
     query = parse_view_query(view.source.text) if qualified else None
     locations = {each.location for each in find_nodes(query, ast.TableName) if not each.schema}
-    locations |= {each.location for each in references_in(query) if not _QUALIFIED.match(text, each.location)}
+    locations |= {
+        each.location
+        for each in references_in(query)
+        if not each.is_qualified and not _QUALIFIED.match(text, each.location)
+    }
     for location in sorted(locations - {-1}, reverse=True):
         if not text[:location].rstrip().endswith("."):  # Argosy's dialect accepts a schema, and forgets it.
             text = f"{text[:location]}{PUBLIC}.{text[location:]}"

@@ -13,7 +13,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.names import parse_name, quote_name
-from argosy.sql.base.system.relations import PUBLIC, find_system_relation
+from argosy.sql.base.system.qualified import stored_name
+from argosy.sql.base.system.relations import find_system_relation
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.planner.binder import Binder
@@ -65,10 +66,10 @@ def constant_text(value: Value, type_oid: int, modifier: int = -1, style: Style 
     return text if is_bare else f"{quote_text(text)}::{name}"
 
 
-def relation_literal(schema: str, name: str, qualified: bool) -> str:
+def relation_literal(schema: str, name: str, style: Style) -> str:
     """Return a constant of type regclass."""
-    schema = PUBLIC * qualified if schema in ("", PUBLIC) and not find_system_relation(schema, name) else schema
-    return f"{quote_text((schema and f'{schema}.') + quote_name(name))}::regclass"
+    is_system = find_system_relation(schema, name) is not None
+    return f"{quote_text((quote_name if is_system else style.spell)(stored_name(schema, name)))}::regclass"
 
 
 def number_oid(value: Value) -> int:
@@ -131,7 +132,7 @@ class ExpressionPrinter:
         if value.text == "NULL":
             return Fragment(constant_text(None, type_oid, modifier), ATOM, type_oid)
         if value.literal is not None and type_oid == REGCLASS:
-            return Fragment(relation_literal(*parse_name(value.literal), self._style.qualified), ATOM, type_oid)
+            return Fragment(relation_literal(*parse_name(value.literal), self._style), ATOM, type_oid)
         if value.literal is not None:
             return Fragment(_literal_text(value.literal, type_oid, modifier, self._style), ATOM, type_oid)
         if value.type_oid == type_oid and modifier < 0:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from argosy.sql.base.datatypes.definition import Writer
 from argosy.sql.base.datatypes.pg_types import text_encoder
+from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.types import TypeInfo
 
 # The kinds of fragments besides operators, whose kind is their symbol.
@@ -18,13 +19,14 @@ _PRIORITIES = {"+": 1, "-": 1, "*": 2, "/": 2, "%": 2}
 class Style(NamedTuple):
     """The choice of the pretty form, of names with the schema `public`, and of the format of constants.
 
-    With `portable`, SQLite's functions are replaced by PostgreSQL's.
+    With `portable`, SQLite's functions are replaced by PostgreSQL's. `spell` writes a relation's stored name.
     """
 
     pretty: bool = False
     qualified: bool = False
     encoder: Callable[[TypeInfo], Writer] = text_encoder
     portable: bool = False
+    spell: Callable[[str], str] = quote_name
 
 
 PLAIN = Style()

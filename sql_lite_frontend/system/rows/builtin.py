@@ -7,7 +7,7 @@ from argosy.sql.base.arrays import vector
 from argosy.sql.base.datatypes.pg_types import PG_TYPES, PgType, pg_type_of, type_modifier
 from argosy.sql.base.datatypes.user_types import Domain
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
-from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
+from argosy.sql.base.system.relations import PG_CATALOG
 from argosy.sql.planner.system.listing import builtin_casts
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
@@ -15,7 +15,7 @@ from argosy.sql.system.objects import NAMESPACES, OWNER_OID
 from argosy.sql.system.printing.definitions import source_of
 from argosy.sql.system.rows.registry import Row, RowSource
 from argosy.sql.system.rows.relations import node_tree
-from argosy.sql.system.type_names import OIDS
+from argosy.sql.system.type_names import OIDS, type_schema
 
 NAMESPACE = NAMESPACES[PG_CATALOG]
 FIRST_CAST_OID = 10_100
@@ -29,12 +29,14 @@ def _types(context: SystemContext) -> Iterator[Row]:
     yield from _builtin_types()
     for each in context.objects.types.values():
         if each.oid not in context.objects.row_types:
-            yield {**_type_row(each), "typnamespace": NAMESPACES[PUBLIC], **_user_type_fields(each)}
+            namespace = context.objects.namespaces[type_schema(each)]
+            yield {**_type_row(each), "typnamespace": namespace, **_user_type_fields(each)}
     types = context.objects.types
     record = next(each for each in _builtin_types() if each["typname"] == "record")
     for oid, relation in context.objects.row_types.items():
         yield dict(
-            record, oid=oid, typname=relation.name, typnamespace=NAMESPACES[relation.schema], typtype="c",
+            record, oid=oid, typname=relation.name, typtype="c",
+            typnamespace=context.objects.namespaces[relation.schema],
             typcategory="C", typrelid=relation.oid, typarray=types[oid].array_oid if oid in types else 0,
         )  # fmt: skip
 

@@ -6,7 +6,6 @@ A key that is reported needlessly only postpones the view too.
 
 from collections.abc import Iterator
 
-from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query, rewrite
@@ -21,7 +20,7 @@ def grouped_keys(view: Relation, objects: CatalogObjects) -> Iterator[Constraint
         keys = [_group_key(select, each) for each in select.group_by]
         used = _outside_aggregates((select.outputs, select.having, select.order_by)) if keys else []
         for name in find_nodes((select.source, select.joins), ast.TableName) if used else ():
-            table = objects.find(PUBLIC, name.name)
+            table = objects.find(name.name)
             if table is not None and _columns(used, table, name.alias) - (grouped := _columns(keys, table, name.alias)):
                 yield from (each for each in table.constraints if each.kind == "p" and grouped >= set(each.columns))
 

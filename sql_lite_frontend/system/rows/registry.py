@@ -17,7 +17,7 @@ class Lifetime(Enum):
     """The inputs of a table's rows, which decide how long they can be cached."""
 
     CATALOG = auto()  # the catalog version
-    USER = auto()  # the catalog version, and the names of the user and the database
+    USER = auto()  # the catalog version, and the names of the user, the database and the temporary schema
     STATEMENT = auto()  # anything else
 
 

@@ -9,6 +9,7 @@ from argosy.sql.base.datatypes.user_types import nested_types
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
+from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
@@ -27,7 +28,7 @@ from argosy.sql.system.objects import (
 from argosy.sql.system.printing.definitions import index_attributes, used_columns
 from argosy.sql.system.rows.grouped_keys import grouped_keys
 from argosy.sql.system.rows.registry import Row, RowSource
-from argosy.sql.system.type_names import find_type
+from argosy.sql.system.type_names import find_type, type_schema
 
 PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE, PG_TYPE, PG_EXTENSION = (
     system_relations()[PG_CATALOG, f"pg_{each}"].oid
@@ -53,8 +54,8 @@ def constraint_columns(constraint: Constraint) -> tuple[int, ...]:
     return used_columns(constraint.table, constraint.source.text) if constraint.kind == "c" else constraint.columns
 
 
-def _namespaces(_: SystemContext) -> Iterator[Row]:
-    for name, oid in NAMESPACES.items():
+def _namespaces(context: SystemContext) -> Iterator[Row]:
+    for name, oid in context.objects.namespaces.items():
         owner, acl = (SCHEMA_OWNER_OID, PUBLIC_ACL) if name == PUBLIC else (OWNER_OID, None)
         yield dict(oid=oid, nspname=name, nspowner=owner, nspacl=acl)
 
@@ -62,11 +63,12 @@ def _namespaces(_: SystemContext) -> Iterator[Row]:
 def _classes(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.relations.values():
         yield dict(
-            oid=each.oid, relname=each.name, relnamespace=NAMESPACES[each.schema], relowner=OWNER_OID,
+            oid=each.oid, relname=each.name, relnamespace=context.objects.namespaces[each.schema], relowner=OWNER_OID,
             reltype=each.type_oid,
             relam=INDEX_METHODS[each.source.method] if each.kind == "i" else HEAP_OID * (each.kind == "r"),
             relfilenode=each.oid * (each.kind not in "vc"),
-            reltuples=-1.0, relhasindex=bool(each.indexes), relpersistence="p", relkind=each.kind,
+            reltuples=-1.0, relhasindex=bool(each.indexes), relkind=each.kind,
+            relpersistence="t" if is_temporary(each.stored_name) else "p",
             relnatts=len(each.attributes), relchecks=sum(constraint.kind == "c" for constraint in each.constraints),
             relhasrules=each.kind == "v", relhastriggers=each.has_triggers, relispopulated=True,
             relreplident="d" if each.kind == "r" and each.source else "n",
@@ -120,13 +122,15 @@ def _indexes(context: SystemContext) -> Iterator[Row]:
 def _constraints(context: SystemContext) -> Iterator[Row]:
     for oid, (type_oid, name, _) in context.objects.domain_checks.items():
         yield dict(
-            oid=oid, conname=name, connamespace=NAMESPACES[PUBLIC], contype="c", convalidated=True, contypid=type_oid,
+            oid=oid, conname=name, contype="c", convalidated=True, contypid=type_oid,
+            connamespace=context.objects.namespace_oid(context.objects.user_types[type_oid].name),
             confupdtype=" ", confdeltype=" ", confmatchtype=" ", conislocal=True, conbin=node_tree("CHECK", oid),
         )  # fmt: skip
     for each in context.objects.constraints.values():
         source, columns = each.source, constraint_columns(each)
         row: dict[str, Value] = dict(
-            oid=each.oid, conname=each.name, connamespace=NAMESPACES[PUBLIC], contype=each.kind,
+            oid=each.oid, conname=each.name, contype=each.kind,
+            connamespace=context.objects.namespaces[each.table.schema],
             convalidated=each.kind in "pu" or source.validated, conrelid=each.table.oid,
             conindid=each.index.oid if each.index else 0, confupdtype=" ", confdeltype=" ", confmatchtype=" ",
             conislocal=True, connoinherit=each.kind != "c", conkey=Array(columns) if columns else None,
@@ -162,6 +166,8 @@ def _rules(context: SystemContext) -> Iterator[Row]:
 
 def _descriptions(context: SystemContext) -> Iterator[Row]:
     yield dict(objoid=NAMESPACES[PUBLIC], classoid=PG_NAMESPACE, description=PUBLIC_COMMENT)
+    for schema in (each for each in context.objects.schemas if each.comment):
+        yield dict(objoid=context.objects.namespaces[schema.name], classoid=PG_NAMESPACE, description=schema.comment)
     for each in context.objects.relations.values():
         columns = () if each.kind == "i" else each.attributes
         for number, comment in ((0, each.comment), *((column.number, column.column.comment) for column in columns)):
@@ -194,7 +200,7 @@ def _type_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
         yield PG_TYPE, oid, PG_CLASS, oid, 0, "i"
         yield PG_TYPE, objects.types[oid].array_oid, PG_TYPE, oid, 0, "i"
     for oid in (*objects.enums, *objects.user_types):
-        yield PG_TYPE, oid, PG_NAMESPACE, NAMESPACES[PUBLIC], 0, "n"
+        yield PG_TYPE, oid, PG_NAMESPACE, objects.namespaces[type_schema(objects.types[oid])], 0, "n"
         yield PG_TYPE, objects.types[oid].array_oid, PG_TYPE, oid, 0, "i"
     for relation in (*objects.tables, *objects.views):
         for each in relation.attributes:
@@ -204,7 +210,7 @@ def _type_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
 
 def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
     for each in (*objects.tables, *objects.views, *objects.sequences):
-        yield PG_CLASS, each.oid, PG_NAMESPACE, NAMESPACES[PUBLIC], 0, "n"
+        yield PG_CLASS, each.oid, PG_NAMESPACE, objects.namespaces[each.schema], 0, "n"
         if each.owner is not None:
             table, attribute = each.owner
             yield (
@@ -224,7 +230,7 @@ def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...
                     yield PG_CLASS, index.oid, PG_CLASS, each.oid, number, "a"
     for oid, view in objects.rules.items():
         yield PG_REWRITE, oid, PG_CLASS, view.oid, 0, "i"
-        for source in filter(None, (objects.find(PUBLIC, name) for name in view.source.dependencies)):
+        for source in filter(None, (objects.find(name) for name in view.source.dependencies)):
             yield PG_REWRITE, oid, PG_CLASS, source.oid, 0, "n"
         for key in dict.fromkeys(grouped_keys(view, objects)):
             yield PG_REWRITE, oid, PG_CONSTRAINT, key.oid, 0, "n"
@@ -233,7 +239,7 @@ def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...
 def _member_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
     for oid, (table, attribute) in objects.defaults.items():
         yield PG_ATTRDEF, oid, PG_CLASS, table.oid, attribute.number, "a"
-        if sequence := objects.find(PUBLIC, default_sequence(attribute.column)):
+        if sequence := objects.find(default_sequence(attribute.column)):
             yield PG_ATTRDEF, oid, PG_CLASS, sequence.oid, 0, "n"
     for oid, each in objects.constraints.items():
         for number in constraint_columns(each):

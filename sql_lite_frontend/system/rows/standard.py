@@ -4,10 +4,11 @@ from collections.abc import Iterator
 
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID, PgType
 from argosy.sql.base.rows import Value
+from argosy.sql.base.system.qualified import bare_name, is_temporary, schema_of
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
-from argosy.sql.system.objects import NAMESPACES, SCHEMA_OWNER, Attribute, Constraint, Relation, identity_code
+from argosy.sql.system.objects import SCHEMA_OWNER, Attribute, Constraint, Relation, identity_code
 from argosy.sql.system.printing.definitions import check_text, default_text, view_definition
 from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import constraint_columns, sequence_type
@@ -21,7 +22,7 @@ def _yes(value: bool) -> str:
     return "YES" if value else "NO"
 
 
-def _named(context: SystemContext, prefix: str, name: str, schema: str = PUBLIC) -> dict[str, Value]:
+def _named(context: SystemContext, prefix: str, name: str, schema: str) -> dict[str, Value]:
     """Return the three columns that name an object, such as table_catalog, table_schema and table_name."""
     return {f"{prefix}_catalog": context.backend.database, f"{prefix}_schema": schema, f"{prefix}_name": name}
 
@@ -37,7 +38,7 @@ def _tables_and_views(context: SystemContext) -> list[Relation]:
 def _type_names(context: SystemContext, kind: PgType) -> dict[str, Value]:
     is_builtin = kind.oid in TYPES_BY_OID
     data_type = "ARRAY" if kind.element else kind.sql_name if is_builtin else "USER-DEFINED"
-    return dict(_named(context, "udt", kind.name, PG_CATALOG if is_builtin else PUBLIC), data_type=data_type)
+    return dict(_named(context, "udt", kind.name, type_names.type_schema(kind)), data_type=data_type)
 
 
 def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[str, Value]:
@@ -54,7 +55,7 @@ def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[
 
 
 def _schemata(context: SystemContext) -> Iterator[Row]:
-    for name in NAMESPACES:
+    for name in context.objects.namespaces:
         owner = SCHEMA_OWNER if name == PUBLIC else context.backend.user
         yield dict(catalog_name=context.backend.database, schema_name=name, schema_owner=owner)
 
@@ -79,7 +80,7 @@ def _collations(context: SystemContext) -> Iterator[Row]:
 
 def _tables(context: SystemContext) -> Iterator[Row]:
     for each in _tables_and_views(context):
-        kind = "BASE TABLE" if each.kind == "r" else "VIEW"
+        kind = ("LOCAL TEMPORARY" if is_temporary(each.stored_name) else "BASE TABLE") if each.kind == "r" else "VIEW"
         yield dict(_table(context, each), table_type=kind, is_insertable_into=_yes(each.is_writable), is_typed="NO")
 
 
@@ -94,9 +95,7 @@ def _columns(context: SystemContext) -> Iterator[Row]:
             text = default_text(relation, attribute) if (relation, number) in with_default else None
             table, domain = _table(context, relation), attribute.domain
             if domain is not None and domain.element is None:
-                table = dict(
-                    table, domain_catalog=table["table_catalog"], domain_schema=PUBLIC, domain_name=domain.name
-                )
+                table = dict(table, **_named(context, "domain", bare_name(domain.name), schema_of(domain.name)))
             yield dict(
                 table | by_type[key] | _identity(context, attribute), column_name=column.name,
                 ordinal_position=number, column_default=None if column.generated else text,
@@ -108,7 +107,7 @@ def _columns(context: SystemContext) -> Iterator[Row]:
 
 def _identity(context: SystemContext, attribute: Attribute) -> dict[str, Value]:
     code = identity_code(attribute.column)
-    sequence = context.objects.find(PUBLIC, attribute.column.sequence) if code else None
+    sequence = context.objects.find(attribute.column.sequence) if code else None
     if sequence is None:
         return dict(is_identity="NO", identity_cycle="NO")
     source = sequence.source
@@ -140,7 +139,9 @@ def _views(context: SystemContext) -> Iterator[Row]:
 def _view_tables(context: SystemContext) -> Iterator[Row]:
     for view in context.objects.views:
         for name in view.source.dependencies:
-            yield _named(context, "view", view.name) | _named(context, "table", name)
+            yield _named(context, "view", view.name, view.schema) | _named(
+                context, "table", bare_name(name), schema_of(name)
+            )
 
 
 def _sequences(context: SystemContext) -> Iterator[Row]:
@@ -148,7 +149,7 @@ def _sequences(context: SystemContext) -> Iterator[Row]:
         if each.owner is None or not identity_code(each.owner[1].column):
             source = each.source
             yield dict(
-                _named(context, "sequence", each.name) | _type_columns(context, sequence_type(each)),
+                _named(context, "sequence", each.name, each.schema) | _type_columns(context, sequence_type(each)),
                 start_value=str(source.start), minimum_value=str(source.minimum), maximum_value=str(source.maximum),
                 increment=str(source.increment), cycle_option=_yes(source.cycle),
             )  # fmt: skip
@@ -184,16 +185,18 @@ def _not_null_constraints(context: SystemContext) -> Iterator[dict[str, Value]]:
     for table in context.objects.tables:
         for number, column, _, _ in table.attributes:
             if column.not_null:
-                name = f"{NAMESPACES[PUBLIC]}_{table.oid}_{number}_not_null"
+                name = f"{context.objects.namespaces[table.schema]}_{table.oid}_{number}_not_null"
                 yield dict(
-                    _named(context, "constraint", name) | _table(context, table), constraint_type="CHECK",
+                    _named(context, "constraint", name, table.schema) | _table(context, table), constraint_type="CHECK",
                     check_clause=f"{column.name} IS NOT NULL", is_deferrable="NO", initially_deferred="NO",
                     enforced="YES",
                 )  # fmt: skip
 
 
 def _constraint(context: SystemContext, constraint: Constraint, table: Relation | None = None) -> dict[str, Value]:
-    return _named(context, "constraint", constraint.name) | _table(context, table or constraint.table)
+    return _named(context, "constraint", constraint.name, constraint.table.schema) | _table(
+        context, table or constraint.table
+    )
 
 
 def _constraints(context: SystemContext) -> Iterator[Row]:
@@ -242,7 +245,7 @@ def _foreign_keys(context: SystemContext) -> Iterator[Row]:
         if each.kind == "f":
             key, index = each.source, each.index
             is_constraint = index is not None and (index.source.is_primary or index.source.constraint)
-            unique = _named(context, "unique_constraint", index.name) if index and is_constraint else {}
+            unique = _named(context, "unique_constraint", index.name, index.schema) if index and is_constraint else {}
             yield dict(
                 _constraint(context, each) | unique, match_option="FULL" if key.match_full else "NONE",
                 update_rule=key.on_update.upper(), delete_rule=key.on_delete.upper(),
@@ -276,7 +279,7 @@ def _column_privileges(context: SystemContext) -> Iterator[Row]:
 def _usage_privileges(context: SystemContext) -> Iterator[Row]:
     for sequence in context.objects.sequences:
         for each in _grants(context, ("USAGE",)):
-            yield dict(each | _named(context, "object", sequence.name), object_type="SEQUENCE")
+            yield dict(each | _named(context, "object", sequence.name, sequence.schema), object_type="SEQUENCE")
 
 
 ROW_SOURCES = (

@@ -5,7 +5,7 @@ from functools import cache
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import named_oid
-from argosy.sql.base.system.relations import SystemColumn, SystemRelation
+from argosy.sql.base.system.relations import INFORMATION_SCHEMA, SystemColumn, SystemRelation
 from argosy.sql.base.types import Type
 from argosy.sql.planner.system.tables import system_type
 from argosy.sql.system.context import SystemContext, TableRows
@@ -32,7 +32,7 @@ def _cached_rows(relation: SystemRelation, context: SystemContext) -> TableRows:
     if lifetime is Lifetime.STATEMENT:
         return _compute(relation, compute, context)
     tables, backend = context.cache().tables, context.backend
-    key = (backend.user, backend.database) if lifetime is Lifetime.USER else None
+    key = (backend.user, backend.database, context.path.temporary) if lifetime is Lifetime.USER else None
     cached = tables.get(relation.oid)
     if cached is None or cached[0] != key:
         cached = tables[relation.oid] = key, _compute(relation, compute, context)
@@ -42,7 +42,11 @@ def _cached_rows(relation: SystemRelation, context: SystemContext) -> TableRows:
 def _compute(relation: SystemRelation, compute: Compute, context: SystemContext) -> TableRows:
     blank = {each.name: _blank(each) for each in relation.columns}
     # A merged dictionary keeps the order of the first, and has the names that the table lacks at its end.
-    rows = (tuple({**blank, **row}.values())[: len(blank)] for row in compute(context))
+    found = compute(context)
+    if relation.schema == INFORMATION_SCHEMA:  # It hides the temporary objects of other sessions.
+        names = [each for each in blank if each.endswith("_schema") or each == "schema_name"]
+        found = (row for row in found if not any(context.is_foreign_temporary(row.get(each) or "") for each in names))
+    rows = (tuple({**blank, **row}.values())[: len(blank)] for row in found)
     return TableRows([(*each, relation.oid) for each in rows])
 
 

@@ -6,7 +6,6 @@ from datetime import UTC, datetime
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.interval import Interval
 from argosy.sql.base.system.named_oid import named_oid
-from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.storage.key_encoding import table_prefix
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, UTF8
 from argosy.sql.system.context import SystemContext
@@ -39,14 +38,16 @@ def _views(context: SystemContext) -> Iterator[Row]:
 def _indexes(context: SystemContext) -> Iterator[Row]:
     for table in context.objects.tables:
         for each in table.indexes:
-            yield dict(schemaname=PUBLIC, tablename=table.name, indexname=each.name, indexdef=index_definition(each))
+            yield dict(
+                schemaname=table.schema, tablename=table.name, indexname=each.name, indexdef=index_definition(each)
+            )
 
 
 def _sequences(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.sequences:
         source, oid = each.source, sequence_type(each)
         yield dict(
-            schemaname=PUBLIC, sequencename=each.name, sequenceowner=context.backend.user,
+            schemaname=each.schema, sequencename=each.name, sequenceowner=context.backend.user,
             data_type=named_oid(oid, format_type(oid)), start_value=source.start, min_value=source.minimum,
             max_value=source.maximum, increment_by=source.increment, cycle=source.cycle, cache_size=source.cache,
             last_value=context.last_value(each),
@@ -58,19 +59,23 @@ def _sequences(context: SystemContext) -> Iterator[Row]:
 
 def _table_statistics(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.tables:
-        yield dict(relid=each.oid, schemaname=PUBLIC, relname=each.name, n_live_tup=context.size(each).rows)
+        yield dict(relid=each.oid, schemaname=each.schema, relname=each.name, n_live_tup=context.size(each).rows)
 
 
 def _table_reads(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.tables:
-        yield dict(relid=each.oid, schemaname=PUBLIC, relname=each.name)
+        yield dict(relid=each.oid, schemaname=each.schema, relname=each.name)
 
 
 def _index_statistics(context: SystemContext) -> Iterator[Row]:
     for table in context.objects.tables:
         for each in table.indexes:
             yield dict(
-                relid=table.oid, indexrelid=each.oid, schemaname=PUBLIC, relname=table.name, indexrelname=each.name
+                relid=table.oid,
+                indexrelid=each.oid,
+                schemaname=table.schema,
+                relname=table.name,
+                indexrelname=each.name,
             )
 
 

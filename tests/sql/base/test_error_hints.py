@@ -43,7 +43,7 @@ from tests.sql.support.sync_session import expect_error
         ("SELECT ?", 5, "pass a single value as a tuple, such as (5,)"),
         ("SELECT ?", (1j,), "complex; supported types are None, bool, int, float, Decimal, str, bytes, date"),
         ("SELECT ?", (float("nan"),), "NaN is not a valid REAL value; use NULL (None in Python)"),
-        ("SELECT k FROM other.t", (), "schema other is not supported (line 1, column 15); there is one schema"),
+        ("SELECT k FROM pg_temp.t", (), "schema pg_temp is not supported (line 1, column 15); only PostgreSQL"),
         ("CREATE TABLE u (k INTEGER PRIMARY KEY, v ARRAY)", (), "; write the type of the elements and []"),
         ("CREATE TABLE u (k INTEGER PRIMARY KEY, v MONEY)", (), "(line 1, column 40); use NUMERIC(10, 2)"),
         ("SELECT k FROM t WHERE k =", (), "incomplete clause or expression near '=' (line 1, column 25)"),

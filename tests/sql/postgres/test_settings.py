@@ -41,7 +41,7 @@ def test_values_are_shown_in_their_standard_spelling(pg, statement, name, shown)
         ("SET TIME ZONE 99", "22023"),
         ("SET datestyle = 'German'", "0A000"),
         ("SET datestyle = 'ISO, DMY'", "0A000"),
-        ("SET search_path = other", "0A000"),
+        ("SELECT set_config('search_path', 'a b', false)", "22023"),
         ("SET ROLE other", "0A000"),
         ("SELECT set_config('a..b', '', false)", "42602"),
     ],

@@ -16,7 +16,7 @@ from argosy.sql.base.datatypes.definition import Converter, SortKey, UserType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, Typed
 
-ENUM_SPELLING = "PG_ENUM"  # In Argosy's dialect, the type is written PG_ENUM('name').
+ENUM_SPELLING = "PG_ENUM"  # In Argosy's dialect, the type is written PG_ENUM('name') or PG_ENUM('schema', 'name').
 
 
 class UnresolvedTypeError(SqlError):
@@ -31,6 +31,7 @@ class Enumeration(Text, UserType):
     name: str
     labels: tuple[str, ...] | None = None
     location: int = -1
+    is_qualified: bool = False  # whether the search path has no say in what the reference means
 
     category = "E"
 

@@ -3,11 +3,14 @@
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeGuard
 
+from argosy.sql.base.datatypes.builtin.enums import Enumeration
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.datatypes.definition import DataType
-from argosy.sql.base.datatypes.pg_types import resolve_postgres_type
+from argosy.sql.base.datatypes.pg_types import is_builtin_type, resolve_postgres_type
+from argosy.sql.base.datatypes.registry import type_info
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.system.relations import INFORMATION_SCHEMA, STANDARD_DOMAINS
+from argosy.sql.base.system.qualified import SYSTEM_SCHEMAS, stored_name
+from argosy.sql.base.system.relations import INFORMATION_SCHEMA, PUBLIC, STANDARD_DOMAINS
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import POSTGRES, SCHEMAS, Node, Rule, rule, strings, unsupported
@@ -37,6 +40,16 @@ def column_type(translator: "Translator", fields: Node) -> TypeInfo:
         if "ival" not in each.get("A_Const", ()):
             raise unsupported("a type modifier that is not an integer", location)
         modifiers.append(each["A_Const"]["ival"].get("ival", 0))
+    *qualifiers, name = strings(fields["names"])
+    if (
+        1 <= len(qualifiers) <= 2
+        and qualifiers[-1] not in SYSTEM_SCHEMAS
+        and not (qualifiers[-1] == PUBLIC and is_builtin_type(name))
+    ):
+        if modifiers:
+            raise SqlError("42601", f'type modifier is not allowed for type "{name}"', location)
+        reference = Enumeration(0, stored_name(qualifiers[-1], name), None, location, True)
+        return type_info(reference, "arrayBounds" in fields)
     name = unqualified(fields["names"], location)
     if INFORMATION_SCHEMA in strings(fields["names"]):
         name = STANDARD_DOMAINS.get(name, name)

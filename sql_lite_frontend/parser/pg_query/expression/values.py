@@ -11,7 +11,7 @@ from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, PARAMETERS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, loses_digits, normalize_numeric
 from argosy.sql.parser import ast
-from argosy.sql.parser.pg_query.nodes import POSTGRES, SCHEMAS, Node, Rule, call, rule, unsupported
+from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, rule, unsupported
 from argosy.sql.parser.query.budget import expression_too_deep
 
 if TYPE_CHECKING:
@@ -63,16 +63,16 @@ def _parameter(translator: "Translator", fields: Node) -> ast.Parameter:
 
 
 def _column(translator: "Translator", fields: Node) -> ast.Column | ast.Star:
-    return _reference(fields["fields"], translator.location(fields))
+    return _reference(translator, fields["fields"], translator.location(fields))
 
 
-def _reference(parts: list[Node], location: int) -> ast.Column | ast.Star:
+def _reference(translator: "Translator", parts: list[Node], location: int) -> ast.Column | ast.Star:
     """Translate `[[[database.]schema.]table.]column`, in which the column may be `*`."""
     table = parts[-2]["String"]["sval"] if len(parts) > 1 else ""
     if len(parts) > 4:
         raise SqlError("42601", "improper qualified name (too many dotted names)", location)
-    if len(parts) > 2 and parts[-3]["String"]["sval"] not in SCHEMAS:
-        raise SqlError("42P01", f'invalid reference to FROM-clause entry for table "{table}"', location)
+    if len(parts) > 2:
+        table = translator.qualifier(parts[-3]["String"]["sval"], table, location)
     if "A_Star" in parts[-1]:
         return ast.Star(table, location)
     return ast.Column(table, parts[-1]["String"]["sval"], location, POSTGRES)

@@ -8,6 +8,7 @@ from argosy.sql.parser.pg_query.nodes import Node, unsupported
 from argosy.sql.parser.pg_query.schema import source
 from argosy.sql.parser.pg_query.schema.enums_and_extensions import type_name
 from argosy.sql.parser.pg_query.schema.names import object_kind, relation
+from argosy.sql.parser.pg_query.schema.schemas import rename_schema
 from argosy.sql.parser.pg_query.schema.sequences import sequence_options
 from argosy.sql.parser.pg_query.schema.tables import IDENTITY_KINDS, TableElements, require_immediate, typed_column
 from argosy.sql.parser.pg_query.schema.tokens import Tokens, after, items, tokens_of
@@ -115,6 +116,8 @@ def rename(translator: Translator, node: Node) -> Tagged:
     renamed = object_kind(node["renameType"])
     kind = {"column": object_kind(node["relationType"]), "constraint": "table"}.get(renamed, renamed)
     tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
+    if renamed == "schema":
+        return rename_schema(node), tag
     if renamed == "type":
         return AlterEnum(type_name(translator, node["object"]), new_name=node["newname"]), tag
     if kind not in ("table", "view", "index", "sequence"):

@@ -16,10 +16,10 @@ from argosy.sql.parser.statement import Statement, Tagged
 
 
 def type_name(translator: Translator, node: Node) -> str:
-    """Return the name of a user's type, which the parser gives as a TypeName or as a list of names."""
+    """Return the written name of a user's type, which the parser gives as a TypeName or as a list of names."""
     if isinstance(node, dict):
         node = node["TypeName"]["names"] if "TypeName" in node else node["List"]["items"]
-    return dotted_relation(translator, strings(node)).name
+    return dotted_relation(translator, strings(node)).written
 
 
 def create_enum(translator: Translator, node: Node) -> Tagged:

@@ -3,8 +3,10 @@
 from collections.abc import Sequence
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.qualified import SYSTEM_SCHEMAS, TEMPORARY, bare_name, stored_name
+from argosy.sql.base.system.relations import find_system_relation
 from argosy.sql.parser import ast
-from argosy.sql.parser.pg_query.nodes import SCHEMAS, Node, strings, unsupported
+from argosy.sql.parser.pg_query.nodes import Node, strings
 from argosy.sql.parser.pg_query.translator import Translator
 
 
@@ -20,15 +22,17 @@ def columns(nodes: list[Node], location: int) -> tuple[ast.Column, ...]:
 
 
 def relation(translator: Translator, range_var: Node) -> ast.TableName:
-    """Return the name of an object that a statement creates or changes. Raises 3F000, 42501 or 0A000."""
-    if (schema := range_var.get("schemaname", "public")) not in SCHEMAS:
-        raise SqlError("3F000", f'schema "{schema}" does not exist', translator.location(range_var))
+    """Return the name of an object that a statement creates or changes. Raises 42501 or 42P16."""
+    if (schema := range_var.get("schemaname")) in SYSTEM_SCHEMAS and not find_system_relation(
+        schema, range_var["relname"]
+    ):
+        raise SqlError("42501", f"permission denied for schema {schema}", translator.location(range_var))
     name = translator.table_name(range_var)
-    if range_var.get("relpersistence") == "t":
-        raise unsupported("TEMPORARY", name.location, "create an ordinary object, and drop it afterwards")
-    if name.schema not in ("", "public"):
-        raise SqlError("42501", f"permission denied for schema {name.schema}", name.location)
-    return name
+    if range_var.get("relpersistence") != "t":
+        return name
+    if name.schema and not name.schema.startswith(TEMPORARY):
+        raise SqlError("42P16", "cannot create temporary relation in non-temporary schema", name.location)
+    return name.resolved(stored_name(name.schema or TEMPORARY, bare_name(name.name)))
 
 
 def dotted_relation(translator: Translator, parts: Sequence[str]) -> ast.TableName:

@@ -1,61 +1,66 @@
-"""Translation of the statements on schemas. There is only `public`, which test suites drop to empty a database."""
+"""Translation of the statements on schemas."""
 
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.relations import PUBLIC, PUBLIC_COMMENT
-from argosy.sql.parser.pg_query.nodes import SCHEMAS, Node, strings, unsupported
+from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
+from argosy.sql.parser.pg_query.schema.enums_and_extensions import type_name
+from argosy.sql.parser.pg_query.schema.names import object_kind, relation
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.schema import changes
+from argosy.sql.parser.schema.namespaces import AlterSchema, CreateSchema, DropSchema, SetSchema
 from argosy.sql.parser.statement import Statement, Tagged
 
 
 def create_schema(_: Translator, node: Node) -> Tagged:
-    """Translate CREATE SCHEMA."""
-    if node.get("schemaname") != PUBLIC:
-        raise unsupported("CREATE SCHEMA", hint="there is one schema, public; give the tables' names a prefix")
+    """Translate CREATE SCHEMA. A schema has no owner, so AUTHORIZATION can only supply its name."""
     if "schemaElts" in node:
-        raise unsupported("a statement inside CREATE SCHEMA")
-    if node.get("if_not_exists"):
-        return changes.NoChange('schema "public" already exists, skipping'), "CREATE SCHEMA"
-    return changes.EmptySchema("create"), "CREATE SCHEMA"
+        raise unsupported("a statement inside CREATE SCHEMA", hint="create the schema first, and then its objects")
+    name = node.get("schemaname") or node["authrole"].get("rolename", "")
+    return CreateSchema(name, node.get("if_not_exists", False)), "CREATE SCHEMA"
 
 
 def drop_schema(node: Node) -> Statement:
-    """Translate DROP SCHEMA. Raises 3F000 or 42501."""
-    names = strings(node["objects"])
-    for name in names:
-        if name in SCHEMAS or not node.get("missing_ok"):
-            _require_public(name)
-    if PUBLIC not in names:
-        return changes.NoChange(f'schema "{names[0]}" does not exist, skipping')
-    return changes.EmptySchema("cascade" if node["behavior"] == "DROP_CASCADE" else "restrict")
+    """Translate DROP SCHEMA."""
+    return DropSchema(strings(node["objects"]), node.get("missing_ok", False), node["behavior"] == "DROP_CASCADE")
+
+
+def rename_schema(node: Node) -> Statement:
+    """Translate ALTER SCHEMA ... RENAME."""
+    if node["subname"] == PUBLIC:
+        raise unsupported("renaming the schema public", hint="move its objects with ALTER … SET SCHEMA")
+    return AlterSchema((node["subname"],), node["newname"])
 
 
 def alter_schema_owner(node: Node) -> Statement:
-    """Translate ALTER SCHEMA ... OWNER TO."""
-    _require_public(*strings([node["object"]]))
-    return changes.NoChange("a schema has no owner, skipping")
+    """Translate ALTER SCHEMA ... OWNER TO, which has no effect."""
+    return AlterSchema(strings([node["object"]]))
+
+
+def set_schema(translator: Translator, node: Node) -> Tagged:
+    """Translate ALTER ... SET SCHEMA."""
+    kind = object_kind(node["objectType"])
+    tag = f"ALTER {kind.upper()}"
+    if kind in ("type", "domain"):
+        kind, name = "type", type_name(translator, node["object"])
+    elif kind in ("table", "view", "sequence"):
+        name = relation(translator, node["relation"]).written
+    else:
+        raise unsupported(f"{tag} … SET SCHEMA")
+    return SetSchema(kind, name, node["newschema"], node.get("missing_ok", False)), tag
 
 
 def comment_on_schema(node: Node) -> Statement:
     """Translate COMMENT ON SCHEMA. Dumps set the comment that `public` has anyway, or remove it."""
-    _require_public(*strings([node["object"]]))
-    if node.get("comment", "") not in ("", PUBLIC_COMMENT):
-        raise unsupported("COMMENT ON SCHEMA")
+    names, comment = strings([node["object"]]), node.get("comment", "")
+    if names != (PUBLIC,):
+        return AlterSchema(names, comment=comment)
+    if comment not in ("", PUBLIC_COMMENT):
+        raise unsupported("COMMENT ON SCHEMA public")
     return changes.NoChange("the comment of the schema is fixed, skipping")
 
 
 def grant(_: Translator, node: Node) -> Tagged:
-    """Translate GRANT ... ON SCHEMA public. The schema never limits a user, so there is nothing to allow."""
+    """Translate GRANT ... ON SCHEMA. A schema never limits a user, so there is nothing to allow."""
     if not node.get("is_grant") or node["objtype"] != "OBJECT_SCHEMA":
         hint = "manage rights with argosy auth; leave them out of a dump with pg_dump --no-privileges"
         raise unsupported("GRANT" if node.get("is_grant") else "REVOKE", 0, hint)
-    for name in strings(node["objects"]):
-        _require_public(name)
-    return changes.NoChange("a schema has no privileges, skipping"), "GRANT"
-
-
-def _require_public(name: str) -> None:
-    if name not in SCHEMAS:
-        raise SqlError("3F000", f'schema "{name}" does not exist')
-    if name != PUBLIC:
-        raise SqlError("42501", f"permission denied for schema {name}")
+    return AlterSchema(strings(node["objects"])), "GRANT"

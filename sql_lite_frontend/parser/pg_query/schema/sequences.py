@@ -3,6 +3,7 @@
 from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.parser import ast
@@ -54,12 +55,12 @@ def _option(translator: Translator, name: str, argument: Tree, location: int) ->
                 raise SqlError("22023", "sequence type must be smallint, integer, or bigint", location)
             return "declared", kind.declared
         case "sequence_name":
-            return "name", dotted_relation(translator, strings(argument["List"]["items"])).name
+            return "name", bare_name(dotted_relation(translator, strings(argument["List"]["items"])).name)
         case "owned_by":
             *table, column = strings(argument["List"]["items"])
             if not table and column == "none":
                 return "owner", None
-            return "owner", ast.Column(dotted_relation(translator, table).name, column, location)
+            return "owner", ast.Column(dotted_relation(translator, table).written, column, location)
     raise unsupported(f"the sequence option {name}", location)
 
 

@@ -85,6 +85,7 @@ def _alter_owner(translator: Translator, node: Node) -> Tagged:
 # Maps the parser's name for a statement to the function that returns its AST and its command tag.
 SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], Tagged]] = {
     "AlterEnumStmt": enums_and_extensions.alter_enum,
+    "AlterObjectSchemaStmt": schemas.set_schema,
     "AlterOwnerStmt": _alter_owner,
     "AlterSeqStmt": alter_sequence,
     "AlterTableStmt": alter_table,

@@ -25,6 +25,12 @@ SERIAL_TYPES = {
 }
 ACTIONS = {"a": "no action", "r": "restrict", "c": "cascade", "n": "set null", "d": "set default"}
 IDENTITY_KINDS = {"a": "always", "d": "by default"}
+ON_COMMIT = {
+    "ONCOMMIT_NOOP": "",
+    "ONCOMMIT_DROP": "drop",
+    "ONCOMMIT_DELETE_ROWS": "delete rows",
+    "ONCOMMIT_PRESERVE_ROWS": "preserve rows",
+}
 REFUSED_CLAUSES = {
     "partbound": "PARTITION OF",
     "partspec": "PARTITION BY",
@@ -49,7 +55,7 @@ def create_table(translator: Translator, node: Node) -> Tagged:
     for field, feature in REFUSED_CLAUSES.items():
         if field in node:
             raise unsupported(feature, table.location)
-    _check_storage(node, node["oncommit"], table.location)
+    _check_storage(node, table.location)
     if "tableElts" not in node:
         raise unsupported("a table without columns", table.location)
     elements, likes = TableElements(translator), []
@@ -62,7 +68,9 @@ def create_table(translator: Translator, node: Node) -> Tagged:
             likes.append(changes.Like(relation(translator, like["relation"]), len(elements.columns), options))
     if not elements.columns and not likes:
         raise unsupported("a table without columns", table.location)
-    definition = replace(elements.definition(table), if_not_exists=node.get("if_not_exists", False))
+    definition = replace(
+        elements.definition(table), if_not_exists="if_not_exists" in node, on_commit=ON_COMMIT[node["oncommit"]]
+    )
     return changes.CreateTableLike(definition, tuple(likes)) if likes else definition, "CREATE TABLE"
 
 
@@ -80,16 +88,15 @@ def create_table_as(translator: Translator, node: Node) -> Tagged:
         raise unsupported("CREATE MATERIALIZED VIEW", table.location, "use CREATE TABLE … AS or CREATE VIEW")
     if "SelectStmt" not in node["query"]:
         raise unsupported("CREATE TABLE … AS EXECUTE", table.location)
-    _check_storage(into, into["onCommit"], table.location)
+    _check_storage(into, table.location)
     names, query = columns(into.get("colNames", []), table.location), translator.query(node["query"])
-    statement = changes.CreateTableAs(table, names, query, node.get("if_not_exists", False), "skipData" not in into)
+    flags = node.get("if_not_exists", False), "skipData" not in into
+    statement = changes.CreateTableAs(table, names, query, *flags, ON_COMMIT[into["onCommit"]])
     return statement, "CREATE TABLE AS"
 
 
-def _check_storage(node: Node, on_commit: str, location: int) -> None:
+def _check_storage(node: Node, location: int) -> None:
     """Accept the options for the physical layout, such as fillfactor and TABLESPACE, which have no effect."""
-    if on_commit != "ONCOMMIT_NOOP":
-        raise SqlError("42P16", "ON COMMIT can only be used on temporary tables", location)
     if node.get("accessMethod", "heap") != "heap":
         raise SqlError("42704", f'access method "{node["accessMethod"]}" does not exist', location)
 

@@ -1,0 +1,116 @@
+"""Schemas, the search path and temporary objects."""
+
+from pathlib import Path
+
+import pytest
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.postgres.session import PostgresSession
+from argosy.sql.postgres.temporary import remove_abandoned
+
+SECTIONS = Path(__file__).with_name("schemas.txt").read_text().split("\n== ")[1:]
+TEMPORARY = "SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'pg_temp%'"
+
+
+@pytest.fixture(autouse=True)
+def without_schemas(pg):
+    yield
+    pg.connect()("DROP SCHEMA IF EXISTS a, b, argosy, public CASCADE")
+
+
+def sweep(pg):
+    pg.wait(remove_abandoned(lambda database_id: PostgresEngine(pg.engine.database.router, database_id)))
+
+
+@pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
+def test_statements_give_the_results_of_postgres(pg, section):
+    pg.check_script(section)
+
+
+def test_sessions_with_different_paths_share_no_plan(pg):
+    clients = {name: pg.connect(options=f"-c search_path={name}") for name in ("a", "b")}
+    clients["argosy"], clients["public"] = pg, pg.connect()
+    clients["public"].session = PostgresSession(pg.engine, "guest", "argosy", 2, {})
+    for name in clients:
+        pg(f"CREATE SCHEMA IF NOT EXISTS {name}; CREATE TABLE {name}.t (id int PRIMARY KEY, s text)")
+    for key in range(4):
+        for name, client in clients.items():
+            client(f"INSERT INTO t VALUES ({key}, '{name}')")
+            assert client(f"SELECT s FROM t WHERE id = {key}") == [(name,)]
+            assert client("SELECT s FROM t WHERE id = $1", key) == [(name,)]
+
+
+def test_copy_follows_the_path(pg):
+    pg("CREATE SCHEMA a; CREATE TABLE t (s text); SET search_path = a, public")
+    pg("CREATE TABLE t (id int PRIMARY KEY, parent int REFERENCES t)")
+    pg.answers("COPY t FROM STDIN", [b"1\t2\n2\t\\N\n"])
+    assert pg.answer("COPY a.t TO STDOUT").data == pg.answer("COPY t TO STDOUT").data == b"1\t2\n2\t\\N\n"
+
+
+def test_errors_name_the_schema(pg):
+    pg("CREATE SCHEMA a; CREATE TABLE a.t (id int PRIMARY KEY); INSERT INTO a.t VALUES (1); SET search_path = a")
+    fields = pg.error("INSERT INTO t VALUES (1)").fields
+    assert (fields["schema"], fields["table"], fields["constraint"]) == ("a", "t", "t_pkey")
+    assert pg.error("SELECT * FROM u").message == 'relation "u" does not exist'
+    assert pg.error("SELECT * FROM b.u").message == 'relation "b.u" does not exist'
+    assert "a.t" in str(pg("EXPLAIN SELECT * FROM t"))
+
+
+def test_the_other_dialect_names_schemas(pg, run):
+    run("CREATE SCHEMA a")
+    run("CREATE TABLE a.t (id INTEGER PRIMARY KEY, s TEXT)")
+    run("INSERT INTO a.t (s) VALUES ('x')")
+    pg("CREATE TEMP TABLE hidden (id int)")
+    assert run("SELECT t.s FROM a.t") == pg("SELECT s FROM a.t") == [("x",)]
+    assert run("SHOW TABLES") == [("a.t",)]
+    with pytest.raises(SqlError, match="temporary tables of other sessions"):
+        run(f"SELECT * FROM {pg.value('SELECT pg_my_temp_schema()::regnamespace::text')}.hidden")
+
+
+def test_temporary_objects_are_private_and_end_with_their_session(pg):
+    other = pg.connect()
+    other("CREATE TEMP TABLE t (id serial); CREATE TEMP VIEW v AS SELECT * FROM t; INSERT INTO t DEFAULT VALUES")
+    schema = other.value("SELECT pg_my_temp_schema()::regnamespace::text")
+    assert other(f"SELECT * FROM {schema}.v") == [(1,)]
+    assert pg.error("SELECT * FROM t").state == "42P01"
+    for text in (
+        "SELECT * FROM {}.v",
+        "INSERT INTO {}.t VALUES (1)",
+        "DELETE FROM {}.t",
+        "COPY {}.t FROM STDIN",
+        "DROP TABLE {}.t",
+        "SELECT nextval('{}.t_id_seq')",
+        "CREATE VIEW w AS SELECT * FROM {}.t",
+    ):
+        assert pg.error(text.format(schema)).state == "0A000", text
+    assert pg.error(f"CREATE TABLE {schema}.u (id int)").state == "42P16"
+    assert pg.error(f"DROP SCHEMA {schema} CASCADE").state == "42501"
+    assert pg("SELECT * FROM information_schema.columns WHERE table_name = 't'") == []
+    sweep(pg)
+    assert pg.value(TEMPORARY) == 1
+    other.wait(other.session.close())
+    assert pg.value(TEMPORARY) == pg.value("SELECT count(*) FROM pg_class WHERE relpersistence = 't'") == 0
+
+
+def test_a_session_that_has_lost_its_lease_loses_its_schema_and_ends(pg):
+    pg("CREATE TABLE t AS SELECT 1 AS id")
+    other = pg.connect()
+    other("CREATE TEMP TABLE t (id int)")
+    pg.wait(other.session._state.temporary._lock.entry.remove())
+    sweep(pg)
+    assert pg.value(TEMPORARY) == 0
+    assert other.error("DELETE FROM t").state == "57P01"
+    assert pg("SELECT * FROM t") == [(1,)]
+
+
+def test_definitions_in_the_other_dialect_recreate_a_table(pg, run):
+    pg("CREATE SCHEMA a; SET search_path = a; CREATE TYPE hue AS ENUM ('red')")
+    pg("CREATE TABLE t (id serial PRIMARY KEY, h hue DEFAULT 'red', n int GENERATED ALWAYS AS IDENTITY)")
+    pg("CREATE INDEX i ON t (h); COMMENT ON INDEX i IS 'by hue'")
+    definition = run("SHOW CREATE TABLE a.t")
+    pg("DROP TABLE t")
+    for _, statement in definition:
+        run(statement)
+    assert run("SHOW CREATE TABLE a.t") == definition
+    assert pg("INSERT INTO t DEFAULT VALUES RETURNING *") == [(1, "red", 1)]

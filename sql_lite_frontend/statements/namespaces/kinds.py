@@ -54,7 +54,9 @@ class Kind(NamedTuple):
 
 def _drop_relation(kind: str, context: SchemaContext, name: str) -> Coro[None]:
     if (yield from context.schema.kind_of(context.transaction, name)):  # A view may have gone with another one.
-        statement = changes.Drop(kind, (ast.TableName(name, name),), cascade=True)
+        # All tables go at once, so that none loses a column that has the row type of another.
+        names = (yield from _TABLES.names(context, schema_of(name))) if kind == "table" else [name]
+        statement = changes.Drop(kind, tuple(ast.TableName(each, each) for each in names), cascade=True)
         yield from release_row_types(context, statement)
         yield from drop(context, statement)
 
@@ -62,6 +64,10 @@ def _drop_relation(kind: str, context: SchemaContext, name: str) -> Coro[None]:
 def _move_table(context: SchemaContext, old: str, new: str) -> Coro[None]:
     return keeping_row_type(context, old, move_table(context, old, new))
 
+
+_TABLES = Kind(
+    "table", TABLES_PREFIX, lambda each: decode_table(each).name, partial(_drop_relation, "table"), _move_table
+)
 
 # A schema is emptied in this order.
 KINDS = (
@@ -72,7 +78,7 @@ KINDS = (
         partial(_drop_relation, "view"),
         move_view,
     ),
-    Kind("table", TABLES_PREFIX, lambda each: decode_table(each).name, partial(_drop_relation, "table"), _move_table),
+    _TABLES,
     Kind(
         "sequence",
         SEQUENCES_PREFIX,

@@ -6,7 +6,7 @@ from pathlib import Path
 import argosy
 from argosy import dbapi
 from tests.argosy.backup.test_expiring_keys import ttls_in_hours
-from tests.compat import dataset8, dataset9, dataset10
+from tests.compat import dataset8, dataset9, dataset10, dataset11
 
 FIXTURE = Path(__file__).with_name("backup1")
 PASSPHRASE = "the passphrase of backup3"
@@ -45,6 +45,7 @@ def test_etcd_keys_postgres_objects_and_long_keys_survive_a_restore(tmp_path):
         dataset8.write(db)
         dataset9.write(db)
         dataset10.write(db)
+        dataset11.write(db)
         db.backup(tmp_path / "backup", throttle=False)
     argosy.restore(tmp_path / "backup", tmp_path / "restored")
     with argosy.open(tmp_path / "restored") as db:
@@ -52,3 +53,4 @@ def test_etcd_keys_postgres_objects_and_long_keys_survive_a_restore(tmp_path):
         dataset8.verify(db, lease.id)
         dataset9.verify_and_remove_keys(db)
         dataset10.verify(db)
+        dataset11.verify(db)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.backup_methods import AsyncBackupMethods
 from argosy.api.cluster_methods import AsyncClusterMethods
+from argosy.api.joining import SqlConnection, join_async
 from argosy.api.mapping.asynchronous import AsyncObjectMapping
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.values import CodecChoice
@@ -305,6 +306,13 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
             await self._runner.run(attempt.commit(find_conflict=True))
         finally:
             self._end(attempt)
+
+    async def join(self, connection: SqlConnection) -> AsyncTransaction:
+        """Return the transaction of an async SQL connection or SQLAlchemy session, for keys, mappings and guards.
+
+        It begins if none is open, and the connection commits it or rolls it back. Savepoints cover these calls too.
+        """
+        return await join_async(self._core, connection)
 
     def _end(self, attempt: KvTransaction) -> None:
         attempt.rollback()

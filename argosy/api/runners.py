@@ -23,6 +23,10 @@ class Runner(Protocol):
 class AsyncRunner(Protocol):
     """An executor that runs coroutines to completion while the calling task waits."""
 
+    def try_read(self, instruction: Send) -> Any:
+        """Return the reply to a query if it can be answered locally without waiting, otherwise None."""
+        ...
+
     async def run(self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. Cancelling the calling task closes the coroutine."""
         ...

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.backup_methods import BackupMethods
 from argosy.api.cluster_methods import ClusterMethods
+from argosy.api.joining import SqlConnection, join
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.sync import ObjectMapping
 from argosy.api.mapping.values import CodecChoice
@@ -350,6 +351,13 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
             self._runner.run(attempt.commit(find_conflict=True))
         finally:
             self._end(attempt)
+
+    def join(self, connection: SqlConnection) -> Transaction:
+        """Return the transaction of a SQL connection or a SQLAlchemy session, for keys, mappings and guards.
+
+        It begins if none is open, and the connection commits it or rolls it back. Savepoints cover these calls too.
+        """
+        return join(self._core, connection)
 
     def _end(self, attempt: KvTransaction) -> None:
         attempt.rollback()

@@ -12,6 +12,7 @@
 
     dbapi.connect("10.0.0.1:4480,10.0.0.2:4480", tls_dir="tls")       # a client of a cluster
 
+`connect_async` gives a connection for asyncio and trio, with the same methods.
 `docs/sql.md` describes the SQL dialect and its types.
 
 Transactions
@@ -51,7 +52,6 @@ open transaction and its unread rows stay with the parent, and raise `InternalEr
 
 Limitations
 -----------
-- There is no async variant, because PEP 249 defines none.
 - The optional `callproc` and `nextset` are not provided. Neither are sqlite3's `executescript`, row factories and
   adapters.
 - pandas timestamps lose their nanoseconds.
@@ -59,6 +59,8 @@ Limitations
 
 Modules
 -------
+- `aio/`: `AsyncConnection` and `AsyncCursor`.
+- `base`: the parts that the sync and the async classes share.
 - `arrays`: the conversion of arrays to lists.
 - `connection`: `Connection` and `Cursor`.
 - `directories`: the data directories that connections have open.
@@ -75,8 +77,11 @@ from os import PathLike
 from weakref import WeakValueDictionary
 
 import argosy
+from argosy.api.asynchronous import AsyncDatabase
 from argosy.api.sync import Database
 from argosy.dbapi import directories
+from argosy.dbapi.aio import databases
+from argosy.dbapi.aio.connection import AsyncConnection, AsyncCursor, PendingConnection
 from argosy.dbapi.connection import Connection, Cursor
 from argosy.dbapi.errors import (
     Aborted,
@@ -110,10 +115,11 @@ from argosy.dbapi.type_objects import (
 )
 from argosy.node.base.clock import Clock
 from argosy.node.base.errors import ArgosyError
-from argosy.ranges.routing.router import Router
 from argosy.runtime.entry import MEMORY_PATH, ReadMode, check_timeout, is_address, is_nearest
 from argosy.runtime.sql_workspace import system_workspace
 from argosy.sql.session.session import SqlEngine
+from argosy.sql.session.sources import simulated_sources
+from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 
 __all__ = [
@@ -123,6 +129,8 @@ __all__ = [
     "ROWID",
     "STRING",
     "Aborted",
+    "AsyncConnection",
+    "AsyncCursor",
     "Binary",
     "Connection",
     "Cursor",
@@ -146,6 +154,7 @@ __all__ = [
     "Warning",
     "apilevel",
     "connect",
+    "connect_async",
     "paramstyle",
     "threadsafety",
 ]
@@ -185,7 +194,7 @@ def connect(
     """
     nearest = is_nearest(reads)
     seconds = OPERATION_TIMEOUT_SECONDS if timeout is None else check_timeout(timeout)
-    _check_options(dsn, tls_dir, shared)
+    _check_options(dsn, tls_dir, shared, Database)
     with ExitStack() as stack:
         try:
             if isinstance(dsn, Database):
@@ -197,28 +206,74 @@ def connect(
             raise translate_connect_error(error) from error
 
 
-def _new_engine(nearest: bool, timeout: float, router: Router) -> SqlEngine:
-    engine = SqlEngine(router, nearest, Clock().now)
+def connect_async(
+    dsn: str | PathLike[str] | Sequence[str] | AsyncDatabase,
+    *,
+    autocommit: bool = False,
+    tls_dir: str | PathLike[str] | None = None,
+    reads: ReadMode = "leader",
+    shared: bool = False,
+    timeout: float | None = None,
+) -> PendingConnection:
+    """Open a connection for asyncio or trio. The arguments are those of `connect`, with an `AsyncDatabase`.
+
+    Await the result and call the connection's `close` when done, or write `async with connect_async(...) as
+    connection:`, which commits or rolls back, and then closes it.
+    """
+    nearest = is_nearest(reads)
+    seconds = OPERATION_TIMEOUT_SECONDS if timeout is None else check_timeout(timeout)
+    _check_options(dsn, tls_dir, shared, AsyncDatabase)
+
+    async def open_connection() -> AsyncConnection:
+        if isinstance(dsn, AsyncDatabase):
+            return _async_connection(dsn, None, nearest, dsn._core.timeout if timeout is None else seconds, autocommit)
+        if not isinstance(dsn, str | PathLike) or is_address(dsn):
+            owner = databases.SharedDatabase()
+            open_database = partial(argosy.connect, _seeds(dsn), tls_dir=tls_dir, timeout=seconds)
+        else:
+            owner = databases.SharedDatabase() if dsn in (MEMORY_PATH, "") else databases.directory(dsn)
+            open_database = partial(argosy.open, dsn, shared=shared, timeout=seconds)
+        try:
+            database = await owner.join(open_database, shared)
+        except (ArgosyError, OSError) as error:
+            raise translate_connect_error(error) from error
+        return _async_connection(database, owner, nearest, seconds, autocommit)
+
+    return PendingConnection(open_connection())
+
+
+def _async_connection(
+    database: AsyncDatabase, owner: databases.SharedDatabase | None, nearest: bool, timeout: float, autocommit: bool
+) -> AsyncConnection:
+    engine = _shared_engine(nearest, timeout, database._core)
+    if database._core.context.is_simulated:
+        engine.sources = simulated_sources(database._core.router)
+    return AsyncConnection(database, engine, owner, autocommit)
+
+
+def _new_engine(nearest: bool, timeout: float, core: KvDatabase) -> SqlEngine:
+    engine = SqlEngine(core.router, nearest, core.context.clock if core.context.is_simulated else Clock().now)
     engine.database.timeout = timeout
+    engine.database.context = core.context  # The key-value calls in its transactions use the client's leases.
     engine.workspace = system_workspace()
     return engine
 
 
-def _shared_engine(nearest: bool, timeout: float, router: Router) -> SqlEngine:
+def _shared_engine(nearest: bool, timeout: float, core: KvDatabase) -> SqlEngine:
     """Return the engine of another connection with the same router and options, or else a new one.
 
     An engine caches statements and plans. Without them, a connection for one request takes ten times as long.
     """
-    key = id(router), nearest, timeout
-    return _engines.get(key) or _engines.setdefault(key, _new_engine(nearest, timeout, router))
+    key = id(core.router), nearest, timeout
+    return _engines.get(key) or _engines.setdefault(key, _new_engine(nearest, timeout, core))
 
 
-def _check_options(dsn: object, tls_dir: str | PathLike[str] | None, shared: bool) -> None:
+def _check_options(dsn: object, tls_dir: str | PathLike[str] | None, shared: bool, kind: type) -> None:
     """Raise an error for a `dsn` of the wrong type, or for an option that does not apply to it."""
-    if not isinstance(dsn, str | PathLike | Sequence | Database) or isinstance(dsn, bytes):
+    if not isinstance(dsn, (str, PathLike, Sequence, kind)) or isinstance(dsn, bytes):
         raise TypeError(
-            f"dsn must be a directory path, addresses or an argosy.Database, not {type(dsn).__name__}; to use SQL "
-            "beside the async API, pass the directory and shared=True to both"
+            f"dsn must be a directory path, addresses or an argosy.{kind.__name__}, not {type(dsn).__name__}; "
+            "dbapi.connect takes a database from `with`, and dbapi.connect_async one from `async with`"
         )
     is_local = isinstance(dsn, str | PathLike) and not is_address(dsn)
     if tls_dir is not None and is_local:
@@ -238,10 +293,13 @@ def _open_database(
 ) -> Database:
     """Return the database that `dsn` names. It stays open until `stack` is closed."""
     if not isinstance(dsn, str | PathLike) or is_address(dsn):
-        addresses = dsn if isinstance(dsn, Sequence) and not isinstance(dsn, str) else [dsn]
-        seeds = [str(each).removeprefix(URL_PREFIX) for each in addresses]
-        return stack.enter_context(argosy.connect(seeds, tls_dir=tls_dir, timeout=timeout))
+        return stack.enter_context(argosy.connect(_seeds(dsn), tls_dir=tls_dir, timeout=timeout))
     open_database = partial(argosy.open, dsn, shared=shared, timeout=timeout)
     if dsn in (MEMORY_PATH, ""):  # The empty path is an error, although its real path is the current directory.
         return stack.enter_context(open_database())
     return directories.acquire(dsn, shared, open_database, stack)
+
+
+def _seeds(dsn: str | PathLike[str] | Sequence[str]) -> list[str]:
+    addresses = dsn if isinstance(dsn, Sequence) and not isinstance(dsn, str) else [dsn]
+    return [str(each).removeprefix(URL_PREFIX) for each in addresses]

@@ -5,38 +5,35 @@ These classes add implicit transactions, lazy row fetching and locking to a SQL 
 """
 
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from inspect import GEN_CREATED, getgeneratorstate
 from itertools import islice
-from operator import length_hint
 from types import TracebackType
 from typing import Any, TypeVar
 
-from argosy.api.sync import Database
+from argosy.api.runners import Runner
+from argosy.api.sync import Database, Transaction
 from argosy.dbapi import errors, reservations
-from argosy.dbapi.arrays import with_lists
-from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
+from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, python_rows
+from argosy.dbapi.errors import InternalError, translate_error
 from argosy.dbapi.lock import CallLock, NestedCall
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import ArgosyError, NodeError
-from argosy.ranges.routing.router import Router
+from argosy.ranges.base.keys import USER_SPACE
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import TypesWithArrays
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
+from argosy.sql.session.joining import run_joined
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine
-from argosy.sql.statements.settings import concerns_connection
+from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
-Row = tuple[Any, ...]
-Description = tuple[str, str, None, None, None, None, bool]
-NO_ROWS: Iterator[Row] = iter(())
 
 
-class Connection:
+class Connection(ConnectionBase):
     """A connection with its own SQL session. Any thread may use it; concurrent calls run one after the other.
 
     Without autocommit, a statement begins a transaction if none is open, and `commit` or `rollback` ends it. That
@@ -48,24 +45,12 @@ class Connection:
     RuntimeError there.
     """
 
-    Warning = errors.Warning
-    Error = errors.Error
-    InterfaceError = errors.InterfaceError
-    DatabaseError = errors.DatabaseError
-    DataError = errors.DataError
-    OperationalError = errors.OperationalError
-    IntegrityError = errors.IntegrityError
-    InternalError = errors.InternalError
-    ProgrammingError = errors.ProgrammingError
-    NotSupportedError = errors.NotSupportedError
-    Aborted = errors.Aborted
-    OutcomeUnknown = errors.OutcomeUnknown
-    Unavailable = errors.Unavailable
+    _runner: Runner
 
     def __init__(
         self,
         database: Database,
-        make_engine: Callable[[Router], SqlEngine],
+        make_engine: Callable[[KvDatabase], SqlEngine],
         leave: Callable[[], object],
         autocommit: bool,
     ) -> None:
@@ -75,10 +60,13 @@ class Connection:
         self._lock = CallLock()  # It guards the session, and the results of all cursors.
         self._forks = 0  # The value of `_lock.forks` when the session was started.
         self._inherited: KvTransaction | None = None  # The stand-in for a transaction that was open at a fork.
-        self._rollback_pending = False
         self._autocommit = autocommit
-        self._closed = False
         self._finalizer = weakref.finalize(self, reservations.register(self._engine, database, self._lock, leave))
+
+    @property
+    def database(self) -> Database:
+        """The database of this connection, for its queues, locks, mappings and watches."""
+        return self._database
 
     @property
     def autocommit(self) -> bool:
@@ -88,11 +76,6 @@ class Connection:
     @autocommit.setter
     def autocommit(self, enabled: bool) -> None:
         self._lock.call(self._set_autocommit, enabled)
-
-    @property
-    def in_transaction(self) -> bool:
-        """Whether a transaction is open."""
-        return self.session.transaction is not None and not self._rollback_pending
 
     def cursor(self) -> "Cursor":
         """Return a new cursor. Raises `InterfaceError` if the connection is closed."""
@@ -138,6 +121,12 @@ class Connection:
         else:
             self.rollback()
 
+    def _join(self, wrap: ErrorWrapper | None = None) -> Transaction:
+        """Return the key-value view of the open transaction, for `argosy/api/joining.py`."""
+        self._lock.call(self._prepare)
+        transaction = self._lock.call(self._joined_transaction)
+        return Transaction(transaction.in_keyspace(USER_SPACE), _JoinedRunner(self, transaction, wrap))
+
     def _rollback_when_possible(self) -> None:
         """Roll back now, or before the next call if this is a signal handler or finalizer that cannot wait."""
         try:
@@ -148,13 +137,6 @@ class Connection:
         if self.session.has_unwanted_locks:
             with suppress(NestedCall, NodeError):
                 self._lock.call(self._runner.run, self.session.release_locks())
-
-    def require_open(self, cursor_closed: bool = False) -> None:
-        """Raise `InterfaceError` if the connection or cursor is closed."""
-        if cursor_closed:
-            raise InterfaceError("the cursor is closed", "24000")
-        if self._closed:
-            raise InterfaceError("the connection is closed", "08003")
 
     # -- Internal methods, which require the lock --------------------------------------------------------------------
 
@@ -168,7 +150,7 @@ class Connection:
             self._restart_after_fork()
 
     def _start_session(self) -> None:
-        self._engine = self._make_engine(self._database.router)
+        self._engine = self._make_engine(self._database._core)
         self._runner = self._database.runner
         self.session = self._engine.session()
         weakref.finalize(self, self.session.rollback)  # Otherwise a forgotten transaction renews its locks forever.
@@ -208,45 +190,23 @@ class Connection:
 
         Without autocommit, this first begins a transaction if none is open.
         """
-        try:
-            coroutine = execute(operation, parameters)
-            if self.session.transaction is None:
-                if not self._autocommit:
-                    self._begin(operation)
-            elif self.session.transaction is self._inherited:
-                self._reject_inherited(operation)
-        except SqlError as error:
-            raise translate_error(error) from error
-        return self._run(coroutine)
-
-    def execute_nowait(self, operation: str, parameters: Parameters) -> Result | None:
-        """Return a statement's result if it needs neither waiting nor a new transaction, otherwise None."""
-        if not self._autocommit:
-            return None
-        try:
-            return self.session.execute_nowait(operation, parameters, self._runner.try_read)
-        except SqlError as error:
-            raise translate_error(error) from error
+        return self._run(self._statement(execute, operation, parameters))
 
     # Aliases kept for backward compatibility.
     carry_out = run_statement
-    known = execute_nowait
+    known = ConnectionBase.execute_nowait
 
     def fetch(self, result: Result) -> list[Row]:
         """Return the next batch of rows of a result, or an empty list at its end."""
         while not result.exhausted:
             if rows := self._run(result.next()):
-                return with_lists(rows) if type(result.column_types) is TypesWithArrays else rows
+                return python_rows(rows, result)
         return []
 
-    def _begin(self, operation: str) -> None:
-        """Begin a transaction, unless the statement is itself BEGIN, COMMIT or ROLLBACK, or concerns the connection."""
-        statement = self._engine.parse(operation).statement
-        if not isinstance(statement, ast.TransactionStmt) and not concerns_connection(statement):
-            self.session.begin()
-
-    def _reject_inherited(self, operation: str) -> None:
+    def _continue(self, operation: str) -> None:
         """Reject every statement but ROLLBACK in a transaction of the parent process. COMMIT also ends it."""
+        if self.session.transaction is not self._inherited:
+            return
         statement = self._engine.parse(operation).statement
         action = statement.action if isinstance(statement, ast.TransactionStmt) else None
         if action == "commit":
@@ -263,6 +223,8 @@ class Connection:
             return self._runner.run(coroutine)
         except (SqlError, NodeError) as error:
             raise translate_error(error) from error
+        except ArgosyError:  # This is an error of a key-value call or a guard, which has left the session in order.
+            raise
         except BaseException as error:  # An interrupt may have stopped the coroutine at any point.
             # A reentrant call is rejected with RuntimeError before its coroutine starts, and leaves the session intact.
             if not isinstance(error, RuntimeError) or getgeneratorstate(coroutine) != GEN_CREATED:
@@ -270,7 +232,30 @@ class Connection:
             raise
 
 
-class Cursor:
+class _JoinedRunner:
+    """The runner of the key-value calls in one transaction of a connection."""
+
+    def __init__(self, connection: Connection, transaction: KvTransaction, wrap: ErrorWrapper | None) -> None:
+        self._connection, self._transaction, self._wrap = connection, transaction, wrap
+
+    def try_read(self, _: Send) -> Any:
+        return None
+
+    def run(self, coroutine: Coro[T]) -> T:
+        try:
+            return self._connection._lock.call(self._run, coroutine)
+        except errors.Error as error:
+            if self._wrap is None:
+                raise
+            raise self._wrap(error) from error
+
+    def _run(self, coroutine: Coro[T]) -> T:
+        connection = self._connection
+        connection._prepare()
+        return connection._run(run_joined(connection.session, self._transaction, coroutine))
+
+
+class Cursor(CursorBase):
     """A cursor, which executes statements and returns their rows.
 
     Rows are fetched in batches as they are read, and at most one batch is held in memory. They are valid until their
@@ -280,29 +265,12 @@ class Cursor:
     Any thread may use a cursor. If several threads fetch from it at once, each row goes to one of them.
     """
 
-    arraysize = 1
-    rowcount = -1
-    lastrowid: int | None = None  # the integer key of the last row that `execute` inserted
-    _closed = False
-    _result: Result | None = None
-    _rows = NO_ROWS
-    _transaction: KvTransaction | None = None
+    connection: Connection
     _forks = 0  # The connection's fork count when the statement ran.
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
         self._lock = connection._lock
-
-    @property
-    def description(self) -> tuple[Description, ...] | None:
-        """The result columns as (name, type_code, None, None, None, None, null_ok), or None without a result set."""
-        result = self._result
-        if result is None or not result.columns:
-            return None
-        return tuple(
-            (name, kind.type.value, None, None, None, None, kind.nullable)
-            for name, kind in zip(result.columns, result.column_types, strict=True)
-        )
 
     def execute(self, operation: str, parameters: Parameters = ()) -> "Cursor":
         """Execute a statement and return the cursor. `parameters` is a sequence for `?` or a mapping for `:name`."""
@@ -332,15 +300,7 @@ class Cursor:
 
     def fetchmany(self, size: int | None = None) -> list[Row]:
         """Return up to `size` more rows. The default is `arraysize`."""
-        count = self.arraysize if size is None else size
-        if count < 0:
-            self._require_result_set()
-            raise ProgrammingError(
-                f"the fetch size must not be negative, got {count}",
-                "22023",
-                hint="use fetchall() to get all remaining rows",
-            )
-        return self._lock.call(self._fetch, count)
+        return self._lock.call(self._fetch, self._fetch_size(size))
 
     def fetchall(self) -> list[Row]:
         """Return all remaining rows."""
@@ -371,31 +331,8 @@ class Cursor:
     ) -> None:
         self.close()
 
-    def setinputsizes(self, _: Sequence[Any]) -> None:
-        """Do nothing. Parameters need no preallocated memory."""
-
-    def setoutputsize(self, _: int, __: int | None = None) -> None:
-        """Do nothing. Values are always fetched in full."""
-
-    def _require_result_set(self) -> Result:
-        """Return the result set of the last statement. Raises an error if there is none, or if it cannot be read."""
-        connection, result, transaction = self.connection, self._result, self._transaction
-        if self._closed or connection._closed:
-            connection.require_open(self._closed)
-        if result is None or not result.columns:
-            raise ProgrammingError(
-                "no rows to fetch: this cursor has not executed a statement that returns rows", "24000"
-            )
-        # A statement with RETURNING has a row count, and its rows outlive the transaction.
-        ended = transaction is not None and (transaction.finished or connection._rollback_pending) and result.count < 0
-        forked = self._forks != self._lock.forks
-        if (ended or forked) and (length_hint(self._rows) or not result.exhausted):
-            if forked:
-                message = "cannot fetch rows of a statement that ran before this process was forked"
-                raise InternalError(message, "24000", hint="fetch all rows before the fork, or rerun the query")
-            message = "cannot fetch rows after their transaction has ended"
-            raise InternalError(message, "24000", hint="fetch all rows before COMMIT or ROLLBACK, or rerun the query")
-        return result
+    def _is_inherited(self) -> bool:
+        return self._forks != self._lock.forks
 
     # -- Internal methods, which require the lock --------------------------------------------------------------------
 
@@ -403,10 +340,7 @@ class Cursor:
         """Validate the call, discard the previous result, and return the connection's session."""
         connection = self.connection
         connection._prepare(self._closed)
-        if self._result is not None or self.rowcount >= 0:
-            self._reset()
-        if not isinstance(operation, str):
-            raise ProgrammingError(f"a statement must be a str, not {type(operation).__name__}", "42601")
+        self._start(operation)
         return connection.session
 
     def _execute(self, operation: str, parameters: Parameters) -> None:
@@ -414,21 +348,12 @@ class Cursor:
         result = connection.execute_nowait(operation, parameters)
         if result is None:
             result = connection.run_statement(session.execute, operation, parameters)
-        self._transaction, self._forks = session.transaction, connection._forks
-        if rows := result.next_nowait():  # `fetchone` can then return the first rows without taking the lock again.
-            self._rows = iter(with_lists(rows) if type(result.column_types) is TypesWithArrays else rows)
-        self._result, self.rowcount = result, result.count
-        if result.last_row_id is not None:
-            self.lastrowid = result.last_row_id
+        self._forks = connection._forks
+        self._set_result(result)
 
     def _execute_many(self, operation: str, coroutine: Coro[int]) -> None:
         self.connection._prepare(self._closed)
         self.rowcount = self.connection.run_statement(lambda *_: coroutine, operation, ())
-
-    def _reset(self) -> None:
-        self._result = self._transaction = None
-        self._rows = NO_ROWS
-        self.rowcount = -1
 
     def _fetch(self, count: int | None) -> list[Row]:
         """Return up to `count` more rows, or all of them if it is None."""

@@ -13,18 +13,21 @@ from sqlalchemy.sql.compiler import InsertmanyvaluesSentinelOpts
 
 import argosy
 from argosy import dbapi
+from argosy.api.joining import ADAPTERS
 from argosy.dbapi.memory import SharedMemory
 from argosy.runtime.entry import MEMORY_PATH
 from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sqlalchemy.compiler import ArgosyCompiler, ArgosyIdentifierPreparer
 from argosy.sqlalchemy.conversions import IMPLEMENTATIONS
 from argosy.sqlalchemy.ddl import ArgosyDDLCompiler, ArgosyTypeCompiler
+from argosy.sqlalchemy.joining import adapt
 from argosy.sqlalchemy.reflection import ReflectingDialect
 from argosy.sqlalchemy.urls import connect_arguments
 
 ISOLATION_LEVELS = ("SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED", "AUTOCOMMIT")
 # The connection is closed, or its embedded node has stopped. A client of a cluster reconnects by itself after 08006.
 DISCONNECT_STATES = ("08003", "58000")
+ADAPTERS.append(adapt)
 
 
 class StreamingCursor(dbapi.Cursor):
@@ -36,7 +39,8 @@ class ArgosyExecutionContext(DefaultExecutionContext):
 
     def create_server_side_cursor(self) -> Any:
         """Return a cursor whose rows `post_exec` leaves unread."""
-        return StreamingCursor(self._dbapi_connection.cursor().connection)
+        cursor: Any = self._dbapi_connection.cursor()
+        return cursor if self.dialect.is_async else StreamingCursor(cursor.connection)
 
     def pre_exec(self) -> None:
         """Replace the literals in the conflict target of a cached statement with those of this execution."""
@@ -55,7 +59,7 @@ class ArgosyExecutionContext(DefaultExecutionContext):
         if cursor.rowcount >= 0:
             if self.execute_style is not ExecuteStyle.INSERTMANYVALUES:  # That has run several statements.
                 self._rowcount = cursor.rowcount
-        elif not isinstance(cursor, StreamingCursor) and (columns := cursor.description):
+        elif not self._is_server_side and (columns := cursor.description):
             self.cursor_fetch_strategy = FullyBufferedCursorFetchStrategy(cursor, columns, cursor.fetchall())
 
     def fire_sequence(self, sequence: Any, type_: Any) -> Any:
@@ -113,6 +117,11 @@ class ArgosyDialect(ReflectingDialect):
         return dbapi
 
     @classmethod
+    def get_async_dialect_cls(cls, url: URL) -> Any:
+        """Return the dialect that `create_async_engine` uses."""
+        return import_module("argosy.sqlalchemy.asynchronous").AsyncArgosyDialect
+
+    @classmethod
     def engine_created(cls, engine: Engine) -> None:
         """Make `Engine.dispose` discard an in-memory database."""
         event.listen(engine, "engine_disposed", _discard_memory)
@@ -127,7 +136,12 @@ class ArgosyDialect(ReflectingDialect):
         return [dsn], options
 
     def connect(self, *arguments: Any, **options: Any) -> Any:
-        """Open a connection. All connections of an engine to `:memory:` share one database."""
+        """Open a connection. All connections of an engine to `:memory:` share one database.
+
+        `connect_args={"database": db}` takes the place of the URL's path or addresses.
+        """
+        if "database" in options:
+            return dbapi.connect(options.pop("database"), **options)
         if arguments == (MEMORY_PATH,):
             return self._memory.connect(lambda: dbapi.connect(MEMORY_PATH, **options), options.get("autocommit", False))
         return dbapi.connect(*arguments, **options)

@@ -8,7 +8,7 @@ from functools import partial
 from typing import NoReturn, TypeVar
 
 from argosy.api.asynchronous import AsyncDatabase
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Send, Coro
 from argosy.node.base.errors import NodeError
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.runtime.aio.asyncio import AsyncioWaiter
@@ -43,6 +43,9 @@ class ClientRunner:
         finally:
             self._waiters.pop(waiter, None)
             coroutine.close()
+
+    def try_read(self, _: Send) -> None:
+        """Return None, because no read completes without simulated time passing."""
 
     async def run_in_thread(self, function: Callable[[], T]) -> T:
         """Call a function at once, because a thread would make the run depend on real time."""
@@ -98,7 +101,7 @@ class ClientOpener:
         # Partitions go by name, so those of the endpoint "client" apply to every client of the program.
         process = SimClient(ready_cluster.world, ready_cluster.client.name, seeds)
         core = KvDatabase(process.client.router, timeout=seconds, nearest=nearest)
-        core.context.clock = process.stepper.now
+        core.context.clock, core.context.is_simulated = process.stepper.now, True
         with closing(ClientRunner(ready_cluster, process)) as runner:
             try:
                 yield AsyncDatabase(core, runner)

@@ -54,7 +54,7 @@ class ReadyCluster:
         self.cluster = simulation.cluster
         (self.client,) = simulation.clients
         self.core = Core(self.client.client.router)
-        self.core.context.clock = self.client.stepper.now
+        self.core.context.clock, self.core.context.is_simulated = self.client.stepper.now, True
         self._advancing = False
         self._closed = False
         self._error: BaseException | None = None

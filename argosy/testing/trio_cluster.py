@@ -12,7 +12,7 @@ import trio
 import trio.testing
 from trio.lowlevel import enable_ki_protection
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Send
 from argosy.runtime.aio.trio import TrioFuture
 from argosy.testing.async_cluster import AsyncSimulatedCluster
 from argosy.testing.controls import (
@@ -55,6 +55,9 @@ class TimeDriver:
             return await self._park(parked, CALL_SECONDS_MAX)
         finally:
             coroutine.close()
+
+    def try_read(self, _: Send) -> None:
+        """Return None, because no read completes without simulated time passing."""
 
     async def run_in_thread(self, function: Callable[[], T]) -> T:
         """Call a function at once, because a thread would make the run depend on real time."""

@@ -215,7 +215,7 @@ class Session:
 
     def _run_in_transaction(self, body: Callable[[TransactionState], Coro[T]], writes: bool = True) -> Coro[T]:
         """Run `body` in the open transaction, or else in a transaction of its own."""
-        self._require_not_failed()
+        self.require_not_failed()
         state, locker = self.state, self.session_state.locker
         try:
             if state is not None:
@@ -281,7 +281,8 @@ class Session:
             return (yield from self._run_in_transaction(body))
         return (yield from run_alone(statement, body, self._run_in_transaction, self._engine, self.progress))
 
-    def _require_not_failed(self) -> None:
+    def require_not_failed(self) -> None:
+        """Raise 25P02 if the open transaction has failed."""
         if self.failed:
             raise SqlError(
                 "25P02",
@@ -367,7 +368,7 @@ class Session:
             # Frameworks answer any error in a nested block with ROLLBACK TO, and then report this error instead.
             message = "the whole transaction was aborted, which a savepoint cannot undo"
             raise SqlError("40001", message, hint="run ROLLBACK, then retry the transaction")
-        self._require_not_failed()
+        self.require_not_failed()
         if isinstance(statement, ast.SetTransaction):
             self._set_access_mode(statement.read_only)
         elif state is None:
@@ -383,7 +384,7 @@ class Session:
 
     def _execute_setting(self, statement: ast.SettingStmt) -> Coro[Result]:
         yield from ()
-        self._require_not_failed()
+        self.require_not_failed()
         shown = execute_setting(statement, self.session_state, self.state)
         if shown is None:
             return Result(())

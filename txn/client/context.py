@@ -44,6 +44,7 @@ class ConnectionContext:
     - `leases` is the connection's `LeaseClient`, once it has one (`txn/leases/client.py`).
     - `watches` is likewise its `WatchHub` (`txn/watch/hub.py`).
     - `recipes` is likewise its `RecipeClient` (`txn/recipes/client.py`).
+    - `is_simulated` means that the simulator runs the connection, so that nothing may use the real time.
     - `cluster_version` is what the placement driver has reported at `version_known_at`, or 0.
     """
 
@@ -54,6 +55,7 @@ class ConnectionContext:
         self.leases: object = None
         self.watches: object = None
         self.recipes: object = None
+        self.is_simulated = False
         self.cluster_version, self.version_known_at = 0, -inf
 
 
@@ -62,6 +64,14 @@ class CommitHook:
 
     def on_write(self, range_key: bytes) -> None:
         """Note that the transaction has buffered another write or delete."""
+        raise NotImplementedError
+
+    def position(self) -> int:
+        """Return a number for the present state. It is 0 for a new hook."""
+        raise NotImplementedError
+
+    def restore(self, position: int) -> None:
+        """Return to an earlier `position`, because the writes since then were undone."""
         raise NotImplementedError
 
     def before_commit(self, transaction: "KvTransaction") -> Coro[None]:

@@ -17,10 +17,11 @@ class Savepoint:
     `saved` restores it instead. The parent of such a savepoint has one too.
     """
 
-    __slots__ = ("_undo_log", "lock_position", "parent", "saved", "size")
+    __slots__ = ("_undo_log", "guard_count", "hook_position", "lock_position", "parent", "saved", "size")
 
     def __init__(self, size: int, parent: "Savepoint | None", lock_position: int = 0) -> None:
         self.lock_position = lock_position
+        self.guard_count = self.hook_position = 0
         self.parent = parent
         self.size = size  # the bytes that the buffer had in memory
         self.saved: SavedWrites | None = None

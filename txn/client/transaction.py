@@ -175,11 +175,17 @@ class KvTransaction:
         state = self._state
         lock_position = 0 if state.locks is None else state.locks.position
         savepoint = state.savepoint = Savepoint(state.write_bytes, state.savepoint, lock_position)
+        savepoint.guard_count = len(state.guards)
+        if state.commit_hook is not None:
+            savepoint.hook_position = state.commit_hook.position()
         return savepoint
 
     def rollback_to_savepoint(self, savepoint: Savepoint) -> None:
-        """Undo the writes and locks since `savepoint`, and remove all later savepoints. The read set stays."""
+        """Undo the writes, locks and guards since `savepoint`, and remove all later savepoints. The read set stays."""
         state = self._state
+        state.guards = state.guards[: savepoint.guard_count]
+        if state.commit_hook is not None:
+            state.commit_hook.restore(savepoint.hook_position)
         if state.locks is not None:
             state.locks.restore(savepoint.lock_position)
         while (newest := state.savepoint) is not None:

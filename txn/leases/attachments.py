@@ -33,11 +33,30 @@ class _Attachments(CommitHook):
         self.lease_by_key: dict[bytes, int] = {}
         self.ttl_by_key: dict[bytes, float] = {}
         self._live: set[int] = set()
+        self._undo_log: list[tuple[bytes, int, float]] = []  # the earlier lease and TTL of each changed key
 
     def on_write(self, range_key: bytes) -> None:
         """Forget the lease or TTL of the key's earlier write."""
-        self.lease_by_key.pop(range_key, None)
-        self.ttl_by_key.pop(range_key, None)
+        if range_key in self.lease_by_key or range_key in self.ttl_by_key:
+            self.assign(range_key, 0, 0.0)
+
+    def assign(self, range_key: bytes, lease_id: int, ttl: float) -> None:
+        """Give a key a lease, a TTL, or neither."""
+        self._undo_log.append((range_key, self.lease_by_key.pop(range_key, 0), self.ttl_by_key.pop(range_key, 0.0)))
+        if lease_id:
+            self.lease_by_key[range_key] = lease_id
+        elif ttl:
+            self.ttl_by_key[range_key] = ttl
+
+    def position(self) -> int:
+        """Return the number of changes so far."""
+        return len(self._undo_log)
+
+    def restore(self, position: int) -> None:
+        """Undo the changes since `position`."""
+        for earlier in reversed(self._undo_log[position:]):
+            self.assign(*earlier)
+        del self._undo_log[position:]
 
     def is_live(self, transaction: KvTransaction, lease_id: int) -> Coro[bool]:
         """Return whether a lease is live, and make the commit fail if the lease is cleaned up before it."""
@@ -103,10 +122,7 @@ def put_expiring(transaction: KvTransaction, key: bytes, value: bytes, lease_id:
     if len(attachments.lease_by_key) + len(attachments.ttl_by_key) >= TRANSACTION_KEYS_MAX:
         raise BadInput(f"transaction too large: it can write at most {TRANSACTION_KEYS_MAX} keys with a lease or a TTL")
     transaction.put(key, value)
-    if lease_id:
-        attachments.lease_by_key[range_key] = lease_id
-    else:
-        attachments.ttl_by_key[range_key] = ttl
+    attachments.assign(range_key, lease_id, ttl)
 
 
 def commit_expiring(

@@ -54,7 +54,7 @@ class KvQueue:
 
     def _put(self, transaction: KvTransaction, value: bytes) -> Coro[str]:
         yield from transaction.ensure_start_ts()
-        item_id = b"%016x%012x" % (transaction.start_ts, recipe_client(self.database).next_serial())
+        item_id = b"%016x%012x" % (transaction.start_ts, recipe_client(transaction.database).next_serial())
         transaction.write_many({self.item_prefix + item_id: b"0", self._value_prefix + item_id: value})
         return item_id.decode()
 
@@ -65,7 +65,8 @@ class KvQueue:
     def pop(self, transaction: KvTransaction) -> Coro[QueueItem | None]:
         """Delete an unclaimed item in `transaction`, and return it. Returns None if the snapshot has none."""
         rows = transaction.in_keyspace(COORDINATION_SPACE)
-        backlog, now = backlog_of(self.database, self.item_prefix), Deadline(self.database.router, 0.0)
+        database = in_coordination_space(transaction.database)  # A SQL connection may have a client of its own.
+        backlog, now = backlog_of(database, self.item_prefix), Deadline(database.router, 0.0)
         tried: set[bytes] = set()
         is_retry = rows.priority != rows.start_ts
         while True:
@@ -104,7 +105,7 @@ class Claim:
     def __init__(self, queue: KvQueue, visibility: object) -> None:
         self.token = 0
         self._queue = queue
-        self._database = queue.database
+        self.database = self._database = queue.database
         self._visibility = _check_visibility(visibility)
         self._lease: KvLease | None = None
         self._key = b""

@@ -1,8 +1,9 @@
 """The interface between the async API and the *host*, which is the program's asyncio or trio event loop."""
 
 import sys
-from collections.abc import Awaitable, Callable
-from contextlib import AbstractContextManager
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from contextvars import ContextVar
 from typing import Any, Protocol, TypeVar
 
 from argosy.node.drivers.blocking import Drivable
@@ -75,6 +76,19 @@ class Host(Protocol):
         A cancellation waits for the thread. If the result is not returned after all, it is passed to `release`.
         """
         ...
+
+
+has_block: ContextVar[bool] = ContextVar("argosy_has_block", default=True)
+
+
+@contextmanager
+def outside_block() -> Iterator[None]:
+    """Open databases that any task may close, in any order. They have no block that a node's failure could cancel."""
+    token = has_block.set(False)
+    try:
+        yield
+    finally:
+        has_block.reset(token)
 
 
 def running_library() -> str | None:

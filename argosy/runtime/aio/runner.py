@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from argosy.node.base.coroutine import Coro, DoneCallback
+from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.interrupts import uninterruptible
@@ -17,6 +17,7 @@ WRONG_LOOP_MESSAGE = (
     "the database was opened in another event loop; open or connect in each loop that needs it, or hand the call to "
     "the original loop with asyncio.run_coroutine_threadsafe or trio.from_thread.run"
 )
+LOCAL_READS_SECONDS = 0.002  # Reads that need no waiting let the other tasks and the node run this often.
 T = TypeVar("T")
 
 _log = logging.getLogger("argosy")
@@ -37,6 +38,7 @@ class TaskRunner:
         self._waiters: set[Waiter] = set()
         self._cause: BaseException | None = None
         self._stopped = False
+        self._checkpoint_at = 0.0  # when the next call must pass through the host
         self._driver = host.drive(loop, self._on_stop)
         fork_registry.add(self)
 
@@ -48,6 +50,7 @@ class TaskRunner:
         waiter = host.waiter()
         try:
             await host.checkpoint()
+            self._checkpoint_at = 0.0
             if self._loop.stop_reason is not None:
                 self._on_stop(None)  # The driver may not have noticed yet.
                 self.unreported_failure = None
@@ -59,6 +62,19 @@ class TaskRunner:
         finally:
             self._waiters.discard(waiter)
             coroutine.close()
+
+    @uninterruptible
+    def try_read(self, instruction: Send) -> Any:
+        """Return the reply to a query if it is available at once, or None if the caller must use `run`.
+
+        A pass of the host's loop costs more than a local read, so a series of them makes one only now and then.
+        """
+        now = self._loop.clock.now()
+        if not self._checkpoint_at:
+            self._checkpoint_at = now + LOCAL_READS_SECONDS
+        if now >= self._checkpoint_at or not self._host.is_current():
+            return None
+        return self._loop.try_read(now, instruction)
 
     async def run_in_thread(self, function: Callable[[], T]) -> T:
         """Call a function in a worker thread, and return its result. A cancellation waits for it."""

@@ -1,7 +1,7 @@
 """The host interface for trio, including its guest mode and anyio's trio backend."""
 
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from typing import Any, Generic, TypeVar
 
 import trio
@@ -11,7 +11,7 @@ from argosy.node.drivers.blocking import Drivable
 from argosy.node.drivers.event_loop import EventLoop
 from argosy.node.drivers.trio import TrioDriver
 from argosy.node.drivers.trio_client import TrioClientDriver
-from argosy.runtime.aio.host import StopCallback
+from argosy.runtime.aio.host import StopCallback, has_block
 from argosy.runtime.aio.lifetime import HostedContext
 from argosy.runtime.aio.runner import TaskRunner
 
@@ -119,7 +119,7 @@ class TrioHost:
     @contextmanager
     def block_scope(self) -> Iterator[Callable[[], None]]:
         """Yield a function that cancels the block. The task that enters the block must also leave it."""
-        with trio.CancelScope() as scope:
+        with trio.CancelScope() if has_block.get() else nullcontext(trio.CancelScope()) as scope:
             yield scope.cancel
 
     def waiter(self) -> TrioFuture[Any]:

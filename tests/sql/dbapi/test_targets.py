@@ -82,7 +82,7 @@ def test_directory_is_shared_with_the_async_api(tmp_path):
         async with argosy.open(tmp_path, shared=True) as db:
             assert await asyncio.to_thread(use_sql) == use_sql() == []
             await db.put("key", "value")
-            with pytest.raises(TypeError, match="shared=True"):
+            with pytest.raises(TypeError, match="connect_async"):
                 dbapi.connect(db)
 
     asyncio.run(main())

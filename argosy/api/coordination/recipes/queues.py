@@ -1,29 +1,19 @@
 """Work queues, and the items that consumers have taken from them."""
 
 from collections.abc import Awaitable
+from functools import partial
 from typing import Self
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.coordination.recipes.calls import Pending, await_or_undo, run_or_undo
+from argosy.api.joining import AnyTransaction, await_in, run_in
 from argosy.api.runners import AsyncRunner, Runner
-from argosy.api.transaction_base import TransactionBase
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import BadType
 from argosy.txn.recipes.names import check_timeout
 from argosy.txn.recipes.queue import Claim, KvQueue, QueueItem
 
 VISIBILITY_SECONDS = 30.0
-
-
-def _attempt_of(tx: object) -> KvTransaction:
-    if not isinstance(tx, TransactionBase):
-        raise BadType(f"tx must be a transaction, from db.run or db.transaction, not {type(tx).__name__}")
-    return tx._txn
-
-
-def _optional_attempt(tx: object) -> KvTransaction | None:
-    return None if tx is None else _attempt_of(tx)
 
 
 class _ClaimedBase:
@@ -35,8 +25,8 @@ class _ClaimedBase:
     def _guard(self, transaction: KvTransaction) -> Coro[None]:
         return self._claim.guard(transaction)
 
-    def _ack(self, tx: object) -> Coro[None]:
-        coroutine = self._claim.ack(_optional_attempt(tx))
+    def _ack(self, transaction: KvTransaction | None) -> Coro[None]:
+        coroutine = self._claim.ack(transaction)
         self._handled = True
         return coroutine
 
@@ -54,9 +44,11 @@ class ClaimedItem(_ClaimedBase):
         super().__init__(claim, item)
         self._runner = runner
 
-    def ack(self, tx: TransactionBase | None = None) -> None:
+    def ack(self, tx: AnyTransaction | None = None) -> None:
         """Delete the item, at once or when `tx` commits. Raises `LockLost` if it is no longer claimed."""
-        self._runner.run(self._ack(tx))
+        if tx is None:
+            return self._runner.run(self._ack(None))
+        return run_in(tx, self._claim.database, self._ack)
 
     def extend(self) -> None:
         """Restart the visibility timeout. Raises `LockLost` if it has run out."""
@@ -87,9 +79,9 @@ class AsyncClaimedItem(_ClaimedBase):
         super().__init__(claim, item)
         self._runner = runner
 
-    def ack(self, tx: TransactionBase | None = None) -> Awaitable[None]:
+    def ack(self, tx: AnyTransaction | None = None) -> Awaitable[None]:
         """Delete the item, at once or when `tx` commits. Raises `LockLost` if it is no longer claimed."""
-        return self._runner.run(self._ack(tx))
+        return self._runner.run(self._ack(None)) if tx is None else await_in(tx, self._claim.database, self._ack)
 
     async def extend(self) -> None:
         """Restart the visibility timeout. Raises `LockLost` if it has run out."""
@@ -118,9 +110,10 @@ class Queue:
         self._queue = queue
         self._runner = runner
 
-    def put(self, value: BytesOrStr, *, tx: TransactionBase | None = None) -> str:
+    def put(self, value: BytesOrStr, *, tx: AnyTransaction | None = None) -> str:
         """Append an item, at once or when `tx` commits, and return its id."""
-        return self._runner.run(self._queue.put(as_bytes(value), _optional_attempt(tx)))
+        put = partial(self._queue.put, as_bytes(value))
+        return self._runner.run(put()) if tx is None else run_in(tx, self._queue.database, put)
 
     def take(self, *, visibility: float = VISIBILITY_SECONDS, timeout: float | None = None) -> ClaimedItem:
         """Wait for an item, and hide it from other consumers for `visibility` seconds. Raises `TimeoutError`.
@@ -131,9 +124,9 @@ class Queue:
         item = run_or_undo(self._runner, claim.take(check_timeout(timeout)), claim.abandon)
         return ClaimedItem(self._runner, claim, item)
 
-    def pop(self, tx: TransactionBase) -> QueueItem | None:
+    def pop(self, tx: AnyTransaction) -> QueueItem | None:
         """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
-        return self._runner.run(self._queue.pop(_attempt_of(tx)))
+        return run_in(tx, self._queue.database, self._queue.pop)
 
     def count(self) -> int:
         """Return the number of items, including those that are taken and not yet acknowledged."""
@@ -148,9 +141,10 @@ class AsyncQueue:
         self._queue = queue
         self._runner = runner
 
-    async def put(self, value: BytesOrStr, *, tx: TransactionBase | None = None) -> str:
+    async def put(self, value: BytesOrStr, *, tx: AnyTransaction | None = None) -> str:
         """Append an item, at once or when `tx` commits, and return its id."""
-        return await self._runner.run(self._queue.put(as_bytes(value), _optional_attempt(tx)))
+        put = partial(self._queue.put, as_bytes(value))
+        return await (self._runner.run(put()) if tx is None else await_in(tx, self._queue.database, put))
 
     def take(
         self, *, visibility: float = VISIBILITY_SECONDS, timeout: float | None = None
@@ -165,9 +159,9 @@ class AsyncQueue:
         item = await await_or_undo(self._runner, claim.take(seconds), claim.abandon)
         return AsyncClaimedItem(self._runner, claim, item)
 
-    async def pop(self, tx: TransactionBase) -> QueueItem | None:
+    async def pop(self, tx: AnyTransaction) -> QueueItem | None:
         """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
-        return await self._runner.run(self._queue.pop(_attempt_of(tx)))
+        return await await_in(tx, self._queue.database, self._queue.pop)
 
     async def count(self) -> int:
         """Return the number of items, including those that are taken and not yet acknowledged."""

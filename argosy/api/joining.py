@@ -1,0 +1,95 @@
+"""Key-value calls inside the transaction of a SQL connection, which higher packages provide.
+
+A connection of `argosy.dbapi` has the method `_join`, or `_join_async`. The SQLAlchemy dialect adds a function to
+`ADAPTERS` that gives these methods to the sessions and connections of SQLAlchemy.
+"""
+
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Protocol, TypeVar
+
+from argosy.api.transaction_base import TransactionBase
+from argosy.node.base.coroutine import Coro
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import BadInput, BadType
+
+if TYPE_CHECKING:
+    from argosy.api.asynchronous import AsyncTransaction
+    from argosy.api.sync import Transaction
+
+T = TypeVar("T")
+ADAPTERS: list[Callable[[object], object | None]] = []
+
+
+class SqlConnection(Protocol):
+    """A connection of `argosy.dbapi`, or a session or connection of SQLAlchemy."""
+
+    def commit(self) -> object:
+        """Commit the open transaction."""
+
+    def rollback(self) -> object:
+        """Discard the open transaction."""
+
+
+AnyTransaction = TransactionBase | SqlConnection
+
+
+def join(database: KvDatabase, connection: object) -> "Transaction":
+    """Return the open transaction of a sync SQL connection to the cluster of `database`, and begin one if needed."""
+    transaction: Transaction = getattr(_adapt(connection), "_join", _refuse_async)()
+    _require_same_cluster(database, transaction._txn)
+    return transaction
+
+
+async def join_async(database: KvDatabase, connection: object) -> "AsyncTransaction":
+    """Do the same as `join` for an async SQL connection."""
+    transaction: AsyncTransaction = await getattr(_adapt(connection), "_join_async", _refuse_sync)()
+    _require_same_cluster(database, transaction._txn)
+    return transaction
+
+
+def run_in(tx: object, database: KvDatabase, call: Callable[[KvTransaction], Coro[T]]) -> T:
+    """Run `call` in the transaction that a `tx` argument stands for. A SQL connection runs it on its own client."""
+    from argosy.api.sync import Transaction
+
+    transaction = tx if isinstance(tx, Transaction) else join(database, tx)
+    return transaction._runner.run(call(transaction._txn))
+
+
+def await_in(tx: object, database: KvDatabase, call: Callable[[KvTransaction], Coro[T]]) -> Awaitable[T]:
+    """Do the same as `run_in` for the async API."""
+    from argosy.api.asynchronous import AsyncTransaction
+
+    if isinstance(tx, AsyncTransaction):
+        return tx._runner.run(call(tx._txn))
+
+    async def join_and_call() -> T:
+        transaction = await join_async(database, tx)
+        return await transaction._runner.run(call(transaction._txn))
+
+    return join_and_call()
+
+
+def _adapt(connection: object) -> object:
+    if isinstance(connection, TransactionBase) or hasattr(connection, "_join") or hasattr(connection, "_join_async"):
+        return connection
+    for adapter in ADAPTERS:
+        if (adapted := adapter(connection)) is not None:
+            return adapted
+    raise BadType(
+        "tx must be a transaction, from db.run or db.transaction, a connection of argosy.dbapi, or a SQLAlchemy "
+        f"session or connection with an argosy:// URL, not {type(connection).__name__}"
+    )
+
+
+def _refuse_async() -> "Transaction":
+    raise BadType("the sync API needs a sync connection or session; open the database with `async with` instead")
+
+
+def _refuse_sync() -> "Awaitable[AsyncTransaction]":
+    raise BadType("the async API needs an async connection or session, as from dbapi.connect_async")
+
+
+def _require_same_cluster(database: KvDatabase, transaction: KvTransaction) -> None:
+    if transaction.database.router.cluster != database.router.cluster:
+        raise BadInput("the SQL connection belongs to another database; a transaction cannot span two databases")

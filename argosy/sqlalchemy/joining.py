@@ -1,0 +1,71 @@
+"""Key-value calls in the transaction of a SQLAlchemy session or connection (`argosy/api/joining.py`)."""
+
+import sys
+from functools import partial
+from typing import Any
+
+from sqlalchemy import Connection, event, exc
+
+from argosy import dbapi
+from argosy.api.asynchronous import AsyncTransaction
+from argosy.api.sync import Transaction
+from argosy.txn.protocol.errors import BadType
+
+
+def adapt(owner: object) -> object | None:
+    """Return an object with `_join` or `_join_async` for a session or a connection, and None for anything else."""
+    orm, aio = sys.modules.get("sqlalchemy.orm"), sys.modules.get("sqlalchemy.ext.asyncio")
+    if (orm and isinstance(owner, orm.scoped_session)) or (aio and isinstance(owner, aio.async_scoped_session)):
+        owner = owner()
+    if isinstance(owner, Connection) or (orm and isinstance(owner, orm.Session)):
+        return _Owner(owner)
+    return _AsyncOwner(owner) if aio and isinstance(owner, (aio.AsyncSession, aio.AsyncConnection)) else None
+
+
+class _Owner:
+    def __init__(self, owner: object) -> None:
+        self._owner = owner
+
+    def _join(self) -> Transaction:
+        connection = _begin(self._owner)
+        if not isinstance(connection, dbapi.Connection):
+            raise BadType("this session belongs to an async engine; pass the AsyncSession to the async API")
+        try:
+            return connection._join(_wrap)
+        except dbapi.Error as error:
+            raise _wrap(error) from error
+
+
+class _AsyncOwner:
+    def __init__(self, owner: Any) -> None:
+        self._owner = owner
+
+    async def _join_async(self) -> AsyncTransaction:
+        connection: dbapi.AsyncConnection = await self._owner.run_sync(_begin)
+        try:
+            return await connection._join_async(_wrap)
+        except dbapi.Error as error:
+            raise _wrap(error) from error
+
+
+def _begin(owner: Any) -> object:
+    """Make SQLAlchemy begin its transaction, which it would otherwise not commit. Returns the driver's connection."""
+    connection = owner
+    if not isinstance(owner, Connection):
+        connection = owner.connection()
+        if not event.contains(owner, "after_transaction_create", _send_savepoint):
+            event.listen(owner, "after_transaction_create", _send_savepoint)
+    if connection.dialect.name != "argosy":
+        raise BadType(f"the engine must have an argosy:// URL to share a transaction, not {connection.dialect.name}://")
+    if not connection.in_transaction():
+        connection.begin()
+    return connection.connection.driver_connection
+
+
+def _send_savepoint(session: Any, transaction: Any) -> None:
+    """Send the SAVEPOINT of `begin_nested` at once. A session waits for a statement, but a key may be written first."""
+    if transaction.nested:
+        session.connection()
+
+
+_wrap = partial(exc.DBAPIError.instance, None, None, dbapi_base_err=dbapi.Error)

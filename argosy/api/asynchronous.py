@@ -6,7 +6,7 @@ buffer the write.
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.backup_methods import AsyncBackupMethods
@@ -121,6 +121,9 @@ class AsyncKeyValueBase:
 
 class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
     """A transaction, which reads one snapshot plus its own writes. The commit applies its writes atomically."""
+
+    _runner: AsyncRunner
+    _is_async = True
 
     def __init__(self, attempt: KvTransaction, runner: AsyncRunner) -> None:
         self._txn = self._reader = attempt
@@ -312,7 +315,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
 
         It begins if none is open, and the connection commits it or rolls it back. Savepoints cover these calls too.
         """
-        return await join_async(self._core, connection)
+        return cast(AsyncTransaction, await join_async(self._core, connection))
 
     def _end(self, attempt: KvTransaction) -> None:
         attempt.rollback()

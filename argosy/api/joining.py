@@ -5,17 +5,14 @@ A connection of `argosy.dbapi` has the method `_join`, or `_join_async`. The SQL
 """
 
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import Protocol, TypeVar, cast
 
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.api.transaction_base import TransactionBase
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadInput, BadType
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncTransaction
-    from argosy.api.sync import Transaction
 
 T = TypeVar("T")
 ADAPTERS: list[Callable[[object], object | None]] = []
@@ -34,38 +31,34 @@ class SqlConnection(Protocol):
 AnyTransaction = TransactionBase | SqlConnection
 
 
-def join(database: KvDatabase, connection: object) -> "Transaction":
+def join(database: KvDatabase, connection: object) -> TransactionBase:
     """Return the open transaction of a sync SQL connection to the cluster of `database`, and begin one if needed."""
-    transaction: Transaction = getattr(_adapt(connection), "_join", _refuse_async)()
+    transaction: TransactionBase = getattr(_adapt(connection), "_join", _refuse_async)()
     _require_same_cluster(database, transaction._txn)
     return transaction
 
 
-async def join_async(database: KvDatabase, connection: object) -> "AsyncTransaction":
+async def join_async(database: KvDatabase, connection: object) -> TransactionBase:
     """Do the same as `join` for an async SQL connection."""
-    transaction: AsyncTransaction = await getattr(_adapt(connection), "_join_async", _refuse_sync)()
+    transaction: TransactionBase = await getattr(_adapt(connection), "_join_async", _refuse_sync)()
     _require_same_cluster(database, transaction._txn)
     return transaction
 
 
 def run_in(tx: object, database: KvDatabase, call: Callable[[KvTransaction], Coro[T]]) -> T:
     """Run `call` in the transaction that a `tx` argument stands for. A SQL connection runs it on its own client."""
-    from argosy.api.sync import Transaction
-
-    transaction = tx if isinstance(tx, Transaction) else join(database, tx)
-    return transaction._runner.run(call(transaction._txn))
+    transaction = tx if isinstance(tx, TransactionBase) and not tx._is_async else join(database, tx)
+    return cast(Runner, transaction._runner).run(call(transaction._txn))
 
 
 def await_in(tx: object, database: KvDatabase, call: Callable[[KvTransaction], Coro[T]]) -> Awaitable[T]:
     """Do the same as `run_in` for the async API."""
-    from argosy.api.asynchronous import AsyncTransaction
-
-    if isinstance(tx, AsyncTransaction):
-        return tx._runner.run(call(tx._txn))
+    if isinstance(tx, TransactionBase) and tx._is_async:
+        return cast(AsyncRunner, tx._runner).run(call(tx._txn))
 
     async def join_and_call() -> T:
         transaction = await join_async(database, tx)
-        return await transaction._runner.run(call(transaction._txn))
+        return await cast(AsyncRunner, transaction._runner).run(call(transaction._txn))
 
     return join_and_call()
 
@@ -82,11 +75,11 @@ def _adapt(connection: object) -> object:
     )
 
 
-def _refuse_async() -> "Transaction":
+def _refuse_async() -> TransactionBase:
     raise BadType("the sync API needs a sync connection or session; open the database with `async with` instead")
 
 
-def _refuse_sync() -> "Awaitable[AsyncTransaction]":
+def _refuse_sync() -> Awaitable[TransactionBase]:
     raise BadType("the async API needs an async connection or session, as from dbapi.connect_async")
 
 

@@ -8,7 +8,7 @@ from `txn/client/` and hands it to a `Runner`, which drives either an embedded n
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from inspect import iscoroutine, isgeneratorfunction
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.backup_methods import BackupMethods
@@ -144,6 +144,8 @@ class KeyValueBase:
 
 class Transaction(TransactionBase, KeyValueBase):
     """A transaction, which reads one snapshot plus its own writes. The commit applies its writes atomically."""
+
+    _runner: Runner
 
     def __init__(self, attempt: KvTransaction, runner: Runner) -> None:
         self._txn = self._reader = attempt
@@ -357,7 +359,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
 
         It begins if none is open, and the connection commits it or rolls it back. Savepoints cover these calls too.
         """
-        return join(self._core, connection)
+        return cast(Transaction, join(self._core, connection))
 
     def _end(self, attempt: KvTransaction) -> None:
         attempt.rollback()

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING, Protocol
 
 from argosy.api.arguments import BytesOrStr, as_bytes
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadType
@@ -28,6 +29,8 @@ class TransactionBase:
     """The timestamp and the buffered writes of a `Transaction` or an `AsyncTransaction`."""
 
     _txn: KvTransaction
+    _runner: Runner | AsyncRunner
+    _is_async = False
 
     def _read_txn(self) -> KvTransaction:
         return self._txn

@@ -8,7 +8,7 @@ from functools import partial
 from typing import NoReturn, TypeVar
 
 from argosy.api.asynchronous import AsyncDatabase
-from argosy.node.base.coroutine import Send, Coro
+from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import NodeError
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.runtime.aio.asyncio import AsyncioWaiter

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from argosy.api.mapping.asynchronous import AsyncObjectMapping
     from argosy.api.mapping.keys import pack, unpack
     from argosy.api.mapping.sync import ObjectMapping
+    from argosy.api.mapping.watch import AsyncMappingWatch, MappingBatch, MappingChange, MappingWatch
     from argosy.api.sync import Database, Transaction
     from argosy.backup.manifest import BackupError, BackupInfo
     from argosy.backup.restore import RestoreInfo
@@ -95,6 +96,7 @@ __all__ = [
     "AsyncElection",
     "AsyncLease",
     "AsyncLock",
+    "AsyncMappingWatch",
     "AsyncObjectMapping",
     "AsyncQueue",
     "AsyncRegistration",
@@ -128,6 +130,9 @@ __all__ = [
     "Lock",
     "LockLost",
     "LockTimeout",
+    "MappingBatch",
+    "MappingChange",
+    "MappingWatch",
     "NodeError",
     "NotACounter",
     "ObjectMapping",
@@ -196,6 +201,7 @@ _EXPORTS = {
 _FEATURE_EXPORTS = {
     "argosy.api.coordination.leases": ("AsyncLease", "Lease", "LeaseInfo"),
     "argosy.api.coordination.watch": ("AsyncWatch", "Watch"),
+    "argosy.api.mapping.watch": ("AsyncMappingWatch", "MappingBatch", "MappingChange", "MappingWatch"),
     "argosy.txn.watch.buffer": ("Batch", "Change"),
     "argosy.api.coordination.recipes.barriers": ("AsyncBarrier", "Barrier"),
     "argosy.api.coordination.recipes.checks": ("Http", "Tcp"),

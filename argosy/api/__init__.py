@@ -6,6 +6,7 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 - `asynchronous`: `AsyncDatabase` and `AsyncTransaction`, for asyncio and trio.
 - `transaction_base`: the methods that both transactions share.
 - `joining`: key-value calls in the transaction of a SQL connection.
+- `awaiting`: the errors for a missing `await` or `async`.
 - `runners`: the interfaces of the runners.
 - `mapping/`: mappings of Python objects, and the encodings of their keys and values.
 - `coordination/`: leases and the other objects for coordination between processes.

@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
+from argosy.api.awaiting import call_async, calls_of_reader, checked_at_commit
 from argosy.api.backup_methods import AsyncBackupMethods
 from argosy.api.cluster_methods import AsyncClusterMethods
 from argosy.api.joining import SqlConnection, join_async
@@ -47,7 +48,7 @@ class AsyncKeyValueBase:
         """Await `function` with this transaction, or on a database with a new one that is committed and retried."""
         raise NotImplementedError
 
-    async def _write(self, key: bytes, value: bytes | None) -> None:
+    async def _write(self, key: bytes, value: bytes | None, ttl: float | None = None) -> None:
         """Set a key, or delete it if `value` is None. Unlike `put`, this is awaited on a transaction too."""
         raise NotImplementedError
 
@@ -147,9 +148,13 @@ class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
         value = await self._runner.run(self._get_for_update(key) if for_update else self._txn.get(as_bytes(key)))
         return default if value is None else value
 
-    async def _write(self, key: bytes, value: bytes | None) -> None:
-        self._txn.write_many({key: value})
+    async def _write(self, key: bytes, value: bytes | None, ttl: float | None = None) -> None:
+        if value is None:
+            self.delete(key)
+        else:
+            self.put(key, value, ttl=ttl)
 
+    @checked_at_commit(calls_of_reader)
     async def delete_range(
         self, start: BytesOrStr | None = None, end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None
     ) -> int:
@@ -182,8 +187,8 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
     async def _atomically(self, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
         return await self.run(function)
 
-    async def _write(self, key: bytes, value: bytes | None) -> None:
-        await (self.delete(key) if value is None else self.put(key, value))
+    async def _write(self, key: bytes, value: bytes | None, ttl: float | None = None) -> None:
+        await (self.delete(key) if value is None else self.put(key, value, ttl=ttl))
 
     async def put(
         self,
@@ -356,7 +361,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
             while True:
                 attempt = retries.begin()
                 try:
-                    result = await function(AsyncTransaction(attempt, self._runner), *arguments, **named)
+                    result = await call_async(function, AsyncTransaction(attempt, self._runner), *arguments, **named)
                     await self._runner.run(retries.commit(attempt))
                     return result
                 except Aborted as error:

@@ -1,10 +1,12 @@
 """The `transactional` decorator, which lets one function accept either a database or a transaction."""
 
 from collections.abc import Awaitable, Callable
-from functools import wraps
+from functools import partial, wraps
+from inspect import iscoroutinefunction
 from typing import Any, Concatenate, ParamSpec, TypeVar, overload
 
 from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
+from argosy.api.awaiting import unfinished_calls
 from argosy.api.sync import Database, Transaction
 
 T = TypeVar("T")
@@ -37,6 +39,9 @@ def transactional(function: Callable[..., Any]) -> Callable[..., Any]:
     def call(target: Any, *arguments: Any, **named: Any) -> Any:
         if isinstance(target, Database | AsyncDatabase):
             return target.run(function, *arguments, **named)
+        if isinstance(target, AsyncTransaction) and iscoroutinefunction(function):
+            body = partial(function, target, *arguments, **named)
+            return unfinished_calls(target._txn).track(function.__qualname__, body)
         if isinstance(target, Transaction | AsyncTransaction):
             return function(target, *arguments, **named)
         raise TypeError(

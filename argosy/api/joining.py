@@ -1,12 +1,13 @@
 """Key-value calls inside the transaction of a SQL connection, which higher packages provide.
 
-A connection of `argosy.dbapi` has the method `_join`, or `_join_async`. The SQLAlchemy dialect adds a function to
-`ADAPTERS` that gives these methods to the sessions and connections of SQLAlchemy.
+A connection of `argosy.dbapi` has the method `_join`, or `_join_async` and `_unfinished_calls`. The SQLAlchemy
+dialect adds a function to `ADAPTERS` that gives these methods to the sessions and connections of SQLAlchemy.
 """
 
 from collections.abc import Awaitable, Callable
 from typing import Protocol, TypeVar, cast
 
+from argosy.api.awaiting import UnfinishedCalls, unfinished_calls
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.api.transaction_base import TransactionBase
 from argosy.node.base.coroutine import Coro
@@ -61,6 +62,14 @@ def await_in(tx: object, database: KvDatabase, call: Callable[[KvTransaction], C
         return await cast(AsyncRunner, transaction._runner).run(call(transaction._txn))
 
     return join_and_call()
+
+
+def calls_in(tx: object) -> UnfinishedCalls:
+    """Return the async calls that the commit of a `tx` argument checks. No commit checks those of a sync one."""
+    if isinstance(tx, TransactionBase) and tx._is_async:
+        return unfinished_calls(tx._txn)
+    calls: UnfinishedCalls = getattr(_adapt(tx), "_unfinished_calls", UnfinishedCalls)()
+    return calls
 
 
 def _adapt(connection: object) -> object:

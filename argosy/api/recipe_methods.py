@@ -96,12 +96,16 @@ class RecipeMethods:
 
         return Barrier(self._core, self._runner, name, parties, _kv_lease(lease))
 
-    def queue(self, name: str) -> "Queue":
-        """Return the work queue `name`."""
+    def queue(self, name: str, *, max_deliveries: int | None = None, dead_letter: str | None = None) -> "Queue":
+        """Return the work queue `name`.
+
+        With `max_deliveries`, this object's `take` and `pop` move an item that has had that many deliveries to the
+        queue named `dead_letter`, instead of delivering it again.
+        """
         from argosy.api.coordination.recipes.queues import Queue
         from argosy.txn.recipes.queue import KvQueue
 
-        return Queue(KvQueue(self._core, name), self._runner)
+        return Queue(KvQueue(self._core, name, max_deliveries, dead_letter), self._runner)
 
     def next_id(self) -> int:
         """Return a number that is unique in the cluster, and above all that were returned earlier. There are gaps."""
@@ -176,12 +180,16 @@ class AsyncRecipeMethods:
 
         return AsyncBarrier(self._core, self._runner, name, parties, _kv_lease(lease))
 
-    def queue(self, name: str) -> "AsyncQueue":
-        """Return the work queue `name`."""
+    def queue(self, name: str, *, max_deliveries: int | None = None, dead_letter: str | None = None) -> "AsyncQueue":
+        """Return the work queue `name`.
+
+        With `max_deliveries`, this object's `take` and `pop` move an item that has had that many deliveries to the
+        queue named `dead_letter`, instead of delivering it again.
+        """
         from argosy.api.coordination.recipes.queues import AsyncQueue
         from argosy.txn.recipes.queue import KvQueue
 
-        return AsyncQueue(KvQueue(self._core, name), self._runner)
+        return AsyncQueue(KvQueue(self._core, name, max_deliveries, dead_letter), self._runner)
 
     async def next_id(self) -> int:
         """Return a number that is unique in the cluster, and above all that were returned earlier. There are gaps."""

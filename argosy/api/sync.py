@@ -55,7 +55,7 @@ class KeyValueBase:
         """Return the value of `key`, or `default` if the key does not exist."""
         raise NotImplementedError
 
-    def put(self, key: BytesOrStr, value: BytesOrStr) -> int | None:
+    def put(self, key: BytesOrStr, value: BytesOrStr, *, ttl: float | None = None) -> int | None:
         """Set `key` to `value`."""
         raise NotImplementedError
 

@@ -2,12 +2,13 @@
 
 import sys
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from sqlalchemy import Connection, event, exc
 
 from argosy import dbapi
 from argosy.api.asynchronous import AsyncTransaction
+from argosy.api.awaiting import UnfinishedCalls
 from argosy.api.sync import Transaction
 from argosy.txn.protocol.errors import BadType
 
@@ -46,6 +47,29 @@ class _AsyncOwner:
             return await connection._join_async(_wrap)
         except dbapi.Error as error:
             raise _wrap(error) from error
+
+    def _unfinished_calls(self) -> UnfinishedCalls:
+        session = getattr(self._owner, "sync_session", None)
+        if session is None:
+            connection = self._owner.sync_connection
+            if connection is None or connection.closed or connection.invalidated:  # The call will fail or reconnect.
+                return UnfinishedCalls()
+            return cast(dbapi.AsyncConnection, _begin(connection))._unfinished_calls()
+        calls: UnfinishedCalls | None = session.info.get(UnfinishedCalls)
+        if calls is None:  # A session may have no connection yet, and getting one would have to be awaited.
+            calls = session.info[UnfinishedCalls] = UnfinishedCalls()
+            event.listen(session, "before_commit", _check_calls)
+            event.listen(session, "after_transaction_end", _forget_calls)
+        return calls
+
+
+def _check_calls(session: Any) -> None:
+    session.info[UnfinishedCalls].check()
+
+
+def _forget_calls(session: Any, transaction: Any) -> None:
+    if transaction.parent is None:
+        session.info[UnfinishedCalls].clear()
 
 
 def _begin(owner: Any) -> object:

@@ -18,7 +18,6 @@ from argosy.testing.async_cluster import AsyncSimulatedCluster
 from argosy.testing.asyncio_loop import SimulatedLoop, simulated_anyio_threads
 from argosy.testing.controls import ReadyCluster
 from argosy.testing.runner.simulation import SimClient
-from argosy.txn.client.database import KvDatabase
 
 T = TypeVar("T")
 
@@ -100,8 +99,7 @@ class ClientOpener:
         seeds = [node.address for node in ready_cluster.cluster.nodes]
         # Partitions go by name, so those of the endpoint "client" apply to every client of the program.
         process = SimClient(ready_cluster.world, ready_cluster.client.name, seeds)
-        core = KvDatabase(process.client.router, timeout=seconds, nearest=nearest)
-        core.context.clock, core.context.is_simulated = process.stepper.now, True
+        core = process.open_core(seconds, nearest)
         with closing(ClientRunner(ready_cluster, process)) as runner:
             try:
                 yield AsyncDatabase(core, runner)

@@ -23,7 +23,6 @@ from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.cluster import SimNode
 from argosy.testing.sim.disk import DISK_CAPACITY_BYTES
 from argosy.testing.sim.world import SimProcess
-from argosy.txn.client.database import KvDatabase as Core
 from argosy.txn.protocol.errors import Unavailable
 
 NODES_MAX = 20
@@ -53,8 +52,7 @@ class ReadyCluster:
         self.world = simulation.world
         self.cluster = simulation.cluster
         (self.client,) = simulation.clients
-        self.core = Core(self.client.client.router)
-        self.core.context.clock, self.core.context.is_simulated = self.client.stepper.now, True
+        self.core = self.client.open_core()
         self._advancing = False
         self._closed = False
         self._error: BaseException | None = None

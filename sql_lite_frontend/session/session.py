@@ -181,6 +181,8 @@ class Session:
         state = self.state
         if state is None or self.failed or state.transaction.has_writes or state.pending is not NO_WORK or state.outbox:
             return False
+        if state.transaction.state.guards:  # One of them may object that a write is missing.
+            return False
         self.rollback()
         return True
 

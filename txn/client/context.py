@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from math import inf
 from typing import IO, TYPE_CHECKING, NamedTuple
 
+from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
 from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX
 
@@ -36,9 +37,10 @@ DEFAULT_LIMITS = MemoryLimits()
 
 
 class ConnectionContext:
-    """The state that the databases of all keyspaces of one connection share. The runtime sets the first two fields.
+    """The state that the databases of all keyspaces of one connection share. The runtime sets the first three fields.
 
     - `clock` returns the present time on the router's clock. `Router.now` may instead be the time of the last step.
+    - `wall_clock` returns the seconds since the Unix epoch, for the due times of queue items.
     - `keep_running` makes the driver run background coroutines between the application's calls, from then on.
     - `on_close`, if set, is work that the runtime runs before it closes the connection. It must end soon.
     - `leases` is the connection's `LeaseClient`, once it has one (`txn/leases/client.py`).
@@ -50,6 +52,7 @@ class ConnectionContext:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self.clock = clock
+        self.wall_clock: Callable[[], float] = wall_time
         self.keep_running: Callable[[], None] = _do_nothing
         self.on_close: Callable[[], Coro[None]] | None = None
         self.leases: object = None

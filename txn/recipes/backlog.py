@@ -4,6 +4,7 @@ The copy makes one scan serve many items. It is only a hint, because a consumer 
 """
 
 from collections.abc import Callable
+from math import inf
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
@@ -11,8 +12,13 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import PermissionDenied
 from argosy.txn.recipes.client import recipe_client
 from argosy.txn.recipes.deadline import Deadline
+from argosy.txn.recipes.names import prefix_end
 from argosy.txn.recipes.view import SpanView
 
+ITEMS: Final = b"item/"
+DELAYED: Final = b"delayed/"
+DUE_DIGITS: Final = 12  # hexadecimal digits of the milliseconds since the Unix epoch
+DUE_MARGIN_SECONDS: Final = 0.001  # added to a wait, so that it does not end a rounding error too early
 CLAIM_SUFFIX: Final = b"-claim"  # A claim's key is that of its item and this suffix.
 WINDOW_ROWS: Final = 1_024  # the rows that one scan loads
 SPREAD_ITEMS: Final = 16  # After a conflict, a consumer chooses among this many items.
@@ -23,48 +29,75 @@ ItemFilter = Callable[[bytes, SpanView], bool]
 
 
 class Backlog:
-    """The first items of one queue and their claims, kept current by a background coroutine.
+    """The first items of one queue and their claims, kept current by background coroutines.
 
+    The items are in two *lanes*, each with a copy of its own: the delayed ones by due time, and then the others by id.
     `busy` holds the items that consumers of this client are claiming, so that they do not conflict with each other.
     """
 
-    def __init__(self, database: KvDatabase, prefix: bytes) -> None:
+    def __init__(self, database: KvDatabase, prefix: bytes, wall_clock: Callable[[], float]) -> None:
         self.busy: set[bytes] = set()
         self._database = database
         self._prefix = prefix
-        self._view: SpanView | None = None
+        self._wall_clock = wall_clock
+        self._delayed = prefix + DELAYED
+        self._lanes = self._delayed, prefix + ITEMS
+        self._views: dict[bytes, SpanView] = {}  # by the prefix of the lane
         self._changed = Signal()
         self._used_at = 0.0
 
     def choose(self, wanted: ItemFilter, spread: bool, deadline: Deadline) -> Coro[bytes | None]:
-        """Return the key of an item that seems unclaimed: the oldest, or with `spread` one of the oldest.
+        """Return the key of an item that seems due and unclaimed: the first, or with `spread` one of the first.
 
         Returns None if there is none by the deadline. Raises Unavailable.
         """
         router, waited = self._database.router, False
         while True:
             self._used_at = router.now()
-            view = self._view
-            keys = [] if view is None else self._unclaimed(view, wanted, spread)
-            # A consumer that does not wait cannot rely on the copy, which may lag behind a put that it knows of.
-            if not keys and (view is None or view.is_truncated or (deadline.passed and not waited)):
-                keys = yield from self._scan(wanted, spread, deadline if waited else None)
-                if not keys and self._view is not None:  # The copy may have advanced during the scan.
-                    keys = self._unclaimed(self._view, wanted, spread)
+            changed, scan_deadline = self._changed, deadline if waited else None
+            keys: list[bytes] = []
+            unscanned = []
+            for lane in self._lanes:
+                view = self._views.get(lane)
+                keys = [] if view is None else self._unclaimed(lane, view, wanted, spread)
+                if not keys and (view is None or self._may_omit_due(lane, view)):
+                    keys = yield from self._scan(lane, wanted, spread, scan_deadline)
+                else:
+                    unscanned.append(lane)
+                if keys:
+                    break
+            # A consumer that does not wait cannot rely on a copy, which may lag behind a put that it knows of.
+            while not keys and unscanned and deadline.passed and not waited:
+                keys = yield from self._scan(unscanned.pop(), wanted, spread, None)
             if keys:
                 return keys[int(router.rng() * len(keys))]
             if deadline.passed:
                 return None
             waited = True
-            yield from Wait(self._changed, deadline.next_wait)
+            if not changed.is_set:  # Otherwise one lane has changed while the other was scanned.
+                yield from Wait(changed, min(deadline.next_wait, self._seconds_until_due()))
 
     def _notify(self) -> None:
         changed, self._changed = self._changed, Signal()
         changed.set()
 
-    def _unclaimed(self, view: SpanView, wanted: ItemFilter, spread: bool) -> list[bytes]:
+    def _due_end(self, lane: bytes) -> bytes:
+        """Return the key below which the items of a lane are due."""
+        return lane + due_digits(self._wall_clock()) if lane == self._delayed else prefix_end(lane)
+
+    def _may_omit_due(self, lane: bytes, view: SpanView) -> bool:
+        return view.is_truncated and view.horizon < self._due_end(lane)
+
+    def _seconds_until_due(self) -> float:
+        """Return the time until the next delayed item is due, which is infinite if none is known."""
+        view, now = self._views.get(self._delayed), self._wall_clock()
+        for key in () if view is None else view.rows.irange(self._delayed + due_digits(now)):
+            return (int(key[len(self._delayed) :][:DUE_DIGITS], 16) + 1) / 1000 - now + DUE_MARGIN_SECONDS
+        return inf
+
+    def _unclaimed(self, lane: bytes, view: SpanView, wanted: ItemFilter, spread: bool) -> list[bytes]:
         keys: list[bytes] = []
-        for key in view.rows:
+        for key in view.rows.irange(maximum=self._due_end(lane)):
             claim = key + CLAIM_SUFFIX
             if key.endswith(CLAIM_SUFFIX) or claim in view.rows or claim >= view.horizon:
                 continue
@@ -74,43 +107,49 @@ class Backlog:
                     break
         return keys
 
-    def _scan(self, wanted: ItemFilter, spread: bool, deadline: Deadline | None) -> Coro[list[bytes]]:
-        """Scan until an unclaimed item or the end of the queue is found. The result may replace the copy."""
+    def _scan(self, lane: bytes, wanted: ItemFilter, spread: bool, deadline: Deadline | None) -> Coro[list[bytes]]:
+        """Scan until an unclaimed item or the last due one is found. The result may replace the copy."""
         max_rows = WINDOW_ROWS
         while True:
-            view = SpanView(self._database, self._prefix, max_rows=max_rows)
+            view = SpanView(self._database, lane, max_rows=max_rows)
             yield from view.load(deadline)
-            keys = self._unclaimed(view, wanted, spread)
-            if keys or not view.is_truncated:
+            keys = self._unclaimed(lane, view, wanted, spread)
+            if keys or not self._may_omit_due(lane, view):
                 break
             max_rows *= 2
-        current = self._view
+        current = self._views.get(lane)
         if current is None or (current.is_truncated and current.timestamp < view.timestamp):
-            self._view = view
+            self._views[lane] = view
             self._notify()
-            yield Spawn(self._follow(view))
-        return keys
+            yield Spawn(self._follow(lane, view))
+        # The copy may have advanced during the scan.
+        return keys or self._unclaimed(lane, self._views.get(lane, view), wanted, spread)
 
-    def _follow(self, view: SpanView) -> Coro[None]:
+    def _follow(self, lane: bytes, view: SpanView) -> Coro[None]:
         router = self._database.router
         forever = Deadline(router, None)
         self._used_at = router.now()
         try:
-            while self._view is view and router.now() < self._used_at + IDLE_SECONDS:
+            while self._views.get(lane) is view and router.now() < self._used_at + IDLE_SECONDS:
                 if (yield from view.follow(forever)):
                     self._notify()
         except PermissionDenied:
             self._notify()  # Without a copy, the waiting consumers scan, and get the error too.
         finally:
             view.close()
-        if self._view is view:
-            self._view = None
+        if self._views.get(lane) is view:
+            del self._views[lane]
             backlogs = recipe_client(self._database).backlogs
-            if backlogs.get(self._prefix) is self:
+            if not self._views and backlogs.get(self._prefix) is self:
                 del backlogs[self._prefix]
 
 
-def backlog_of(database: KvDatabase, prefix: bytes) -> Backlog:
-    """Return the client's copy of the queue whose items are under `prefix`."""
-    backlog: Backlog = recipe_client(database).backlogs.setdefault(prefix, Backlog(database, prefix))
+def due_digits(wall_time: float) -> bytes:
+    """Return a time as it begins the key of a delayed item. The item is due once that millisecond has passed."""
+    return b"%0*x" % (DUE_DIGITS, int(wall_time * 1000))
+
+
+def backlog_of(database: KvDatabase, prefix: bytes, wall_clock: Callable[[], float]) -> Backlog:
+    """Return the client's copy of the queue whose rows are under `prefix`."""
+    backlog: Backlog = recipe_client(database).backlogs.setdefault(prefix, Backlog(database, prefix, wall_clock))
     return backlog

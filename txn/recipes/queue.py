@@ -16,13 +16,15 @@ from argosy.txn.leases.attachments import attach
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import check_ttl
 from argosy.txn.leases.renewal import KvLease
-from argosy.txn.protocol.errors import BadInput, LeaseExpired, LockLost, Unavailable
-from argosy.txn.recipes.backlog import CLAIM_SUFFIX, Backlog, backlog_of
+from argosy.txn.protocol.config import TTL_SECONDS_MAX
+from argosy.txn.protocol.errors import BadInput, BadType, LeaseExpired, LockLost, Unavailable
+from argosy.txn.recipes.backlog import CLAIM_SUFFIX, DELAYED, ITEMS, Backlog, backlog_of, due_digits
 from argosy.txn.recipes.client import RETRY_SECONDS, TRANSIENT_ERRORS, in_coordination_space, recipe_client
 from argosy.txn.recipes.deadline import Deadline
 from argosy.txn.recipes.guard import guard
 from argosy.txn.recipes.names import QUEUE, name_prefix, prefix_end
 
+ID_DIGITS: Final = 28  # The keys of an item's rows end with its id.
 FRESH_LEASE_FRACTION: Final = 0.9  # A claim starts with at least this much of its visibility timeout.
 
 
@@ -36,37 +38,51 @@ class QueueItem:
 
 
 class KvQueue:
-    """The operations on one queue, apart from taking an item under a claim."""
+    """The operations on one queue, apart from taking an item under a claim.
 
-    def __init__(self, database: KvDatabase, name: str) -> None:
-        prefix = name_prefix(QUEUE, name)
+    With `max_deliveries`, an item that has had that many moves to the queue `dead_letter` instead of having another.
+    """
+
+    def __init__(
+        self, database: KvDatabase, name: str, max_deliveries: int | None = None, dead_letter: str | None = None
+    ) -> None:
         self.name = name
         self.database = in_coordination_space(database)
-        self.item_prefix = prefix + b"item/"
-        self._value_prefix = prefix + b"value/"
+        self._prefix = name_prefix(QUEUE, name)
+        self._value_prefix = self._prefix + b"value/"
+        self._max_deliveries = _check_max_deliveries(name, max_deliveries, dead_letter)
+        self._dead_letter = None if dead_letter is None else KvQueue(database, dead_letter)
 
-    def put(self, value: bytes, transaction: KvTransaction | None = None) -> Coro[str]:
-        """Append an item, in `transaction` or in one of its own, and return the item's id."""
+    def backlog(self, database: KvDatabase) -> Backlog:
+        """Return the copy of this queue that the client of `database` keeps."""
+        return backlog_of(database, self._prefix, self.database.context.wall_clock)
+
+    def put(self, value: bytes, transaction: KvTransaction | None = None, delay: float = 0.0) -> Coro[str]:
+        """Add an item that is due in `delay` seconds, in `transaction` or in one of its own. Returns the item's id."""
         check_value(value)
+        place = DELAYED + due_digits(self.database.context.wall_clock() + delay) if _check_delay(delay) else ITEMS
         if transaction is None:
-            return self.database.run(lambda own: self._put(own, value))
-        return self._put(transaction.in_keyspace(COORDINATION_SPACE), value)
+            return self.database.run(lambda own: self._put(own, place, value))
+        return self._put(transaction.in_keyspace(COORDINATION_SPACE), place, value)
 
-    def _put(self, transaction: KvTransaction, value: bytes) -> Coro[str]:
+    def _put(self, transaction: KvTransaction, place: bytes, value: bytes) -> Coro[str]:
         yield from transaction.ensure_start_ts()
         item_id = b"%016x%012x" % (transaction.start_ts, recipe_client(transaction.database).next_serial())
-        transaction.write_many({self.item_prefix + item_id: b"0", self._value_prefix + item_id: value})
+        self._write(transaction, place + item_id, value)
         return item_id.decode()
 
+    def _write(self, transaction: KvTransaction, suffix: bytes, value: bytes) -> None:
+        transaction.write_many({self._prefix + suffix: b"0", self._value_key(suffix): value})
+
     def count(self) -> Coro[int]:
-        """Return the number of items, including claimed ones."""
+        """Return the number of items, including claimed and delayed ones."""
         return self.database.count(self._value_prefix, prefix_end(self._value_prefix))
 
     def pop(self, transaction: KvTransaction) -> Coro[QueueItem | None]:
         """Delete an unclaimed item in `transaction`, and return it. Returns None if the snapshot has none."""
         rows = transaction.in_keyspace(COORDINATION_SPACE)
         database = in_coordination_space(transaction.database)  # A SQL connection may have a client of its own.
-        backlog, now = backlog_of(database, self.item_prefix), Deadline(database.router, 0.0)
+        backlog, now = self.backlog(database), Deadline(database.router, 0.0)
         tried: set[bytes] = set()
         is_retry = rows.priority != rows.start_ts
         while True:
@@ -82,18 +98,25 @@ class KvQueue:
             tried.add(key)
 
     def read_unclaimed(self, transaction: KvTransaction, key: bytes) -> Coro[QueueItem | None]:
-        """Return the item at `key` as it is to be delivered, or None if it is gone or claimed."""
+        """Return the item at `key` as it is to be delivered, or None if it is gone or claimed.
+
+        An item that has had its last delivery is moved to the dead-letter queue, and gives None too.
+        """
         deliveries, claim, value = yield from transaction.get_many((key, key + CLAIM_SUFFIX, self._value_key(key)))
         if deliveries is None or value is None or claim is not None:
             return None
-        return QueueItem(key[len(self.item_prefix) :].decode(), value, int(deliveries) + 1)
+        if self._dead_letter is not None and int(deliveries) >= self._max_deliveries:
+            self._dead_letter._write(transaction, ITEMS + key[-ID_DIGITS:], value)
+            self.delete(transaction, key)
+            return None
+        return QueueItem(key[-ID_DIGITS:].decode(), value, int(deliveries) + 1)
 
     def delete(self, transaction: KvTransaction, key: bytes) -> None:
         """Delete the item at `key` when `transaction` commits."""
         transaction.write_many({key: None, self._value_key(key): None})
 
     def _value_key(self, key: bytes) -> bytes:
-        return self._value_prefix + key[len(self.item_prefix) :]
+        return self._value_prefix + key[-ID_DIGITS:]
 
 
 class Claim:
@@ -118,7 +141,7 @@ class Claim:
         unavailable_at: dict[bytes, int] = {}  # An item is worth another try once the copy is at least this new.
         spread = False
         while True:
-            backlog = backlog_of(self._database, self._queue.item_prefix)
+            backlog = self._queue.backlog(self._database)
             key = yield from backlog.choose(
                 lambda each, view: unavailable_at.get(each, 0) <= view.timestamp, spread, deadline
             )
@@ -204,6 +227,29 @@ class Claim:
             except TRANSIENT_ERRORS:
                 pass
             yield Sleep(RETRY_SECONDS)
+
+
+def _check_delay(seconds: object) -> float:
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
+        raise BadType(f"delay must be a number of seconds, not {seconds!r}")
+    if not 0 <= seconds <= TTL_SECONDS_MAX:
+        raise BadInput(f"delay must be from 0 seconds to ten years, not {seconds!r}")
+    return seconds
+
+
+def _check_max_deliveries(name: str, count: object, dead_letter: str | None) -> int:
+    """Return the limit on deliveries, or 0 for none. Raises BadInput."""
+    if (count is None) != (dead_letter is None):
+        raise BadInput("pass both max_deliveries and dead_letter, the name of the queue for items that exceed it")
+    if count is None:
+        return 0
+    if isinstance(count, bool) or not isinstance(count, int):
+        raise BadType(f"max_deliveries must be an integer, not {count!r}")
+    if count < 1:
+        raise BadInput(f"max_deliveries must be at least 1, not {count}")
+    if dead_letter == name:
+        raise BadInput(f"queue {name!r} cannot be its own dead-letter queue; choose another name")
+    return count
 
 
 def _check_visibility(seconds: object) -> float:

@@ -1,9 +1,10 @@
 """`Watch` and `AsyncWatch`, the streams of changes that `db.watch` returns."""
 
+from collections.abc import Callable
 from contextlib import suppress
 from numbers import Real
 from types import TracebackType
-from typing import Self
+from typing import Generic, Self, TypeVar
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_span
 from argosy.api.runners import AsyncRunner, Runner
@@ -13,6 +14,8 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import BadInput, BadType
 from argosy.txn.watch.buffer import Batch
 from argosy.txn.watch.client import KvWatch
+
+B = TypeVar("B")  # a batch as the caller sees it
 
 
 def new_watch(
@@ -47,14 +50,15 @@ def _as_timeout(timeout: object) -> float | None:
     return float(timeout)
 
 
-class _WatchBase:
+class _WatchBase(Generic[B]):
     """The part of a watch that does not wait.
 
     Coroutines only move batches into the core's queue. They leave it here, so an interrupted wait loses nothing.
     """
 
-    def __init__(self, core: KvWatch) -> None:
+    def __init__(self, core: KvWatch, convert: Callable[[Batch], B]) -> None:
         self._core = core
+        self._convert = convert
         self._last_batch_ts = 0
 
     def __del__(self) -> None:
@@ -70,7 +74,7 @@ class _WatchBase:
         """Whether the watch has been closed."""
         return self._core.abandoned
 
-    def _pop(self) -> Batch | None:
+    def _pop(self) -> B | None:
         core = self._core
         if core.abandoned or not core.batches:
             return None
@@ -79,7 +83,7 @@ class _WatchBase:
         except IndexError:  # Another thread took it.
             return None
         self._last_batch_ts = batch.timestamp
-        return batch
+        return self._convert(batch)
 
     def _sync(self) -> Coro[int]:
         if self.closed:
@@ -91,19 +95,19 @@ class _WatchBase:
         yield Sleep(0.0)  # The driver then runs a step, in which the woken consumers resume.
 
 
-class Watch(_WatchBase):
+class SyncStream(_WatchBase[B]):
     """An iterator over the batches of changes in a span, and a context manager that closes it.
 
     Iteration waits for the next batch through any outage, and ends when the watch is closed. It raises
     `HistoryCollected` if the watch has fallen behind by more than the retention period.
     """
 
-    def __init__(self, core: KvWatch, runner: Runner) -> None:
-        super().__init__(core)
+    def __init__(self, runner: Runner, core: KvWatch, convert: Callable[[Batch], B]) -> None:
+        super().__init__(core, convert)
         self._runner = runner
         runner.run(core.open())
 
-    def next_batch(self, timeout: float | None = None) -> Batch | None:
+    def next_batch(self, timeout: float | None = None) -> B | None:
         """Return the next batch, or None if there is none within `timeout` seconds or the watch is closed."""
         seconds = _as_timeout(timeout)
         while not self.closed:
@@ -131,7 +135,7 @@ class Watch(_WatchBase):
     def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> Batch:
+    def __next__(self) -> B:
         batch = self._pop() or self.next_batch()
         if batch is None:
             raise StopIteration
@@ -146,11 +150,11 @@ class Watch(_WatchBase):
         self.close()
 
 
-class AsyncWatch(_WatchBase):
-    """The async form of `Watch`. It starts when its `async with` block is entered, or else at its first use."""
+class AsyncStream(_WatchBase[B]):
+    """The async form of `SyncStream`. It starts when its `async with` block is entered, or else at its first use."""
 
-    def __init__(self, core: KvWatch, runner: AsyncRunner) -> None:
-        super().__init__(core)
+    def __init__(self, runner: AsyncRunner, core: KvWatch, convert: Callable[[Batch], B]) -> None:
+        super().__init__(core, convert)
         self._runner = runner
         self._is_open = False
 
@@ -159,7 +163,7 @@ class AsyncWatch(_WatchBase):
             await self._runner.run(self._core.open())
             self._is_open = True
 
-    async def next_batch(self, timeout: float | None = None) -> Batch | None:  # noqa: ASYNC109 - as in `Watch`
+    async def next_batch(self, timeout: float | None = None) -> B | None:  # noqa: ASYNC109 - as in `Watch`
         """Return the next batch, or None if there is none within `timeout` seconds or the watch is closed.
 
         Cancelling the call loses no batch.
@@ -195,7 +199,7 @@ class AsyncWatch(_WatchBase):
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> Batch:
+    async def __anext__(self) -> B:
         batch = self._pop() or await self.next_batch()
         if batch is None:
             raise StopAsyncIteration
@@ -209,3 +213,17 @@ class AsyncWatch(_WatchBase):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         await self.close()
+
+
+class Watch(SyncStream[Batch]):
+    """An iterator over the batches of changes to keys, and a context manager that closes it."""
+
+    def __init__(self, core: KvWatch, runner: Runner) -> None:
+        super().__init__(runner, core, lambda batch: batch)
+
+
+class AsyncWatch(AsyncStream[Batch]):
+    """The async form of `Watch`. It starts when its `async with` block is entered, or else at its first use."""
+
+    def __init__(self, core: KvWatch, runner: AsyncRunner) -> None:
+        super().__init__(runner, core, lambda batch: batch)

@@ -4,11 +4,13 @@ from collections.abc import AsyncIterator, Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar
 
+from argosy.api.awaiting import calls_of_reader, checked_at_commit
 from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncKeyValueBase, AsyncTransaction
+    from argosy.api.mapping.watch import AsyncMappingWatch
 
 T = TypeVar("T")
 
@@ -16,12 +18,13 @@ T = TypeVar("T")
 class AsyncObjectMapping:
     """A mapping of Python objects in key order, which `mapping(name)` of an async database or transaction returns.
 
-    Await every method, also on a transaction, except `scan`, `keys`, `values` and `items`, which are for `async for`.
-    On a database, each call is one transaction, and each iteration reads one snapshot.
+    Await every method, also on a transaction, except `scan`, `keys`, `values`, `items` and `watch`, which are for
+    `async for`. On a database, each call is one transaction, and each iteration reads one snapshot.
     """
 
     def __init__(self, owner: "AsyncKeyValueBase", row_format: RowFormat) -> None:
         self._owner = owner
+        self._reader = owner._reader
         self._format = row_format
 
     @property
@@ -68,6 +71,28 @@ class AsyncObjectMapping:
         rows = self._owner.scan(*self._format.span(start, end, prefix), reverse=reverse, limit=limit)
         return _Decoded(rows, self._format.decode_item)
 
+    def watch(
+        self,
+        key: Key | None = None,
+        *,
+        prefix: Key | None = None,
+        start: Key | None = None,
+        end: Key | None = None,
+        after: int | None = None,
+        previous: bool = False,
+        progress: bool = False,
+    ) -> "AsyncMappingWatch":
+        """Watch all items, or `key`, or the items that `scan` would yield: `async with mapping.watch() as watch:`.
+
+        The other arguments are those of a database's `watch`. The changes have decoded keys and values.
+        """
+        from argosy.api.mapping.watch import AsyncMappingWatch, prepare_watch
+
+        owner, span = self._owner, (start, end, prefix)
+        return AsyncMappingWatch(
+            owner._runner, *prepare_watch(self._reader, self._format, key, span, after, previous, progress)
+        )
+
     def keys(self) -> AsyncIterator[Any]:
         """Iterate over the keys."""
         return _Decoded(self._owner.scan(prefix=self.prefix), lambda row: self._format.decode_key(row[0]))
@@ -91,14 +116,17 @@ class AsyncObjectMapping:
 
     # -- Writes ------------------------------------------------------------------------------------------------------
 
-    async def put(self, key: Key, value: Any) -> None:
-        """Set `key` to `value`."""
-        await self._owner._write(self._format.encode_key(key), self._format.encode_value(key, value))
+    @checked_at_commit(calls_of_reader)
+    async def put(self, key: Key, value: Any, *, ttl: float | None = None) -> None:
+        """Set `key` to `value`. With `ttl`, the item is deleted after that many seconds, unless it is written again."""
+        await self._owner._write(self._format.encode_key(key), self._format.encode_value(key, value), ttl)
 
+    @checked_at_commit(calls_of_reader)
     async def delete(self, key: Key) -> None:
         """Delete `key` without reading it. A missing key is not an error."""
         await self._owner._write(self._format.encode_key(key), None)
 
+    @checked_at_commit(calls_of_reader)
     async def pop(self, key: Key, default: Any = MISSING) -> Any:
         """Delete `key` and return its value. If it is missing, return `default`, or raise KeyError without one."""
         row_key = self._format.encode_key(key)
@@ -115,6 +143,7 @@ class AsyncObjectMapping:
 
         return await self._owner._atomically(take)
 
+    @checked_at_commit(calls_of_reader)
     async def popitem(self, last: bool = True) -> tuple[Any, Any]:
         """Delete and return the item with the highest key, or the lowest if `last` is false. Raises KeyError."""
 
@@ -128,6 +157,7 @@ class AsyncObjectMapping:
 
         return await self._owner._atomically(take)
 
+    @checked_at_commit(calls_of_reader)
     async def setdefault(self, key: Key, default: Any = None) -> Any:
         """Return the value of `key`. If it is missing, store and return `default`."""
         row_key = self._format.encode_key(key)
@@ -141,6 +171,7 @@ class AsyncObjectMapping:
 
         return await self._owner._atomically(get_or_put)
 
+    @checked_at_commit(calls_of_reader)
     async def update(self, items: Any = (), /, **named: Any) -> None:
         """Store all items or none. Takes the arguments of `dict.update`. Raises `BadInput` beyond one transaction."""
         if isinstance(items, AsyncObjectMapping):
@@ -152,6 +183,7 @@ class AsyncObjectMapping:
 
         await self._owner._atomically(write)
 
+    @checked_at_commit(calls_of_reader)
     async def clear(self, *, atomic: bool = True) -> None:
         """Delete all items. Raises `BadInput` and deletes nothing if they exceed the limits of a transaction.
 

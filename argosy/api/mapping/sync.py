@@ -8,6 +8,7 @@ from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
 
 if TYPE_CHECKING:
+    from argosy.api.mapping.watch import MappingWatch
     from argosy.api.sync import KeyValueBase, Transaction
 
 
@@ -58,6 +59,28 @@ class ObjectMapping(MutableMapping[Any, Any]):
         """Return the number of items that `scan` would yield, without fetching them."""
         return self._owner.count(*self._format.span(start, end, prefix))
 
+    def watch(
+        self,
+        key: Key | None = None,
+        *,
+        prefix: Key | None = None,
+        start: Key | None = None,
+        end: Key | None = None,
+        after: int | None = None,
+        previous: bool = False,
+        progress: bool = False,
+    ) -> "MappingWatch":
+        """Watch all items, or `key`, or the items that `scan` would yield: `with mapping.watch() as watch:`.
+
+        The other arguments are those of a database's `watch`. The changes have decoded keys and values.
+        """
+        from argosy.api.mapping.watch import MappingWatch, prepare_watch
+
+        owner, span = self._owner, (start, end, prefix)
+        return MappingWatch(
+            owner._runner, *prepare_watch(owner._reader, self._format, key, span, after, previous, progress)
+        )
+
     def keys(self) -> KeysView[Any]:
         """Return a view of the keys."""
         return _Keys(self)
@@ -93,9 +116,9 @@ class ObjectMapping(MutableMapping[Any, Any]):
 
     # -- Writes ------------------------------------------------------------------------------------------------------
 
-    def put(self, key: Key, value: Any) -> None:
-        """Set `key` to `value`."""
-        self._owner.put(self._format.encode_key(key), self._format.encode_value(key, value))
+    def put(self, key: Key, value: Any, *, ttl: float | None = None) -> None:
+        """Set `key` to `value`. With `ttl`, the item is deleted after that many seconds, unless it is written again."""
+        self._owner.put(self._format.encode_key(key), self._format.encode_value(key, value), ttl=ttl)
 
     def delete(self, key: Key) -> None:
         """Delete `key` without reading it. Unlike with `del`, a missing key is not an error."""

@@ -7,6 +7,7 @@ from itertools import islice
 from typing import Any, Self, TypeVar
 
 from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
+from argosy.api.awaiting import UnfinishedCalls, unfinished_calls
 from argosy.api.coordination.recipes.calls import Pending
 from argosy.api.runners import AsyncRunner
 from argosy.dbapi.aio.databases import SharedDatabase
@@ -130,6 +131,12 @@ class AsyncConnection(ConnectionBase):
             self.require_open()
             transaction = self._joined_transaction()
         return AsyncTransaction(transaction.in_keyspace(USER_SPACE), _JoinedRunner(self, transaction, wrap))
+
+    def _unfinished_calls(self) -> UnfinishedCalls:
+        """Return the calls that the next commit checks, for `argosy/api/joining.py`."""
+        if self.session.transaction is None and not self._autocommit and not self._closed:
+            self.session.begin()
+        return UnfinishedCalls() if self.session.transaction is None else unfinished_calls(self.session.transaction)
 
     def _rollback(self) -> None:
         self.session.rollback()

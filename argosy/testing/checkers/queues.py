@@ -19,9 +19,17 @@ class Delivery:
 
 
 class QueueChecker:
-    """Checks that every item is consumed exactly once, and that claims exclude each other. Values must be unique."""
+    """Checks that every item is consumed exactly once, and that claims exclude each other. Values must be unique.
 
-    def __init__(self) -> None:
+    It also checks that no item is early, and that an item becomes a dead letter after exactly `max_deliveries`. `takes`
+    counts the calls that may have claimed an item, including those whose caller never saw it.
+    """
+
+    def __init__(self, max_deliveries: int = 1_000) -> None:
+        self.takes = 0
+        self.dead_letters: set[bytes] = set()
+        self._max_deliveries = max_deliveries
+        self._due: dict[bytes, float] = {}
         self._puts: dict[bytes, Outcome] = {}
         self._deliveries: defaultdict[bytes, list[Delivery]] = defaultdict(list)
         self._consumed: Counter[bytes] = Counter()
@@ -31,8 +39,20 @@ class QueueChecker:
         """Add a put."""
         self._puts[value] = outcome
 
+    def record_due(self, value: bytes, due: float) -> None:
+        """Add the earliest time at which an item may be delivered."""
+        self._due[value] = due
+
+    def check_delivery(self, value: bytes, number: int, now: float) -> None:
+        """Raise `Violation` if an item is taken or popped too early or too often."""
+        if now < self._due.get(value, now):
+            raise Violation(f"queue item {value!r} was delivered at {now:.4f}, but is due at {self._due[value]:.4f}")
+        if number > self._max_deliveries:
+            raise Violation(f"queue item {value!r} had delivery {number} of at most {self._max_deliveries}")
+
     def record_delivery(self, value: bytes, delivery: Delivery) -> None:
         """Add a delivery, which the workload may still update."""
+        self.check_delivery(value, delivery.number, delivery.taken_at)
         self._deliveries[value].append(delivery)
 
     def record_consumption(self, value: bytes, outcome: Outcome = Outcome.OK) -> None:
@@ -58,6 +78,10 @@ class QueueChecker:
                     raise Violation(f"queue item {value!r} was taken while it was claimed: {first}, {second}")
                 if first.acknowledged:
                     raise Violation(f"queue item {value!r} was acknowledged under an old claim: {first}, {second}")
+        unseen = self.takes - sum(map(len, self._deliveries.values()))
+        missing = sum(self._max_deliveries - len(self._deliveries[value]) for value in self.dead_letters)
+        if self.dead_letters and missing > unseen:
+            raise Violation(f"the dead letters lack {missing} deliveries, but only {unseen} calls had no known result")
 
 
 def check_ids(calls: Iterable[tuple[int, float, float]]) -> None:

@@ -53,7 +53,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import GcWorker
-from argosy.txn.protocol.config import TXN_LIVENESS_SECONDS, Retention
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, TXN_LIVENESS_SECONDS, Retention
 
 CLUSTER_ID = b"simulated world."
 THINK_SECONDS = (0.15, 0.15, 0.03)  # mean time between a client's operations; short in some runs
@@ -90,8 +90,15 @@ class SimClient(SimProcess):
         self.client = Client(seeds, Random(world.rng.random()).random, CLUSTER_ID)
         nearest = Random(f"{name} of {world.seed}").random() < FOLLOWER_READ_PROBABILITY
         self.database = KvDatabase(self.client.router, timeout=world.rng.choice(DEADLINE_SECONDS), nearest=nearest)
-        self.database.context.clock = self.stepper.now
+        self.database.context.clock, self.database.context.wall_clock = self.stepper.now, world.wall_time
         self.start(self.client)
+
+    def open_core(self, timeout: float = OPERATION_TIMEOUT_SECONDS, nearest: bool = False) -> KvDatabase:
+        """Return a new database on this client for a user's program, with the simulated clocks."""
+        core = KvDatabase(self.client.router, timeout=timeout, nearest=nearest)
+        core.context.clock, core.context.wall_clock = self.stepper.now, self.world.wall_time
+        core.context.is_simulated = True
+        return core
 
     def hello(self) -> Hello:
         """Return the client's handshake message."""

@@ -19,6 +19,7 @@ from argosy.testing.sim.network import SimNetwork
 CLOCK_RATE_ERROR = 0.0005  # maximum deviation of a clock's rate from 1, for most seeds
 CLOCK_RATE_ERROR_LARGE = 0.03  # the same for the other seeds; nodes are configured for it
 CLOCK_RATE_ERROR_WILD = 0.4  # more than nodes are configured for, so leases guarantee nothing
+WALL_TIME_AT_START = 1_700_000_000.0
 LOW_PRIORITY_OFFSET = 1 << 60  # added to a sequence number to run an event after all others at the same time
 
 ScheduledEvent = tuple[float, int, Callable[[Any], None], Any]  # time, sequence number, callback, argument
@@ -117,6 +118,10 @@ class SimWorld:
         self.event_queue: list[ScheduledEvent] = [(inf, 2 * LOW_PRIORITY_OFFSET, call, None)]
         self.sequence = count()
         self.network = SimNetwork(Random(self.rng.random()), self)
+
+    def wall_time(self) -> float:
+        """Return the simulated seconds since the Unix epoch, on which all clients agree."""
+        return WALL_TIME_AT_START + self.now
 
     def call_later(self, seconds: float, action: Callable[[], None]) -> None:
         """Run `action` after `seconds`."""

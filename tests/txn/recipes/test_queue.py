@@ -95,3 +95,69 @@ async def test_idle_client_drops_its_copy_and_a_cancelled_take_hides_nothing(clu
         item = await queue.take(timeout=1)
     await cluster.run_for(backlog.IDLE_SECONDS + 2)
     assert not db._core.context.recipes.backlogs
+
+
+@simulated
+async def test_delayed_items_come_when_due_and_hold_up_no_others(cluster, db):
+    queue, begin = db.queue("q"), cluster.now
+    await queue.put("late", delay=20.5)
+    async with db.transaction() as tx:
+        item_id = await queue.put("soon", tx=tx, delay=2.5)
+    await queue.put("now")
+    assert await queue.count() == 3
+    assert (await db.run(queue.pop)).value == b"now"
+    assert await db.run(queue.pop) is None
+    item = await queue.take()
+    assert (item.id, item.value) == (item_id, b"soon") and 2.5 < cluster.now - begin < 2.9
+    await item.release()
+    async with queue.take(timeout=0) as item:
+        assert item.deliveries == 2
+    await queue.put("waiting")
+    await cluster.run_for(20)
+    assert [(await db.run(queue.pop)).value for _ in range(2)] == [b"late", b"waiting"]
+    assert await entries(db, "queue") == []
+
+
+@simulated
+async def test_consumer_loads_only_a_window_of_the_delayed_items(cluster, db, monkeypatch):
+    monkeypatch.setattr(backlog, "WINDOW_ROWS", 4)
+    queue = db.queue("q")
+    async with db.transaction() as tx:
+        for number in reversed(range(40)):
+            await queue.put(str(number), tx=tx, delay=5 + number / 10 if number < 20 else 1000)
+    assert await db.run(queue.pop) is None
+    (copy,) = db._core.context.recipes.backlogs.values()
+    assert sum(len(view.rows) for view in copy._views.values()) < 4
+    assert [int((await queue.take(timeout=9)).value) for _ in range(20)] == list(range(20))
+    with pytest.raises(TimeoutError):
+        await queue.take(timeout=2)
+
+
+@simulated
+async def test_item_moves_to_the_dead_letter_queue_after_its_last_delivery(cluster, db):
+    queue, dead = db.queue("q", max_deliveries=2, dead_letter="dead"), db.queue("dead")
+    item_id = await queue.put("poison", delay=0.1)
+    await (await queue.take()).release()
+    assert (await queue.take(visibility=1)).deliveries == 2
+    assert await db.run(queue.pop) is None and await dead.count() == 0, "the last consumer may still acknowledge it"
+    with pytest.raises(TimeoutError):
+        await queue.take(timeout=3)
+    assert await queue.count() == 0
+    assert await db.run(dead.pop) == argosy.QueueItem(item_id, b"poison", 1)
+
+    await queue.put("poison")
+    await queue.put("good")
+    for _ in range(2):
+        await (await queue.take(timeout=0)).release()
+    assert (await db.run(queue.pop)).value == b"good"
+    assert (await queue.count(), await dead.count()) == (0, 1)
+
+
+@simulated
+async def test_bad_delays_and_delivery_limits_are_refused(cluster, db):
+    for delay in (-1, float("nan"), float("inf"), "5", True):
+        with pytest.raises(argosy.BadInput, match="delay must be"):
+            await db.queue("q").put("job", delay=delay)
+    for count, name in ((3, None), (None, "dead"), (0, "dead"), (1.5, "dead"), (3, "q"), (3, "")):
+        with pytest.raises(argosy.BadInput):
+            db.queue("q", max_deliveries=count, dead_letter=name)

@@ -5,8 +5,9 @@ from functools import partial
 from typing import Self
 
 from argosy.api.arguments import BytesOrStr, as_bytes
+from argosy.api.awaiting import checked_at_commit
 from argosy.api.coordination.recipes.calls import Pending, await_or_undo, run_or_undo
-from argosy.api.joining import AnyTransaction, await_in, run_in
+from argosy.api.joining import AnyTransaction, await_in, calls_in, run_in
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.transaction import KvTransaction
@@ -81,7 +82,9 @@ class AsyncClaimedItem(_ClaimedBase):
 
     def ack(self, tx: AnyTransaction | None = None) -> Awaitable[None]:
         """Delete the item, at once or when `tx` commits. Raises `LockLost` if it is no longer claimed."""
-        return self._runner.run(self._ack(None)) if tx is None else await_in(tx, self._claim.database, self._ack)
+        if tx is None:
+            return self._runner.run(self._ack(None))
+        return calls_in(tx).track("AsyncClaimedItem.ack", partial(await_in, tx, self._claim.database, self._ack))
 
     async def extend(self) -> None:
         """Restart the visibility timeout. Raises `LockLost` if it has run out."""
@@ -110,9 +113,9 @@ class Queue:
         self._queue = queue
         self._runner = runner
 
-    def put(self, value: BytesOrStr, *, tx: AnyTransaction | None = None) -> str:
-        """Append an item, at once or when `tx` commits, and return its id."""
-        put = partial(self._queue.put, as_bytes(value))
+    def put(self, value: BytesOrStr, *, tx: AnyTransaction | None = None, delay: float = 0.0) -> str:
+        """Append an item, at once or when `tx` commits, and return its id. It is hidden for `delay` seconds."""
+        put = partial(self._queue.put, as_bytes(value), delay=delay)
         return self._runner.run(put()) if tx is None else run_in(tx, self._queue.database, put)
 
     def take(self, *, visibility: float = VISIBILITY_SECONDS, timeout: float | None = None) -> ClaimedItem:
@@ -129,7 +132,7 @@ class Queue:
         return run_in(tx, self._queue.database, self._queue.pop)
 
     def count(self) -> int:
-        """Return the number of items, including those that are taken and not yet acknowledged."""
+        """Return the number of items, including delayed ones and those that are taken and not yet acknowledged."""
         return self._runner.run(self._queue.count())
 
 
@@ -141,9 +144,10 @@ class AsyncQueue:
         self._queue = queue
         self._runner = runner
 
-    async def put(self, value: BytesOrStr, *, tx: AnyTransaction | None = None) -> str:
-        """Append an item, at once or when `tx` commits, and return its id."""
-        put = partial(self._queue.put, as_bytes(value))
+    @checked_at_commit(lambda *_, tx=None, **__: None if tx is None else calls_in(tx))
+    async def put(self, value: BytesOrStr, *, tx: AnyTransaction | None = None, delay: float = 0.0) -> str:
+        """Append an item, at once or when `tx` commits, and return its id. It is hidden for `delay` seconds."""
+        put = partial(self._queue.put, as_bytes(value), delay=delay)
         return await (self._runner.run(put()) if tx is None else await_in(tx, self._queue.database, put))
 
     def take(
@@ -159,10 +163,11 @@ class AsyncQueue:
         item = await await_or_undo(self._runner, claim.take(seconds), claim.abandon)
         return AsyncClaimedItem(self._runner, claim, item)
 
+    @checked_at_commit(lambda _, tx: calls_in(tx))
     async def pop(self, tx: AnyTransaction) -> QueueItem | None:
         """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
         return await await_in(tx, self._queue.database, self._queue.pop)
 
     async def count(self) -> int:
-        """Return the number of items, including those that are taken and not yet acknowledged."""
+        """Return the number of items, including delayed ones and those that are taken and not yet acknowledged."""
         return await self._runner.run(self._queue.count())

@@ -22,12 +22,18 @@ NAME = "work"
 VISIBILITY_SECONDS = 1.0
 CLOCK_MARGIN = 0.99  # The leader's clock may run fast.
 TIMEOUT_SECONDS = (0.0, 0.1, 1.0)
+DEAD_LETTER_NAME = "dead"
+DELAY_SECONDS = (0.0, 0.0, 0.05, 2.0)
+MAX_DELIVERIES = (1, 2, 1_000)
 PAUSE_SECONDS_MAX = 2.5
 RECEIPT_PREFIX = b"receipt/"
 
 
 class QueueWorkload(RecipeWorkload):
-    """Items that are popped, or taken and then acknowledged, released, forgotten or held for too long."""
+    """Items that are popped, or taken and then acknowledged, released, forgotten or held for too long.
+
+    Some are delayed, and some end in the dead-letter queue.
+    """
 
     name = "queues"
 
@@ -35,13 +41,14 @@ class QueueWorkload(RecipeWorkload):
         super().__init__(rng, clock)
         prefix = name_prefix(QUEUE, NAME)
         items = [prefix + b"item/%016x" % (number << 22) for number in (4, 16)]
-        self.keys = [b"attached/", b"lease/", prefix, *items, prefix + b"value/"]
-        self._checker = QueueChecker()
+        self.keys = [b"attached/", b"lease/", prefix, prefix + b"item/", *items, prefix + b"value/"]
+        self._max_deliveries = rng.choice(MAX_DELIVERIES)
+        self._checker = QueueChecker(self._max_deliveries)
         self._ids: list[tuple[int, float, float]] = []
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Put, pop or take an item, or get an id."""
-        queue, roll = KvQueue(database, NAME), self.rng.random()
+        queue, roll = KvQueue(database, NAME, self._max_deliveries, DEAD_LETTER_NAME), self.rng.random()
         try:
             if roll < 0.35:
                 yield from self._put(client, database, queue)
@@ -58,7 +65,10 @@ class QueueWorkload(RecipeWorkload):
 
     def _put(self, client: int, database: KvDatabase, queue: KvQueue) -> Coro[None]:
         value = b"%d" % self.next_unique_id()
-        put = queue.put(value) if self.rng.random() < 0.5 else self.run_txn_once(database, partial(queue.put, value))
+        delay = self.rng.choice(DELAY_SECONDS)
+        self._checker.record_due(value, self.clock() + delay)
+        call = partial(queue.put, value, delay=delay)
+        put = call() if self.rng.random() < 0.5 else self.run_txn_once(database, call)
         op_fields, _ = yield from self.run_operation(client, put)
         self._checker.record_put(value, op_fields[2])
 
@@ -66,7 +76,14 @@ class QueueWorkload(RecipeWorkload):
         for _ in range(self.rng.randint(1, 2)):
             item = yield from queue.pop(transaction)
             if item is not None:
+                self._checker.check_delivery(item.value, item.deliveries, self.clock())
                 self._write_receipt(transaction, item.value)
+
+    def _pop_dead_letter(self, queue: KvQueue, transaction: KvTransaction) -> Coro[None]:
+        while (item := (yield from queue.pop(transaction))) is not None:
+            self.count("dead letters")
+            self._checker.dead_letters.add(item.value)
+            self._write_receipt(transaction, item.value)
 
     def _write_receipt(self, transaction: KvTransaction, value: bytes) -> None:
         transaction.put(RECEIPT_PREFIX + b"%d" % self.next_unique_id(), value)
@@ -74,10 +91,15 @@ class QueueWorkload(RecipeWorkload):
     def _take(self, client: int, database: KvDatabase, queue: KvQueue) -> Coro[None]:
         claim, begin = Claim(queue, VISIBILITY_SECONDS), self.clock()
         take = claim.take(self.rng.choice(TIMEOUT_SECONDS))
+        self._checker.takes += 1
         if self.rng.random() < 0.1:
             yield from self.cancel_soon(take, claim.abandon)
             return
-        item = yield from take
+        try:
+            item = yield from take
+        except TimeoutError:
+            self._checker.takes -= 1
+            raise
         self.count("taken")
         delivery = Delivery(item.deliveries, self.clock(), begin + CLOCK_MARGIN * VISIBILITY_SECONDS)
         self._checker.record_delivery(item.value, delivery)
@@ -101,12 +123,13 @@ class QueueWorkload(RecipeWorkload):
             delivery.acknowledged = True
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """Drain the queue, wait for the clients to drop their copies of it, and read the receipts."""
-        queue = KvQueue(database, NAME)
-        while (yield from self.retry_until_ok(queue.count))[1]:
-            yield from self.run_operation(0, database.run(partial(self._pop, queue)))
-            yield Sleep(0.02)
-        yield from self.wait_until_empty(database, name_prefix(QUEUE, NAME))
+        """Drain both queues, wait for the clients to drop their copies, and read the receipts."""
+        work = KvQueue(database, NAME, self._max_deliveries, DEAD_LETTER_NAME)
+        for queue, pop in ((work, self._pop), (KvQueue(database, DEAD_LETTER_NAME), self._pop_dead_letter)):
+            while (yield from self.retry_until_ok(queue.count))[1]:
+                yield from self.run_operation(0, database.run(partial(pop, queue)))
+                yield Sleep(0.02)
+            yield from self.wait_until_empty(database, name_prefix(QUEUE, queue.name))
         _, rows = yield from self.retry_until_ok(lambda: database.scan(RECEIPT_PREFIX, prefix_end(RECEIPT_PREFIX)))
         for _, value in rows:
             self._checker.record_consumption(value)

@@ -1,0 +1,78 @@
+"""Watches on mappings and items with a TTL, on a simulated cluster."""
+
+import pytest
+
+import argosy
+import argosy.testing
+
+
+def summary(batch):
+    return [(each.key, each.value, each.previous, each.deleted, each.existed) for each in batch.changes]
+
+
+def test_watch_decodes_whole_transactions_and_resumes_after_a_crash():
+    with argosy.testing.cluster(seed=3) as cluster:
+        db = cluster.database
+        users = db.mapping("users")
+        with users.watch(previous=True) as watch:
+            db.mapping("users2")[1] = db["plain"] = "other"
+            users.update({("eu", 1): {"plan": "free"}, 7: None})
+            assert summary(next(watch)) == [
+                (7, None, None, False, False),
+                (("eu", 1), {"plan": "free"}, None, False, False),
+            ]
+            cluster.crash(cluster.leader(users.prefix))
+            cluster.run_for(5)
+            del users[7]
+            assert summary(next(watch)) == [(7, None, None, True, True)]
+        users["eu", 1] = [2]
+        with users.watch(after=watch.timestamp) as resumed:
+            assert summary(next(resumed)) == [(("eu", 1), [2], None, False, None)]
+            assert resumed.next_batch(1) is None
+
+
+def test_watch_selects_keys_and_continues_after_an_undecodable_value():
+    with argosy.testing.cluster(nodes=1) as cluster:
+        db = cluster.database
+        items = db.mapping("m", codec="json")
+        watches = items.watch(("a",)), items.watch(prefix=("a",)), items.watch(start=2, end=4)
+        db[items.prefix + argosy.pack(3)] = "not JSON"
+        items.update(dict.fromkeys([("a",), ("a", 1), ("ab",), 1, 2, 4]))
+        with pytest.raises(argosy.DecodeError, match="key 3 of mapping 'm'"):
+            next(watches[2])
+        assert [[each.key for each in next(watch).changes] for watch in watches] == [[("a",)], [("a",), ("a", 1)], [2]]
+        with pytest.raises(argosy.BadInput, match="not both"):
+            items.watch(1, prefix="a")
+        with db.transaction() as tx, pytest.raises(argosy.BadInput, match="outlives a transaction"):
+            tx.mapping("m").watch()
+
+
+def test_sync_item_expires_unless_it_is_written_again():
+    with argosy.testing.cluster(nodes=1) as cluster:
+        cache = cluster.database.mapping("cache")
+        cache.put("expires", 1, ttl=2)
+        cluster.database.run(lambda tx: tx.mapping("cache").put("in a transaction", 2, ttl=2))
+        cache.put("kept", 3, ttl=2)
+        cache["kept"] = 4
+        with pytest.raises(argosy.BadInput, match="ttl"):
+            cache.put("refused", 5, ttl=0)
+        assert len(cache) == 3
+        cluster.run_for(4)
+        assert dict(cache.items()) == {"kept": 4}
+
+
+def test_async_watch_sees_items_expire_through_a_crash():
+    async def main(cluster):
+        db = cluster.database
+        cache = db.mapping("cache")
+        async with cache.watch() as watch:
+            begin = cluster.now
+            await cache.put(1, "a", ttl=3)
+            await db.run(lambda tx: tx.mapping("cache").put(2, "b", ttl=6))
+            cluster.crash(cluster.leader(cache.prefix))
+            seen = [(summary(await anext(watch)), cluster.now - begin) for _ in range(4)]
+        changes = [(key, value, deleted) for ((key, value, _, deleted, _),), _ in seen]
+        assert changes == [(1, "a", False), (2, "b", False), (1, None, True), (2, None, True)]
+        assert seen[2][1] > 2.9 and seen[3][1] > 5.8
+
+    argosy.testing.run(main, seed=4, library="asyncio")

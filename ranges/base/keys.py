@@ -19,6 +19,7 @@ SQL_SPACE: Final = b"\x20"
 COORDINATION_SPACE: Final = b"\x30"
 ETCD_SPACE: Final = b"\x40"
 LOCK_MARKS: Final = COORDINATION_SPACE + b"mark/"  # Only deletes are written here (txn/client/locks/user_keys.py).
+NOTIFICATIONS: Final = SQL_SPACE + b"\x20\x21\x32"  # Each delete under this prefix is part of a NOTIFY.
 POSTGRES_DEFAULTS: Final = SQL_SPACE + b"\x20\x21\x15"  # the setting `--postgres-defaults`
 POSTGRES_DEFAULTS_ON: Final = b""  # the value of that key while the setting is on
 # The keys that can be pinned (rule R5) lie in SQL's catalog, and end like the version of each of its databases.

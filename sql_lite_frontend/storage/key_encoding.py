@@ -38,7 +38,7 @@ leading columns form one span.
 from collections.abc import Callable, Iterable, Sequence
 from itertools import repeat
 
-from argosy.ranges.base.keys import POSTGRES_DEFAULTS
+from argosy.ranges.base.keys import NOTIFICATIONS, POSTGRES_DEFAULTS
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.datatypes.definition import Sender
@@ -128,7 +128,7 @@ VERSION_BYTES = 8  # A longer catalog version is a fence (sql_lite_frontend/stor
 FENCE_HEARTBEAT_KEY = index_prefix(CATALOG_TABLE_ID, 20)
 POSTGRES_DEFAULTS_KEY = POSTGRES_DEFAULTS[1:]
 DATABASE_SETTINGS_KEY = index_prefix(CATALOG_TABLE_ID, 22)
-NOTIFICATIONS_PREFIX = index_prefix(CATALOG_TABLE_ID, 50)
+NOTIFICATIONS_PREFIX = NOTIFICATIONS[1:]
 NOTIFICATIONS_END = NOTIFICATIONS_PREFIX + b"\xff" * 20  # These keys go on with 16 random bytes and a position.
 C_CTYPE_KEY = index_prefix(CATALOG_TABLE_ID, 51)
 NEXT_ID_KEY = index_prefix(CATALOG_TABLE_ID, 1)

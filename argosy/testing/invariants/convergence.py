@@ -10,8 +10,8 @@ from argosy.ranges.base.keys import (
     COORDINATION_SPACE,
     ETCD_SPACE,
     INTENT_KIND,
+    NOTIFICATIONS,
     RECORD_KIND,
-    SQL_SPACE,
     USER_SPACE,
     version_commit_ts,
 )
@@ -38,7 +38,6 @@ CONVERGENCE_TIMEOUT_SECONDS = 30.0
 POLL_SECONDS = 0.05
 RETRY_SECONDS = 0.2
 RANGES_MAX = 1_000
-NOTIFICATIONS = SQL_SPACE + b"\x20\x21\x32"  # the keys of sql_lite_frontend/storage/notifications.py
 
 
 def write_to_every_range(router: Router, database: KvDatabase) -> Coro[bool]:

@@ -78,6 +78,10 @@ class SessionState:
         """Return the session's temporary schema, which may have no descriptor yet, and set `temporary_schema`."""
         raise SqlError("0A000", "temporary objects are supported only on a PostgreSQL connection")
 
+    def confirm_temporary_schema(self, catalog: bytes | int) -> Coro[None]:
+        """Raise 57P01 if `temporary_schema` may be lost under a catalog version, or in a past snapshot."""
+        yield from ()
+
     def path_inputs(self, state: "TransactionState | None") -> tuple[str, str, str] | None:
         """Return `search_path`, the user and the temporary schema, or None if bare names always mean `public`."""
         return None
@@ -220,6 +224,8 @@ class TransactionState:
 
     def search_path(self, schema: Schema) -> Coro[SearchPath]:
         """Return the search path that is in effect."""
+        if self.session.temporary_schema:
+            yield from self.session.confirm_temporary_schema(schema.version or self.transaction.start_ts)
         inputs = self.session.path_inputs(self)
         return PUBLIC_PATH if inputs is None else (yield from read_path(schema, self.transaction, *inputs))
 

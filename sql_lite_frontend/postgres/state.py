@@ -100,6 +100,10 @@ class PostgresState(SessionState):
         self.temporary_schema = namespace.name
         return namespace
 
+    def confirm_temporary_schema(self, catalog: bytes | int) -> Coro[None]:
+        """Raise 57P01 if another gateway may have dropped the temporary schema."""
+        return self.temporary.confirm(catalog)
+
     def release_temporary_schema(self) -> Coro[None]:
         """Drop the temporary schema, if there is one."""
         self.temporary_schema = ""

@@ -1,9 +1,11 @@
 """The temporary schema of a session, and the removal of those whose sessions are gone.
 
-A temporary object is an ordinary one in a schema `pg_temp_N`, where N is never used again. Before the session creates
-that schema, it takes a lock of that name under its gateway's lease, and then lists the name in a registry that all
+A temporary object is an ordinary one in a schema `pg_temp_N`, where N is never used again. The session first takes a
+lock of that name under its gateway's lease. The transaction that creates the schema lists it in a registry that all
 databases share. Whoever else gets the lock of a listed schema therefore knows that its session is gone, and drops it.
-A session that has lost its lock ends, because its names could now stand for permanent tables.
+
+A session that has lost its lock ends, because its names could now stand for permanent tables. It may not know of the
+loss yet. But the drop changes the catalog version, so it asks the cluster before it resolves names under a new one.
 """
 
 from collections.abc import Callable
@@ -40,7 +42,7 @@ from argosy.sql.storage.key_encoding import (
 )
 from argosy.sql.storage.namespaces import namespace_span
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import ArgosyError
+from argosy.txn.protocol.errors import ArgosyError, LeaseExpired
 from argosy.txn.recipes.lock import Contender
 from argosy.txn.recipes.names import ADVISORY_LOCKS, LOCK
 
@@ -72,21 +74,36 @@ class TemporarySchema:
         self._engine, self._on_commit = engine, on_commit
         self._lock: Contender | None = None
         self._namespace = Namespace(0, "")
+        self._confirmed_under: bytes | int | None = None
         self.is_due = False
 
     def claim(self, transaction: KvTransaction) -> Coro[Namespace]:
         """Return the schema, for which the caller writes the descriptor. Raises 0A000 before cluster version 9."""
+        engine = self._engine
         if not self._namespace.name:
-            engine = self._engine
             yield from require_postgres_version(engine, ROUTINES_VERSION)
             yield from self._unlock()  # An earlier call may have been interrupted.
             number = yield from allocate_id(transaction)
             name = f"{TEMPORARY_PREFIX}{number}"
             self._lock = _lock_of(engine, name)
-            yield from self._lock.acquire(None)
-            yield from engine.database.put(temporary_schema_key(name), encode_plain((name, engine.database_id)))
+            try:
+                yield from self._lock.acquire(None)
+            except LeaseExpired:
+                raise SqlError("40001", "an outage interrupted the creation of the temporary schema") from None
             self._namespace = Namespace(number, name)
+        name = self._namespace.name
+        transaction.put(temporary_schema_key(name), encode_plain((name, engine.database_id)))
         return self._namespace
+
+    def confirm(self, catalog: bytes | int) -> Coro[None]:
+        """Raise 57P01 if the schema may have been dropped in `catalog`, which is a version or a past snapshot."""
+        if catalog != self._confirmed_under:
+            yield from self._require_lock()
+            self._confirmed_under = catalog
+
+    def _require_lock(self) -> Coro[None]:
+        if self._lock is not None and not (yield from self._lock.confirm()):
+            raise SqlError("57P01", "terminating connection because its temporary tables were lost in an outage")
 
     def note_commit(self) -> None:
         """Note that a transaction with writes is about to commit."""
@@ -94,8 +111,8 @@ class TemporarySchema:
 
     def prepare_statement(self, is_first: bool) -> Coro[None]:
         """Make sure that the schema is the session's own, and ready for a transaction. Raises 57P01."""
-        if self._lock is not None and not self._lock.held and not (yield from self._lock.confirm()):
-            raise SqlError("57P01", "terminating connection because its temporary tables were lost in an outage")
+        if self._lock is not None and not self._lock.held:
+            yield from self._require_lock()
         if is_first:
             yield from self.finish_commit()
 
@@ -148,12 +165,16 @@ def _lock_of(engine: PostgresEngine, name: str) -> Contender:
 
 
 def _remove(engine: PostgresEngine, name: str) -> Coro[None]:
+    def remove(context: SchemaContext) -> Coro[None]:
+        yield from drop_namespace(context, name)
+        context.transaction.delete(temporary_schema_key(name))
+
     try:
-        yield from _Janitor(engine).change(partial(drop_namespace, namespace=name))
+        yield from _Janitor(engine).change(remove)
     except SqlError as error:
         if error.state != "57P01":  # Otherwise the schema has gone with its database.
             raise
-    yield from engine.database.delete(temporary_schema_key(name))
+        yield from engine.database.delete(temporary_schema_key(name))
 
 
 def remove_abandoned(engine_of: Callable[[int], PostgresEngine]) -> Coro[None]:

@@ -32,6 +32,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-locks": 1,
     "sql-notify": 2,
     "sql-rows": 1,
+    "sql-temp": 1,
 }
 # The soak also runs the other workloads without leases.
 WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "registers", "sets", "sql")

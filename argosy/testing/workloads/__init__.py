@@ -24,6 +24,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql-notify  sql/                LISTEN and NOTIFY; each commit arrives once and in order, or the listener is dropped
     sql-rows    sql/                row locks at both isolation levels; no update is lost, and constraints hold
     sql-schema  sql/                ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
+    sql-temp    sql/                temporary tables; they stay private, and go when their gateway has died
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
     turns       counters.py         `counters` with long queues on few keys, and clients that stall or give up
     versions    versions.py         conditional puts, adds, fresh commits and tickets; every reported outcome is true
@@ -96,6 +97,12 @@ def _create_sql_schema_workload(rng: Random, clock: Callable[[], float]) -> Work
     return SqlSchemaWorkload(rng, clock)
 
 
+def _create_sql_temp_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.temporary import TemporaryTableWorkload
+
+    return TemporaryTableWorkload(rng, clock)
+
+
 WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     **{
         each.name: each
@@ -127,4 +134,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "long-keys": LongKeyWorkload,
     "blobs": BlobWorkload,
     "sql-notify": _create_sql_notify_workload,
+    "sql-temp": _create_sql_temp_workload,
 }

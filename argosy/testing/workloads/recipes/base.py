@@ -54,6 +54,11 @@ class RecipeWorkload(Workload):
                 raise Violation(f"keys were left behind: {[key for key, _ in left]}")
             yield Sleep(0.5)
 
+    def revoke_a_lease(self, database: KvDatabase) -> Coro[None]:
+        """End a random lease. Its holder does not notice that at once, as in an outage."""
+        if records := (yield from database.with_keyspace(COORDINATION_SPACE).scan(RECORDS_START, RECORDS_END)):
+            yield from lease_client(database).revoke(record_id(self.rng.choice(records)[0]))
+
     def revoke_all_leases(self, database: KvDatabase) -> Coro[None]:
         """End every lease, so that the cluster can become idle."""
         rows = database.with_keyspace(COORDINATION_SPACE)

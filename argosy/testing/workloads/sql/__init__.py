@@ -6,5 +6,6 @@
 - `advisory`: PostgreSQL's advisory locks.
 - `row_locks`: locks of rows and tables, and READ COMMITTED.
 - `notifications`: LISTEN and NOTIFY.
-- `connections`: the PostgreSQL sessions of the last three, which also need the `postgres` extra.
+- `temporary`: temporary tables.
+- `connections`: the PostgreSQL sessions of the last four, which also need the `postgres` extra.
 """

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
-from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
@@ -17,8 +17,6 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.recipes.base import RecipeWorkload
 from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.leases.client import lease_client
-from argosy.txn.leases.records import RECORDS_END, RECORDS_START, record_id
 from argosy.txn.protocol.errors import Aborted
 from argosy.txn.recipes.names import LOCK, kind_prefix
 
@@ -50,7 +48,7 @@ class AdvisoryLockWorkload(RecipeWorkload):
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Revoke a lease, or work under the lock in a new session."""
         if self.rng.random() < REVOKE_PROBABILITY:
-            yield from self.run_operation(client, self._revoke_a_lease(database))
+            yield from self.run_operation(client, self.revoke_a_lease(database))
             return
         session, work = self._connect(database), self.rng.choice((self._lock_session, self._lock_transaction))
         yield from self.run_operation(client, work(session))
@@ -58,10 +56,6 @@ class AdvisoryLockWorkload(RecipeWorkload):
 
     def _connect(self, database: KvDatabase) -> PostgresSession:
         return self._gateways.connect(database, SETTINGS)
-
-    def _revoke_a_lease(self, database: KvDatabase) -> Coro[None]:
-        if records := (yield from database.with_keyspace(COORDINATION_SPACE).scan(RECORDS_START, RECORDS_END)):
-            yield from lease_client(database).revoke(record_id(self.rng.choice(records)[0]))
 
     def _lock_session(self, session: PostgresSession) -> Coro[None]:
         if tenure := (yield from self._acquire(session, "lock")):

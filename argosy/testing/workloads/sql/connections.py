@@ -53,13 +53,17 @@ class Gateways:
         self._engines: dict[KvDatabase, PostgresEngine] = {}
         self._process_id = 0
 
-    def connect(self, database: KvDatabase, settings: dict[str, str], has_defaults: bool = False) -> SimulatedSession:
-        """Return a new session, which behaves as with `--postgres-defaults` if `has_defaults` is set."""
+    def engine_of(self, database: KvDatabase) -> PostgresEngine:
+        """Return the engine of a client process."""
         if database not in self._engines:
             engine = self._engines[database] = PostgresEngine(database.router)
             engine.sources, engine.database = simulated_sources(database.router), database.with_keyspace(SQL_SPACE)
+        return self._engines[database]
+
+    def connect(self, database: KvDatabase, settings: dict[str, str], has_defaults: bool = False) -> SimulatedSession:
+        """Return a new session, which behaves as with `--postgres-defaults` if `has_defaults` is set."""
         self._process_id += 1
-        engine, login = self._engines[database], LoginSettings(has_defaults)
+        engine, login = self.engine_of(database), LoginSettings(has_defaults)
         return SimulatedSession(engine, "argosy", "argosy", self._process_id, settings, None, login)
 
 

@@ -4,10 +4,18 @@ from pathlib import Path
 
 import pytest
 
-from argosy.sql.base.errors import SqlError
+import argosy
+from argosy.node.base.codec import decode_plain
+from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.temporary import remove_abandoned
+from argosy.sql.session import versions
+from argosy.sql.storage.descriptor_encoding import QUALIFIED_FORMAT
+from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.namespaces import RELATIONS, TYPES
+from argosy.txn.recipes.lock import Contender
+from tests.compat.dataset8 import connect
 
 SECTIONS = Path(__file__).with_name("schemas.txt").read_text().split("\n== ")[1:]
 TEMPORARY = "SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'pg_temp%'"
@@ -114,3 +122,52 @@ def test_definitions_in_the_other_dialect_recreate_a_table(pg, run):
         run(statement)
     assert run("SHOW CREATE TABLE a.t") == definition
     assert pg("INSERT INTO t DEFAULT VALUES RETURNING *") == [(1, "red", 1)]
+
+
+def test_a_session_that_does_not_know_of_its_loss_reaches_no_permanent_table(pg, monkeypatch):
+    pg("CREATE TABLE t AS SELECT 1 AS id")
+    other = pg.connect()
+    other("CREATE TEMP TABLE t (id int); DELETE FROM t")
+    pg.wait(other.session._state.temporary._lock.entry.remove())
+    monkeypatch.setattr(Contender, "held", True)
+    sweep(pg)
+    assert other.error("DELETE FROM t").state == "57P01"
+    assert pg("SELECT * FROM t") == [(1,)]
+
+
+@pytest.mark.parametrize("statement", ["CREATE SCHEMA a", "CREATE TEMP TABLE t (id int)", "CREATE TEMP SEQUENCE s"])
+def test_schemas_need_cluster_version_9(pg, monkeypatch, statement):
+    def version_8(_):
+        yield from ()
+        return 8
+
+    monkeypatch.setattr(versions, "fetch_cluster_version", version_8)
+    monkeypatch.setattr(pg.engine, "cluster_version", 8)
+    error = pg.error(statement)
+    assert (error.state, "cluster version 9" in error.message) == ("0A000", True)
+    assert pg("SELECT nspname FROM pg_namespace WHERE nspname = 'a' OR nspname LIKE 'pg_temp%'") == []
+    pg("CREATE SCHEMA IF NOT EXISTS public; SET search_path = a, public; CREATE TABLE t (id int)")
+
+
+def test_only_objects_outside_public_have_a_format_that_older_clients_refuse(pg):
+    pg("CREATE SCHEMA a")
+    for name in ("a", "public", "pg_temp"):
+        pg(f"CREATE TABLE {name}.t (id serial); CREATE VIEW {name}.v AS SELECT 1")
+    pg("CREATE TYPE a.hue AS ENUM ('red'); CREATE TYPE a.pair AS (n int)")
+    formats = {False: set(), True: set()}
+    for prefix in RELATIONS + TYPES:
+        for key, stored in pg.wait(pg.engine.database.scan(prefix, prefix_end(prefix))):
+            formats[SEPARATOR.encode() in key].add(decode_plain(stored)[0])
+    assert formats[True] == {QUALIFIED_FORMAT} and max(formats[False]) < QUALIFIED_FORMAT
+
+
+def test_a_restored_backup_loses_only_the_temporary_objects(tmp_path):
+    with argosy.open(tmp_path / "source") as db, connect(db, "argosy") as pg:
+        pg("CREATE SCHEMA a; CREATE TABLE a.t AS SELECT 1 AS id; CREATE TEMP TABLE t AS SELECT 2 AS id")
+        db.backup(tmp_path / "backup", throttle=False)
+    argosy.restore(tmp_path / "backup", tmp_path / "restored")
+    with argosy.open(tmp_path / "restored") as db, connect(db, "argosy") as pg:
+        assert pg.value(TEMPORARY) == 1
+        sweep(pg)
+        assert pg.value(TEMPORARY) == 0
+        assert pg("SET search_path = a; SELECT * FROM t") == [(1,)]

@@ -86,10 +86,12 @@ class Composite(UserType):
         return None
 
     def sort_key(self) -> SortKey | None:
-        keys = [key if (key := each.sort_key()) and key.inverse else None for each in self._kinds]
+        keys = [each.sort_key() for each in self._kinds]
         if not any(keys):
             return None
         function = partial(map_fields, [each and each.function for each in keys])
+        if any(each and not each.inverse for each in keys):
+            return SortKey("record_order", RECORD, function)
         inverse = partial(map_fields, [each and each.inverse for each in keys])
         return SortKey("record_order", RECORD, function, f"record {self}", inverse)
 

@@ -29,7 +29,7 @@ from argosy.sql.planner.binding.coercion import strict, to_client_type
 from argosy.sql.planner.binding.registry import Arguments
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.pg_rules.casts import bare, coerce, implicit, is_untyped, resolve_unknown, type_of
-from argosy.sql.planner.pg_rules.ordering import from_sort_order, has_own_order, in_sort_order
+from argosy.sql.planner.pg_rules.ordering import from_sort_order, has_own_order, in_reversible_order
 from argosy.sql.planner.pg_rules.resolution import bind_postgres_call, undefined_call
 
 # Registers an aggregate and returns the field of its result. It takes the name, the input and the `TypeInfo` of the
@@ -110,7 +110,7 @@ def _percentiles(value: Expression, register: Register, name: str) -> Expression
 
 def _by_own_order(value: Expression, register: Register, name: str) -> Expression:
     """Bind an aggregate that picks one of its enum or inet values. The input of percentile_disc is a pair."""
-    keys = in_sort_order(value)
+    keys = in_reversible_order(value)
     if name == "percentile_disc" and isinstance(keys, Operation) and (find := keys.function) is not None:
         keys = replace(keys, function=lambda pair: (find(pair[0]), pair[1]))
     return from_sort_order(register(name, keys, TypeInfo(keys.type, True)), value)

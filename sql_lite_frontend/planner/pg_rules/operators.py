@@ -24,7 +24,7 @@ from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.pg_rules.casts import BOOLEAN, bare, coerce, common_type, implicit, is_untyped, type_of, unify
 from argosy.sql.planner.pg_rules.casts import resolve_unknown as typed
-from argosy.sql.planner.pg_rules.ordering import from_sort_order, has_own_order, in_sort_order
+from argosy.sql.planner.pg_rules.ordering import from_sort_order, has_own_order, in_reversible_order, in_sort_order
 from argosy.sql.planner.pg_rules.resolution import bind_overloaded, bind_postgres_call, undefined_call
 
 _TEXT, _BPCHAR, _OID, _FLOAT8 = map(named_type, ("text", "bpchar", "oid", "float8"))
@@ -199,7 +199,7 @@ def _extreme(args: Arguments, site: Site) -> Expression | None:
     values, result = unify(args, replace(site, name=site.name.upper()))
     comparable(values[0], values[0], site)
     if has_own_order(result):
-        keys = tuple(map(in_sort_order, values))
+        keys = tuple(map(in_reversible_order, values))
         return from_sort_order(bind_postgres_call(site.name, keys, site), result)
     if result.type is Type.JSONB:
         raise SqlError("0A000", f"{site.name} of jsonb is not supported", site.location, "use CASE")

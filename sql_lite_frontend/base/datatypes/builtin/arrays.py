@@ -63,7 +63,7 @@ class ArrayOf(DataType):
 
     def sort_key(self) -> SortKey | None:
         key = self.element.sort_key()
-        if key is None or key.inverse is None:
+        if key is None:
             return None
         function, inverse = elementwise(key.function, self.storage), _over_elements(key.inverse)
         return key._replace(storage=key.storage.array, function=function, inverse=inverse)

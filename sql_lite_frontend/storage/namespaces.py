@@ -7,7 +7,8 @@ no descriptor. sql_lite_frontend/base/system/qualified.py describes the names of
 from collections.abc import Sequence
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SEPARATOR
+from argosy.sql.base.datatypes.user_types import Composite, TypeDescriptor
+from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.system.qualified import (
     SYSTEM_SCHEMAS,
     TEMPORARY,
@@ -28,8 +29,10 @@ from argosy.sql.storage.key_encoding import (
     USER_TYPES_PREFIX,
     VIEWS_PREFIX,
     encode_value,
+    enum_key,
     namespace_key,
     prefix_end,
+    user_type_key,
 )
 from argosy.txn.client.transaction import KvTransaction
 
@@ -91,6 +94,16 @@ def _remember(schema: Schema, key: tuple[object, ...], names: tuple[str, ...]) -
     if schema.caching:
         schema.lookups[key] = names
     return names
+
+
+def require_no_type(transaction: KvTransaction, name: str, location: int) -> Coro[None]:
+    """Raise 42710 if a type has the stored name of a new table or view, or 42P07 if it is a composite type."""
+    enum, other = yield from transaction.get_many((enum_key(name), user_type_key(name)))
+    if other and isinstance(decode_descriptor(TypeDescriptor, other).declared, Composite):
+        raise SqlError("42P07", f'relation "{name}" already exists', location)
+    if enum or other:
+        hint = "a table or a view has a row type of its own name, so choose another"
+        raise SqlError("42710", f'type "{name}" already exists', location, hint)
 
 
 def namespace_span(prefix: bytes, namespace: str) -> tuple[bytes, bytes]:

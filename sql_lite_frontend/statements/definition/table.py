@@ -14,6 +14,7 @@ from argosy.sql.statements.definition.foreign_keys import add_foreign_key
 from argosy.sql.statements.table import add_index, column_positions
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_writes import Rng, allocate_id, put_table
+from argosy.sql.storage.namespaces import require_no_type
 
 
 def create_table(statement: ast.CreateTable, state: TransactionState, rng: Rng, short_names: bool) -> Coro[None]:
@@ -27,6 +28,7 @@ def create_table(statement: ast.CreateTable, state: TransactionState, rng: Rng, 
             return
         hint = "use CREATE TABLE IF NOT EXISTS to ignore an existing table"
         raise SqlError("42P07", f"{kind} {name} already exists", statement.table.location, hint)
+    yield from require_no_type(transaction, name, statement.table.location)
     table = yield from _with_columns(statement, state, rng, short_names)
     for each in statement.indexes:
         table = yield from add_index(table, each, transaction, constraint=True)

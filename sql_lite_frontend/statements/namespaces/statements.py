@@ -106,9 +106,10 @@ def set_schema(context: SchemaContext, statement: SetSchema) -> Coro[None]:
         return
     if statement.kind not in ("table", kind.word):
         raise SqlError("42809", f'"{bare_name(old)}" is not a {statement.kind}')
-    if is_temporary(old) or statement.schema.startswith(TEMPORARY):
+    is_inward = statement.schema.startswith(TEMPORARY)
+    new = "" if is_inward else (yield from creation.new_name(context, written_name(statement.schema, bare_name(old))))
+    if is_inward or is_temporary(old):
         raise SqlError("0A000", "cannot move objects into or out of temporary schemas")
-    new = yield from creation.new_name(context, written_name(statement.schema, bare_name(old)))
     sequence = (yield from context.schema.sequence(context.transaction, old)) if is_relation else None
     if sequence is not None and sequence.owner_id and new != old:
         raise SqlError("0A000", "cannot move an owned sequence into another schema", hint="move its table")

@@ -17,7 +17,7 @@ from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_writes import Rng, delete_table, put_table
 from argosy.sql.storage.key_encoding import prefix_end
-from argosy.sql.storage.namespaces import Group
+from argosy.sql.storage.namespaces import Group, require_no_type
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.unpublished.transaction import LoadingTransaction
 from argosy.txn.client.transaction import KvTransaction
@@ -71,9 +71,10 @@ class SchemaContext:
         return SqlError("42P01", f"{kind} {name.name} does not exist", name.location, hint)
 
     def require_unused(self, name: str, location: int) -> Coro[None]:
-        """Raise 42P07 if a table, a view or a sequence has this name."""
+        """Raise 42P07 if a table, a view or a sequence has this name, or 42710 if a type has it."""
         if kind := (yield from self.schema.kind_of(self.transaction, name)):
             raise SqlError("42P07", f"{kind} {name} already exists", location)
+        yield from require_no_type(self.transaction, name, location)
 
     def save(self, old: Table, new: Table) -> Table:
         """Replace a table's descriptor, and return the new one."""

@@ -3,9 +3,11 @@
 from collections.abc import Callable
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.integers import OID_ALIASES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import sibling_name
+from argosy.sql.base.types import Typed
 from argosy.sql.storage.descriptor_encoding import encode_descriptor, encode_table
 from argosy.sql.storage.descriptors import Index, Sequence, Table, View
 from argosy.sql.storage.key_encoding import (
@@ -70,7 +72,15 @@ def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
     bump_catalog_version(transaction, rng)
 
 
+def refuse_bits(column: Typed) -> None:
+    """Raise 0A000 for a column or a field of type bit, which has no stored form."""
+    if isinstance(column.declared, Bit):
+        raise SqlError("0A000", "type bit is supported only in expressions", hint="store an integer, text or bytea")
+
+
 def _note_types(owner: Table | View, transaction: KvTransaction) -> None:
+    for column in owner.columns:
+        refuse_bits(column)
     if any(map(has_application_type, owner.columns)) and (loading := as_loading(transaction)):
         loading.stores_new_types = True
 

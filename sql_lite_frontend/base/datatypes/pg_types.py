@@ -33,7 +33,7 @@ _WITHOUT_VALUES = (
     (604, "polygon", 1027, -1, "Gdx"), (628, "line", 629, 24, "Gdp"), (650, "cidr", 651, -1, "Iim"),
     (718, "circle", 719, 24, "Gdp"), (774, "macaddr8", 775, 8, "Uip"), (790, "money", 791, 8, "Ndp"),
     (829, "macaddr", 1040, 6, "Uip"), (1266, "timetz", 1270, 12, "Ddp", "time with time zone"),
-    (1560, "bit", 1561, -1, "Vix"), (1562, "varbit", 1563, -1, "Vix", "bit varying"),
+    (1562, "varbit", 1563, -1, "Vix", "bit varying"),
     (1790, "refcursor", 2201, -1, "Uix"), (2275, "cstring", 1263, -2, "Pcp"),
     (2276, "any", 0, 4, "Pip", '"any"'), (2277, "anyarray", 0, -1, "Pdx"), (2279, "trigger", 0, 4, "Pip"),
     (2281, "internal", 0, 8, "Pdp"), (2283, "anyelement", 0, 4, "Pip"), (3220, "pg_lsn", 3221, 8, "Udp"),

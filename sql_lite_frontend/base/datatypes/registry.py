@@ -8,6 +8,7 @@ from functools import partial
 
 from argosy.sql.base.arrays import Array, format_array, parse_array
 from argosy.sql.base.datatypes.builtin.arrays import VECTOR_TYPES
+from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.boolean import BOOLEAN
 from argosy.sql.base.datatypes.builtin.documents import Json, Jsonb
 from argosy.sql.base.datatypes.builtin.dynamic import DYNAMIC_TYPES, to_any
@@ -122,7 +123,7 @@ def _cast_array(read: Reader, cast: Converter, value: str | Array) -> Array:
 
 for _each in (
     BOOLEAN, *INTEGER_TYPES, *FRACTION_TYPES, *CHARACTER_TYPES, Inet(), *DATE_TIME_TYPES, Uuid(), Json(), Jsonb(),
-    *DYNAMIC_TYPES, *VECTOR_TYPES, RecordType(PLAIN_TYPES, SQL_TYPES, _element_to_text),
+    *DYNAMIC_TYPES, *VECTOR_TYPES, RecordType(PLAIN_TYPES, SQL_TYPES, _element_to_text), Bit(),
 ):  # fmt: skip
     register(_each)
 CASTS[Type.ANY] = to_any

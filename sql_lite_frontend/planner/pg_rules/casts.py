@@ -8,6 +8,7 @@ from functools import partial
 from typing import TypeGuard
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.builtin.text import padded_length
@@ -155,6 +156,9 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
         return _row_to_composite(value, kind, mode, site)
     if value.type is target.type and target.declared is None and composite_of(value):
         return value  # Any composite value is a `record`.
+    is_integer = mode is Mode.EXPLICIT and type_of(value).name in ("int4", "int8")
+    if is_integer and target.type is Type.TEXT and isinstance(bits := target.declared, Bit):  # This needs the length.
+        return _apply(f"to_{bits}", bits.from_integer, (value,), target)
     value = _to_base_type(value, target, mode, site)
     if value.declared == target.declared:
         return value

@@ -25,7 +25,7 @@ from argosy.sql.statements.namespaces.creation import new_name
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.types.enums import put_type, require_unused_type
 from argosy.sql.storage.catalog import Column
-from argosy.sql.storage.catalog_writes import allocate_id
+from argosy.sql.storage.catalog_writes import allocate_id, refuse_bits
 from argosy.sql.storage.key_encoding import user_type_key
 
 
@@ -45,6 +45,7 @@ def create_type(context: SchemaContext, statement: CreateType) -> Coro[None]:
             raise SqlError(
                 "0A000", f"type {str(each.declared).lower()} is not supported here", each.location, "use oid"
             )
+        refuse_bits(each)
         if each.name in names:
             raise SqlError("42701", f'column "{each.name}" specified more than once', each.location)
         names.add(each.name)

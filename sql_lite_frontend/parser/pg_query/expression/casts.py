@@ -4,8 +4,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, TypeGuard
 
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
-from argosy.sql.base.datatypes.builtin.integers import INT4
-from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.pg_types import is_builtin_type, resolve_postgres_type
 from argosy.sql.base.datatypes.registry import type_info
 from argosy.sql.base.errors import SqlError
@@ -18,8 +16,6 @@ from argosy.sql.parser.query.lowering import check_collation
 
 if TYPE_CHECKING:
     from argosy.sql.parser.pg_query.translator import Translator
-
-_INTEGER_BITS: dict[DataType | None, int] = {INT4: 32, None: 64}
 
 
 def unqualified(names: list[Node], location: int) -> str:
@@ -57,9 +53,7 @@ def column_type(translator: "Translator", fields: Node) -> TypeInfo:
 
 
 def _type_cast(translator: "Translator", fields: Node) -> ast.Expression:
-    target, constant = column_type(translator, fields["typeName"]), fields["arg"].get("A_Const", ())
-    if "bsval" in constant and target.type is Type.INTEGER and target.declared in _INTEGER_BITS:
-        return _bits_to_integer(constant["bsval"]["bsval"], target.declared, translator.location(constant))
+    target = column_type(translator, fields["typeName"])
     value = translator.expression(fields["arg"])
     location = translator.location(fields)
     return cast(value, target, value.location if location < 0 else location)
@@ -89,20 +83,6 @@ def _is_array(value: ast.Expression) -> TypeGuard[ast.Call]:
 
 def _is_leaf(value: ast.Expression) -> bool:
     return isinstance(value, ast.Constant | ast.Parameter) or (isinstance(value, ast.Call) and value.name == "row of")
-
-
-def _bits_to_integer(text: str, declared: DataType | None, location: int) -> ast.Cast:
-    """Translate a cast such as `x'ff'::integer`, which reads the bits as two's complement."""
-    digits, is_hex, width = text[1:], text[0] == "x", _INTEGER_BITS[declared]
-    if invalid := digits.strip("0123456789abcdefABCDEF" if is_hex else "01"):
-        raise SqlError(
-            "22P02", f'"{invalid[0]}" is not a valid {"hexadecimal" if is_hex else "binary"} digit', location
-        )
-    if len(digits) * (4 if is_hex else 1) > width:
-        raise SqlError("22003", f"{'integer' if declared else 'bigint'} out of range", location)
-    value = int(digits or "0", 16 if is_hex else 2)
-    constant = ast.Constant(value - (value >> (width - 1) << width), Type.INTEGER, location)
-    return ast.Cast(constant, Type.INTEGER, location, False, declared, POSTGRES)
 
 
 def _collate(translator: "Translator", fields: Node) -> ast.Expression:

@@ -5,13 +5,14 @@ from decimal import Decimal, InvalidOperation
 from itertools import groupby
 from typing import TYPE_CHECKING, NoReturn
 
+from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, PARAMETERS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, loses_digits, normalize_numeric
 from argosy.sql.parser import ast
-from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, rule, unsupported
+from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, rule
 from argosy.sql.parser.query.budget import expression_too_deep
 
 if TYPE_CHECKING:
@@ -32,7 +33,7 @@ def _constant(translator: "Translator", fields: Node) -> ast.Constant | ast.Cast
     if "boolval" in fields:
         return ast.Constant(fields["boolval"].get("boolval", False), Type.BOOLEAN, location)
     if "bsval" in fields:
-        raise unsupported("a bit string", location, "cast it to integer or bigint, or write bytes as '\\x00ff'::bytea")
+        return ast.Constant(Bit().read(fields["bsval"]["bsval"]), Type.TEXT, location, Bit())
     return ast.Constant(None, Type.NULL, location)
 
 

@@ -51,7 +51,6 @@ def test_a_syntax_error_has_its_position_in_the_whole_text():
         ("SELECT * FROM a JOIN b USING (x) AS j", "an alias for USING"),
         ("SELECT 1 ORDER BY 1 FETCH FIRST ROW WITH TIES", "WITH TIES"),
         ("WITH RECURSIVE r (n) AS (SELECT 1) CYCLE n SET c USING p SELECT 1", "CYCLE in WITH"),
-        ("SELECT b'01'", "a bit string"),
         ("SELECT 'a' COLLATE \"de_DE\"", "COLLATE de_DE"),
         ("UPDATE t SET a[1:2] = b", "assignment to a part of a column"),
         ("DELETE FROM t WHERE CURRENT OF c", "WHERE CURRENT OF"),

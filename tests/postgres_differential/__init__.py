@@ -4,6 +4,9 @@ values.py       the types, their sample values, and statements with those as lit
 expressions.py  typed expressions
 queries.py      queries
 scenario.py     one seed's schema, writes, transactions and schema changes
+idioms.py       the smaller features that applications rely on
+user_types.py   composite types and domains
+schemas.py      schemas, search paths and temporary tables
 comparison.py   the answers of both servers, and the documented differences between them
 locks/          the same for concurrent connections, with a command line of its own
 """

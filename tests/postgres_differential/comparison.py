@@ -13,6 +13,7 @@ NUMERIC, TIME = KINDS["numeric"].oid, KINDS["time"].oid
 _ARRAYS = {kind.oid for name, kind in KINDS.items() if name.endswith("[]")}
 _FLOATS = {KINDS["float4"].oid: "!f", KINDS["float8"].oid: "!d"}
 _PADDED = {1042, 1014}  # bpchar and its array
+_FIRST_USER_OID = 16384  # Each server numbers the types that a user has created in its own way.
 _ROWS_SHOWN = 12
 
 
@@ -49,7 +50,8 @@ def ask(connection: Connection, statement: Statement, values=()) -> Answer:
         message = result.error_field(pq.DiagnosticField.MESSAGE_PRIMARY) or result.error_message
         return Answer(status, state.decode(), message=message.decode())
     columns = range(result.nfields)
-    names, types = tuple(result.fname(each).decode() for each in columns), tuple(map(result.ftype, columns))
+    names = tuple(result.fname(each).decode() for each in columns)
+    types = tuple(min(result.ftype(each), _FIRST_USER_OID) for each in columns)
     rows = tuple(tuple(result.get_value(row, each) for each in columns) for row in range(result.ntuples))
     return Answer(status, "", (result.command_status or b"").decode(), names, types, rows)
 

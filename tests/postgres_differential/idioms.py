@@ -40,6 +40,7 @@ class Idioms:
         self.send("CREATE UNIQUE INDEX jobs_one_zero ON jobs ((true)) WHERE n = 0")
         self.send("SELECT indexdef FROM pg_indexes WHERE tablename = 'jobs'")
         actions = {self.json_path: 6, self.trigrams: 2, self.upsert: 2, self.with_writes: 1, self.channels: 1}
+        actions |= {self.bits: 2}
         for action in self.rng.choices(list(actions), list(actions.values()), k=steps):
             action()
         for text in ("SELECT * FROM jobs WHERE NOT done AND n > 1", "TABLE jobs", "DROP TABLE jobs", "UNLISTEN *"):
@@ -81,14 +82,23 @@ class Idioms:
         rng = self.rng
         left, right = (quote(" ".join(rng.choices(_WORDS, k=rng.randint(1, most)))) for most in (2, 6))
         kinds = ("similarity", "word_similarity", "strict_word_similarity")
-        self.send(f"SET pg_trgm.{rng.choice(kinds)}_threshold = {rng.choice([0.2, 0.5, 1])}")
+        for each in kinds:  # PostgreSQL's connection serves two nodes in turn, so it has the other's thresholds.
+            self.send(f"SET pg_trgm.{each}_threshold = {rng.choice([0.2, 0.5, 1])}")
         values = [f"{each}({left}, {right})" for each in kinds]
         values += [f"{left}::text {each} {right}" for each in _TRIGRAM_OPERATORS]
         self.send(f"SELECT {', '.join(values)}, show_limit(), show_trgm({right.replace('é', 'e')})")
 
+    def bits(self):
+        rng = self.rng
+        sources = ("x'fF'", "b'0110'", "'101'", "'x1g'", "'2'", "5", "(-3)", "(-9000000000)", "('x' || md5('a'))", "''")
+        value = f"{rng.choice(sources)}::bit({rng.choice([1, 3, 8, 32, 33, 64, 70])})"
+        self.send(f"SELECT {value}{rng.choice(['', '::int', '::bigint', '::text', '::bit(5)', ' > b' + quote('01')])}")
+
     def upsert(self):
         rng = self.rng
-        rows = ", ".join(f"({key}, {rng.randrange(6)})" for key in rng.sample(range(12), rng.randint(1, 3)))
+        keys = rng.sample(range(12), rng.randint(1, 3))
+        least = int(len(keys) > 1)  # PostgreSQL checks `jobs_one_zero` row by row, and Argosy at the end.
+        rows = ", ".join(f"({key}, {rng.randrange(least, 6)})" for key in keys)
         action = rng.choice(["NOTHING", "UPDATE SET n = jobs.n + 1", "UPDATE SET done = true WHERE jobs.n > 2"])
         test = rng.choice(["(xmax = 0) AS inserted", "jobs.xmax <> 0", "xmax::text::bigint > 0"])
         self.send(f"INSERT INTO jobs VALUES {rows} ON CONFLICT (id) DO {action} RETURNING id, {test}, n")

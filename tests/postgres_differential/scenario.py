@@ -8,6 +8,7 @@ from tests.postgres_differential.expressions import NUMBERS, PARTIAL, UNCHECKED,
 from tests.postgres_differential.idioms import Idioms
 from tests.postgres_differential.queries import Queries
 from tests.postgres_differential.schemas import use_schemas
+from tests.postgres_differential.user_types import use_types
 from tests.postgres_differential.values import KINDS, ORDERED, Statement, fill, quote
 
 TABLES = ("t1", "t2", "t3")
@@ -41,6 +42,7 @@ class Scenario:
         for name in TABLES:
             self.send(f"SELECT * FROM {name}")
         Idioms(self.rng, self.execute).run()
+        use_types(self.rng, self.execute)
         use_schemas(self.rng, self.execute)
 
     def send(self, pattern, style="literal", **options):

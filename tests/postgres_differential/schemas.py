@@ -32,6 +32,8 @@ def use_schemas(rng: Random, execute: Callable[[Statement], bool], steps: int = 
         prefix = rng.choice(["", "", f"{rng.choice(_SCHEMAS[:2])}."])
         names = {"schema": schema, "other": other, "bare": bare, "table": prefix + bare}
         values = {"view": f"v{bare}", "n": rng.randrange(9), "on_commit": rng.choice(["DELETE", "PRESERVE"])}
-        execute(Statement(pattern.format(**names, **values), several_faults=True))
+        execute(
+            Statement(pattern.format(**names, **values), several_faults=True, ill_typed=True)
+        )  # Names may be missing.
     for text in reset:
         execute(Statement(text))

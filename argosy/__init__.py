@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from argosy.api.coordination.recipes.locks import AsyncLock, AsyncTerm, Lock, Term
     from argosy.api.coordination.recipes.queues import AsyncClaimedItem, AsyncQueue, ClaimedItem, Queue
     from argosy.api.coordination.recipes.services import AsyncRegistration, Registration
+    from argosy.api.coordination.table_watch import AsyncTableWatch, TableWatch
     from argosy.api.coordination.watch import AsyncWatch, Watch
     from argosy.api.decorator import transactional
     from argosy.api.mapping.asynchronous import AsyncObjectMapping
@@ -64,6 +65,7 @@ if TYPE_CHECKING:
     from argosy.runtime.entry import connect, open
     from argosy.runtime.offline.compact import CompactInfo, compact
     from argosy.runtime.offline.restore import restore
+    from argosy.sql.watch.changes import RowChange, TableBatch
     from argosy.txn.protocol.errors import (
         Aborted,
         BadInput,
@@ -100,6 +102,7 @@ __all__ = [
     "AsyncObjectMapping",
     "AsyncQueue",
     "AsyncRegistration",
+    "AsyncTableWatch",
     "AsyncTerm",
     "AsyncTransaction",
     "AsyncWatch",
@@ -142,7 +145,10 @@ __all__ = [
     "QueueItem",
     "Registration",
     "RestoreInfo",
+    "RowChange",
     "ServiceInstance",
+    "TableBatch",
+    "TableWatch",
     "Tcp",
     "Term",
     "Transaction",
@@ -202,6 +208,8 @@ _FEATURE_EXPORTS = {
     "argosy.api.coordination.leases": ("AsyncLease", "Lease", "LeaseInfo"),
     "argosy.api.coordination.watch": ("AsyncWatch", "Watch"),
     "argosy.api.mapping.watch": ("AsyncMappingWatch", "MappingBatch", "MappingChange", "MappingWatch"),
+    "argosy.api.coordination.table_watch": ("AsyncTableWatch", "TableWatch"),
+    "argosy.sql.watch.changes": ("RowChange", "TableBatch"),
     "argosy.txn.watch.buffer": ("Batch", "Change"),
     "argosy.api.coordination.recipes.barriers": ("AsyncBarrier", "Barrier"),
     "argosy.api.coordination.recipes.checks": ("Http", "Tcp"),

@@ -43,6 +43,7 @@ Sub-packages
     executor     operators that read and write rows: joins, windows, recursion, spilling and foreign keys
     pushdown     the programs that nodes run for a scan; it needs neither the parser nor the planner
     storage      the catalog, counters, unpublished storage, and the encodings of keys, rows and index entries
+    watch        the changes of a table, from watches on its keys; it needs no parser either
     copying      PostgreSQL's text, CSV and binary formats for COPY
     statements   CREATE, ALTER, DROP and TRUNCATE for tables, indexes, views and sequences; SET, EXPLAIN and SHOW
     session      sessions, transaction control, savepoints and results

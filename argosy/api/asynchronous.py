@@ -27,6 +27,7 @@ from argosy.txn.protocol.errors import Aborted
 
 if TYPE_CHECKING:
     from argosy.api.coordination.leases import LeaseBase, LeaseInfo, PendingLease
+    from argosy.api.coordination.table_watch import AsyncTableWatch
     from argosy.api.coordination.watch import AsyncWatch
 
 T = TypeVar("T")
@@ -270,6 +271,26 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         from argosy.api.coordination.watch import AsyncWatch, new_watch
 
         return AsyncWatch(new_watch(self._core, key, start, end, prefix, after, previous, progress), self._runner)
+
+    def watch_table(
+        self,
+        table: str,
+        *,
+        after: int | None = None,
+        snapshot: bool = False,
+        progress: bool = False,
+        database: str | None = None,
+    ) -> "AsyncTableWatch":
+        """Watch the rows of a SQL table: `async with db.watch_table("orders") as watch:`.
+
+        The watch yields a `TableBatch` of inserts, updates and deletes for each commit timestamp above `after`, also
+        through ALTER TABLE and TRUNCATE. With `snapshot`, it first inserts the rows that the table has at `after`.
+        `after` and `progress` are as for `watch`, and `database` names one of CREATE DATABASE. Raises `BadInput` if
+        the table does not exist, and after its last change if it is dropped.
+        """
+        from argosy.api.coordination.table_watch import AsyncTableWatch, new_stream
+
+        return AsyncTableWatch(new_stream(self._core, table, after, snapshot, progress, database), self._runner)
 
     def lease(self, ttl: float, *, keep_alive: bool = True) -> "PendingLease":
         """Grant a lease, which expires `ttl` seconds after its last renewal and then deletes the keys attached to it.

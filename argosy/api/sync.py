@@ -32,6 +32,7 @@ from argosy.txn.protocol.replies import ReadResponse
 
 if TYPE_CHECKING:
     from argosy.api.coordination.leases import Lease, LeaseBase, LeaseInfo
+    from argosy.api.coordination.table_watch import TableWatch
     from argosy.api.coordination.watch import Watch
 
 T = TypeVar("T")
@@ -309,6 +310,26 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         from argosy.api.coordination.watch import Watch, new_watch
 
         return Watch(new_watch(self._core, key, start, end, prefix, after, previous, progress), self._runner)
+
+    def watch_table(
+        self,
+        table: str,
+        *,
+        after: int | None = None,
+        snapshot: bool = False,
+        progress: bool = False,
+        database: str | None = None,
+    ) -> "TableWatch":
+        """Watch the rows of a SQL table: `with db.watch_table("orders") as watch:`.
+
+        The watch yields a `TableBatch` of inserts, updates and deletes for each commit timestamp above `after`, also
+        through ALTER TABLE and TRUNCATE. With `snapshot`, it first inserts the rows that the table has at `after`.
+        `after` and `progress` are as for `watch`, and `database` names one of CREATE DATABASE. Raises `BadInput` if
+        the table does not exist, and after its last change if it is dropped.
+        """
+        from argosy.api.coordination.table_watch import TableWatch, new_stream
+
+        return TableWatch(new_stream(self._core, table, after, snapshot, progress, database), self._runner)
 
     def lease(self, ttl: float, *, keep_alive: bool = True) -> "Lease":
         """Grant a lease, which expires `ttl` seconds after its last renewal and then deletes the keys attached to it.

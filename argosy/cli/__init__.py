@@ -52,7 +52,7 @@ COMMANDS = {
         "add": "Add to a counter.",
         "delete": "Delete a key, or all keys with a prefix.",
         "scan": "List keys and values in key order.",
-        "watch": "Print the changes of a key or span as they happen.",
+        "watch": "Print the changes of a key, span or table as they happen.",
         "outcome": "Find out whether a write that timed out was applied.",
     },
     "argosy.cli.leases": {"leases": "List leases, show the keys of one, or revoke it."},

@@ -275,7 +275,7 @@ def outcome_command(target: Target, ticket: str, as_json: bool) -> None:
 
 
 @click.command("watch", cls=KeyCommand)
-@click.argument("key")
+@click.argument("key", required=False)
 @click.argument("end", required=False)
 @click.option("--prefix", is_flag=True, help="Watch all keys that start with KEY.")
 @click.option(
@@ -285,16 +285,28 @@ def outcome_command(target: Target, ticket: str, as_json: bool) -> None:
     help="Start with the changes after this timestamp instead of now.",
 )
 @click.option("--previous", is_flag=True, help="Also print the value that each change replaced.")
+@click.option("--table", metavar="NAME", help="Watch the rows of a SQL table instead of keys.")
+@click.option("--snapshot", is_flag=True, help="With --table, first print the existing rows as inserts.")
+@click.option("--database", metavar="NAME", help="With --table, use a database of CREATE DATABASE.")
 @format_options
 @target_options(OPEN_DATA_HELP)
 def watch_command(
-    target: Target, key: str, end: str | None, prefix: bool, text: bool, as_json: bool, **options: Any
+    target: Target, key: str | None, end: str | None, prefix: bool, text: bool, as_json: bool, **options: Any
 ) -> None:
     """Print each change of KEY, or of the keys from KEY up to but not including END, until Ctrl-C.
 
     Each line has the commit timestamp, PUT or DELETE, the key and the value, separated by tabs, or a JSON object with
     --json. A missing value is shown as -. Changes come in commit order, and --after resumes from a timestamp.
+
+    With --table, each line has the timestamp, INSERT, UPDATE or DELETE, the new row and the old row.
     """
+    table, snapshot, database = (options.pop(name) for name in ("table", "snapshot", "database"))
+    if table is not None:
+        if key is not None or prefix:
+            raise InvalidArgument("give either --table or KEY, not both")
+        return _watch_table(target, table, as_json, after=options["after"], snapshot=snapshot, database=database)
+    if key is None or snapshot or database is not None:
+        raise InvalidArgument("give a KEY or --table NAME" if key is None else "--snapshot and --database need --table")
     first = _parse_key(key, "KEY", text)
     span: dict[str, Any] = {"prefix" if prefix else "key": first}
     if end is not None:
@@ -312,6 +324,19 @@ def watch_command(
                 f"the changes after timestamp {watch.timestamp} are older than the retention period; read the keys "
                 "with `argosy scan`, and watch again without --after"
             ) from error
+
+
+def _watch_table(target: Target, table: str, as_json: bool, **options: Any) -> None:
+    from argosy.cli.support.row_changes import format_batch
+
+    try:
+        with target.open_database() as db, db.watch_table(table, **options) as watch:
+            if sys.stderr.isatty():
+                click.echo(f"watching table {escape_control_chars(table)}; stop with Ctrl-C", err=True)
+            for batch in watch:
+                _print_lines(format_batch(batch, as_json))
+    except HistoryCollected as error:
+        raise click.ClickException(f"{error}; to start again, pass --snapshot without --after") from error
 
 
 # -- Arguments and output ----------------------------------------------------------------------------------------------

@@ -31,7 +31,7 @@ class KvWatch(Watcher):
 
     Call `open`, then `next_batch` any number of times, and `close` in any case. The watch retries through every outage.
     With `previous`, changes carry the value that they replaced. With `progress`, an idle watch delivers empty batches.
-    The constructor raises BadInput.
+    A consumer of several watches gives them one `signal`, and calls `poll`. The constructor raises BadInput.
     """
 
     def __init__(
@@ -43,6 +43,7 @@ class KvWatch(Watcher):
         previous: bool = False,
         progress: bool = False,
         buffer_bytes: int = BUFFER_BYTES_MAX,
+        signal: Signal | None = None,
     ) -> None:
         super().__init__()
         self._start, self._end = database.keyspace.range_bound(start), database.keyspace.range_bound(end)
@@ -59,11 +60,12 @@ class KvWatch(Watcher):
         self._previous, self._progress, self._buffer_bytes = previous, progress, buffer_bytes
         self._requests: dict[bytes, SharedRequest] = {}  # by the start of their span
         self._target = 0  # the highest timestamp for which progress was requested
+        self._awaited = 0  # the timestamp at which the consumer wants the signal, or 0
         self._marks: list[int] = []  # the timestamps for which the consumer expects a batch
         self._safe_point = 0  # set if the watch has fallen below it
         self._error: Exception | None = None
         self._failures, self._failed_at = 0, -inf
-        self._signal = Signal()
+        self._signal = signal or Signal()
 
     # -- Interface for the consumer ----------------------------------------------------------------------------------
 
@@ -92,21 +94,25 @@ class KvWatch(Watcher):
     def fetch(self, timeout: float | None) -> Coro[None]:
         """Wait until `batches` is not empty, the watch is closed, or `timeout` has passed. Raises HistoryCollected."""
         deadline, timed_out = inf if timeout is None else self._router.now() + timeout, False
-        while not self.batches and not self.closed:
-            buffer = self.buffer
-            if buffer.ready:
-                if buffer.is_full:
-                    self._hub.schedule(self)
-                self.batches.extend(buffer.take())
-                return
-            if self._safe_point:
-                raise HistoryCollected(self._safe_point)
-            if self._error is not None:
-                raise self._error
-            if timed_out:
-                return
+        while not self.closed and not self.poll() and not timed_out:
             self._signal.clear()
             timed_out = not (yield from Wait(self._signal, deadline - self._router.now()))
+
+    def poll(self) -> bool:
+        """Fill `batches` without waiting, and return whether it has any. Raises HistoryCollected."""
+        buffer = self.buffer
+        if self.batches:
+            return True
+        if buffer.ready:
+            if buffer.is_full:
+                self._hub.schedule(self)
+            self.batches.extend(buffer.take())
+            return True
+        if self._safe_point:
+            raise HistoryCollected(self._safe_point)
+        if self._error is not None:
+            raise self._error
+        return False
 
     def sync(self, timestamp: int | None = None) -> Coro[int]:
         """Request a batch at or above `timestamp`, which defaults to a fresh one, and return that timestamp.
@@ -117,10 +123,20 @@ class KvWatch(Watcher):
             timestamp = yield from self._fresh_timestamp()
         else:
             yield from self._require_past(timestamp)
+        self.request_batch(timestamp)
+        return timestamp
+
+    def request_batch(self, timestamp: int) -> None:
+        """Request a batch at or above a timestamp that is known to be in the past."""
         self._marks.append(timestamp)
         self._advance_to(timestamp)
         self.deliver()
-        return timestamp
+
+    def advance_to(self, timestamp: int) -> None:
+        """Have the signal set when `buffer.resolved` reaches a past timestamp, unless an earlier one is awaited."""
+        if not self._awaited or timestamp < self._awaited:
+            self._awaited = timestamp
+            self._advance_to(timestamp)
 
     def close(self) -> None:
         """End the watch, discard what it has buffered, and wake its consumers. Closing it again does nothing."""
@@ -250,6 +266,9 @@ class KvWatch(Watcher):
         has_failed = self._safe_point > 0 or self._error is not None
         if has_failed:
             self._stop()
+        if 0 < self._awaited <= buffer.resolved:
+            self._awaited = 0
+            self._signal.set()
         if buffer.ready or has_failed:
             self._signal.set()
 

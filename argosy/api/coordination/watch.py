@@ -1,10 +1,11 @@
 """`Watch` and `AsyncWatch`, the streams of changes that `db.watch` returns."""
 
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from numbers import Real
 from types import TracebackType
-from typing import Generic, Self, TypeVar
+from typing import Any, Generic, Protocol, Self, TypeVar
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_span
 from argosy.api.runners import AsyncRunner, Runner
@@ -16,6 +17,28 @@ from argosy.txn.watch.buffer import Batch
 from argosy.txn.watch.client import KvWatch
 
 B = TypeVar("B")  # a batch as the caller sees it
+S = TypeVar("S")  # a batch as its source gives it, with a `timestamp`
+
+
+class BatchSource(Protocol[S]):
+    """The coroutines behind a watch. `KvWatch` describes them, and a watch on a table has the same."""
+
+    batches: deque[S]
+    after: int | None
+    closed: bool
+    abandoned: bool
+
+    def open(self) -> Coro[None]:
+        """Start the watch."""
+
+    def fetch(self, timeout: float | None) -> Coro[None]:
+        """Wait until `batches` is not empty, the watch is closed, or `timeout` has passed."""
+
+    def sync(self) -> Coro[int]:
+        """Request a batch at or above a fresh timestamp, and return that timestamp."""
+
+    def close(self) -> None:
+        """End the watch."""
 
 
 def new_watch(
@@ -56,9 +79,9 @@ class _WatchBase(Generic[B]):
     Coroutines only move batches into the core's queue. They leave it here, so an interrupted wait loses nothing.
     """
 
-    def __init__(self, core: KvWatch, convert: Callable[[Batch], B]) -> None:
-        self._core = core
-        self._convert = convert
+    def __init__(self, core: BatchSource[S], convert: Callable[[S], B]) -> None:
+        self._core: BatchSource[Any] = core
+        self._convert: Callable[[Any], B] = convert
         self._last_batch_ts = 0
 
     def __del__(self) -> None:
@@ -102,7 +125,7 @@ class SyncStream(_WatchBase[B]):
     `HistoryCollected` if the watch has fallen behind by more than the retention period.
     """
 
-    def __init__(self, runner: Runner, core: KvWatch, convert: Callable[[Batch], B]) -> None:
+    def __init__(self, runner: Runner, core: BatchSource[S], convert: Callable[[S], B]) -> None:
         super().__init__(core, convert)
         self._runner = runner
         runner.run(core.open())
@@ -153,7 +176,7 @@ class SyncStream(_WatchBase[B]):
 class AsyncStream(_WatchBase[B]):
     """The async form of `SyncStream`. It starts when its `async with` block is entered, or else at its first use."""
 
-    def __init__(self, runner: AsyncRunner, core: KvWatch, convert: Callable[[Batch], B]) -> None:
+    def __init__(self, runner: AsyncRunner, core: BatchSource[S], convert: Callable[[S], B]) -> None:
         super().__init__(core, convert)
         self._runner = runner
         self._is_open = False

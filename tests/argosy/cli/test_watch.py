@@ -4,10 +4,12 @@ import json
 import signal
 import subprocess
 import sys
+from contextlib import closing
 
 import pytest
 from click.testing import CliRunner
 
+from argosy import dbapi
 from argosy.cli import main
 
 
@@ -34,11 +36,30 @@ def test_changes_are_printed_as_text_and_as_json(served_node):
     assert change == {"timestamp": second, "type": "DELETE", "key": "w/a", "value": None}
 
 
+def test_the_rows_of_a_table_are_printed_as_text_and_as_json(served_node):
+    address, db = served_node
+    with closing(dbapi.connect(db, autocommit=True)) as connection:
+        connection.execute("CREATE TABLE watched (id INTEGER PRIMARY KEY, day DATE, data BLOB)")
+        connection.execute("INSERT INTO watched VALUES (1, '2024-05-01', x'ff')")
+        row = {"id": 1, "day": "2024-05-01", "data": "/w=="}
+        change, commit = map(json.loads, watch(address, ["--table", "watched", "--snapshot", "--json"], 2))
+        cursor = commit["timestamp"]
+        assert change == {"timestamp": cursor, "type": "insert", "old": None, "new": row, "transaction": ""}
+        assert commit == {"timestamp": cursor, "type": "commit", "columns": ["id", "day", "data"]}
+        connection.execute("DELETE FROM watched")
+    (line,) = watch(address, ["--table", "watched", "--after", str(cursor)], 1)
+    assert line.split("\t")[1:] == ["DELETE", "-", json.dumps(row)]
+
+
 @pytest.mark.parametrize(
     ("arguments", "status", "message"),
     [
         (["a", "b", "--prefix"], 2, "not both"),
         (["b", "a"], 2, "END must come after KEY"),
+        ([], 2, "KEY or --table"),
+        (["a", "--table", "t"], 2, "not both"),
+        (["a", "--snapshot"], 2, "need --table"),
+        (["--table", "missing"], 1, "does not exist"),
         (["0xz"], 2, "hexadecimal"),
         (["a", "--after", str(1 << 60)], 1, "in the future"),
     ],

@@ -77,6 +77,21 @@ def test_refused_watch_does_not_end_the_others(cluster, app):
         assert [each.key for each in own.next_batch(5).changes] == [b"app/k"]
 
 
+def test_table_watch_needs_the_right_to_read_tables(cluster, app):
+    admin = argosy.dbapi.connect(cluster.database, autocommit=True)
+    admin.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
+    with pytest.raises(PermissionDenied, match="SQL data"):
+        app.watch_table("t")
+    with database_of(cluster, "sql_reader").watch_table("t") as watch:
+        admin.execute("INSERT INTO t VALUES (1)")
+        assert watch.next_batch(5).changes[0].new == {"id": 1}
+        change(cluster, partial(editing.remove_user, "sql_reader"))
+        admin.execute("INSERT INTO t VALUES (2)")
+        with pytest.raises(PermissionDenied):
+            watch.next_batch(5)
+    admin.close()
+
+
 @pytest.mark.parametrize(
     "edit",
     [partial(editing.remove_user, "app_writer"), partial(editing.revoke_roles, "app_writer", ROLES["app_writer"])],

@@ -33,6 +33,8 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-notify": 2,
     "sql-rows": 1,
     "sql-temp": 1,
+    "sql-mixed": 2,
+    "sql-watch": 2,
 }
 # The soak also runs the other workloads without leases.
 WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "registers", "sets", "sql")

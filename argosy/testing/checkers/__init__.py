@@ -9,6 +9,7 @@ sets_counters.py         grow-only sets and counters
 versions.py              reported outcomes and versions, compared with what was read
 ttl_leases.py            expiry of TTL leases, and the deletion of their keys
 watches.py               the changes that watches report, compared with the applied versions
+table_watches.py         the copies that table watches lead to, compared with the applied versions
 etcd.py                  etcd revisions, responses and events, compared with the applied versions
 locks.py                 mutual exclusion, order and fencing of locks, and the groups at a barrier
 advisory_locks.py        mutual exclusion and fencing of PostgreSQL's advisory locks

@@ -21,10 +21,12 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql         sql/                transfers between SQL rows, while indexes are built and dropped
     sql-keys    sql/                foreign keys and generated keys; no orphan, and no value is generated twice
     sql-locks   sql/                advisory locks whose leases end; one holder at a time, and its writes are fenced
+    sql-mixed   sql/                rows, jobs, keys and guards in one transaction; each order ships at most once
     sql-notify  sql/                LISTEN and NOTIFY; each commit arrives once and in order, or the listener is dropped
     sql-rows    sql/                row locks at both isolation levels; no update is lost, and constraints hold
     sql-schema  sql/                ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
     sql-temp    sql/                temporary tables; they stay private, and go when their gateway has died
+    sql-watch   sql/                `sql-schema` under table watches; a copy equals its table after every commit
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
     turns       counters.py         `counters` with long queues on few keys, and clients that stall or give up
     versions    versions.py         conditional puts, adds, fresh commits and tickets; every reported outcome is true
@@ -103,6 +105,18 @@ def _create_sql_temp_workload(rng: Random, clock: Callable[[], float]) -> Worklo
     return TemporaryTableWorkload(rng, clock)
 
 
+def _create_sql_mixed_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.mixed import MixedWorkload
+
+    return MixedWorkload(rng, clock)
+
+
+def _create_sql_watch_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.table_watches import TableWatchWorkload
+
+    return TableWatchWorkload(rng, clock)
+
+
 WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     **{
         each.name: each
@@ -135,4 +149,6 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "blobs": BlobWorkload,
     "sql-notify": _create_sql_notify_workload,
     "sql-temp": _create_sql_temp_workload,
+    "sql-mixed": _create_sql_mixed_workload,
+    "sql-watch": _create_sql_watch_workload,
 }

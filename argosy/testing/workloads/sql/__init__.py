@@ -3,6 +3,8 @@
 - `transfers`: transfers between rows, while indexes are built and dropped.
 - `keys`: foreign keys and generated keys.
 - `schema`: schema changes and loads under concurrent writes.
+- `table_watches`: copies of the tables of `schema`, kept by watches.
+- `mixed`: rows, jobs, keys and guards in one transaction.
 - `advisory`: PostgreSQL's advisory locks.
 - `row_locks`: locks of rows and tables, and READ COMMITTED.
 - `notifications`: LISTEN and NOTIFY.

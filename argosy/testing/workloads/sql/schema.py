@@ -111,7 +111,7 @@ class SqlSchemaWorkload(SqlWorkload):
     def _insert_item(self, client: int, database: KvDatabase) -> Coro[None]:
         number = self.next_unique_id()
         sql, row = "INSERT INTO items (id, triple, mark) VALUES (?, ?, ?)", (number, 3 * number, self._mark())
-        work = partial(_attempt, sql, row, CONSTRAINT_STATES)
+        work = partial(try_statement, sql, row, CONSTRAINT_STATES)
         (begin, end, outcome, _), done = yield from self.run_operation(client, self._run_in_session(database, work))
         outcome = Outcome.FAILED if outcome is Outcome.OK and not done else outcome
         self._items.record(SetAdd(begin, end, outcome, client, ITEMS, number))
@@ -122,7 +122,7 @@ class SqlSchemaWorkload(SqlWorkload):
     def _spoil(self, session: Session) -> Coro[None]:
         """Give a row a mark that a constraint may forbid."""
         sql = "UPDATE items SET mark = ? WHERE id = (SELECT max(id) FROM items)"
-        yield from _attempt(sql, (self.rng.choice((None, -1)),), CONSTRAINT_STATES, session)
+        yield from try_statement(sql, (self.rng.choice((None, -1)),), CONSTRAINT_STATES, session)
 
     def _alter(self, session: Session) -> Coro[None]:
         yield from session.execute(REPAIR)
@@ -130,7 +130,7 @@ class SqlSchemaWorkload(SqlWorkload):
         if in_transaction:
             yield from session.execute("BEGIN")
         for sql in self.rng.sample(SCHEMA_CHANGES, 3 if in_transaction else 1):
-            yield from _attempt(sql, (), (*REFUSED_CHANGE_STATES, "25001"), session)
+            yield from try_statement(sql, (), (*REFUSED_CHANGE_STATES, "25001"), session)
         if in_transaction:
             yield from session.execute("ROLLBACK" if self.rng.random() < 0.2 else "COMMIT")
 
@@ -146,7 +146,7 @@ class SqlSchemaWorkload(SqlWorkload):
             size += yield from session.execute_many("INSERT INTO batch VALUES (?, ?, ?)", rows)
             if self.rng.random() < 0.4:
                 yield from self._write_and_undo(session)
-        again = yield from _attempt("INSERT INTO batch VALUES (-1, 0, 0)", (), ("23505",), session)
+        again = yield from try_statement("INSERT INTO batch VALUES (-1, 0, 0)", (), ("23505",), session)
         self._require(begin, not again, "a loaded table took a duplicate of a unique value")
         yield from session.execute("UPDATE current SET generation = ?, size = ?", (generation, size))
         roll = self.rng.random()
@@ -209,7 +209,7 @@ class SqlSchemaWorkload(SqlWorkload):
         return ids
 
 
-def _attempt(sql: str, params: tuple[Any, ...], refusals: tuple[str, ...], session: Session) -> Coro[bool]:
+def try_statement(sql: str, params: tuple[Any, ...], refusals: tuple[str, ...], session: Session) -> Coro[bool]:
     """Execute a statement, and return False if it fails with one of the SQLSTATEs `refusals`."""
     try:
         yield from session.execute(sql, params)

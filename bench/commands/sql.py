@@ -138,3 +138,32 @@ def tpcc(as_json: bool, isolation: tuple[str, ...], peer: str | None, **options:
     levels = tuple(dict.fromkeys(each.replace("-", " ") for each in isolation)) or ISOLATION_LEVELS
     params = TpccParams(shape, isolation_levels=levels, with_postgres=peer is not None, **options)
     run_and_print(as_json, lambda progress: rows_of(run(params, progress)))
+
+
+@click.command("sql-async", short_help="Compare async embedded queries with sync ones.")
+@click.option("--seconds", default=1.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=5, type=click.IntRange(1), help="Measure each form this many times.")
+@seed_option
+@json_option
+def sql_async(seconds: float, runs: int, seed: int, as_json: bool) -> None:
+    """Compare embedded queries by primary key under asyncio and trio with sync ones, in alternating runs.
+
+    One connection with autocommit runs one query after the other.
+    """
+    from argosy.bench.scenarios.local.async_sql import run
+
+    run_and_print(as_json, lambda progress: run(seconds, runs, seed, progress))
+
+
+@click.command("table-watch", short_help="Compare a table watch with a watch on keys.")
+@click.option("--events", default=15_000, type=click.IntRange(1), help="Write this many changes for each watch.")
+@click.option("--runs", default=5, type=click.IntRange(1), help="Measure each watch this many times.")
+@json_option
+def table_watch(events: int, runs: int, as_json: bool) -> None:
+    """Compare the events per second of a table watch and of a watch on keys, in alternating runs.
+
+    Both catch up on the same transactions, of 1 and of 100 rows, embedded and as a client of one node.
+    """
+    from argosy.bench.scenarios.local.table_watch import run
+
+    run_and_print(as_json, lambda progress: run(events, runs, progress))

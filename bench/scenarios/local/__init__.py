@@ -5,6 +5,8 @@
 - `startup`: the time of short programs, optionally compared with another release.
 - `event_loops`: the async API under asyncio compared with trio.
 - `sql`: embedded SQL compared with SQLite.
+- `async_sql`: async embedded queries compared with sync ones.
+- `table_watch`: a table watch compared with a watch on keys.
 - `tpch`: analytical queries compared with SQLite.
 - `sql_size`: whole-table statements compared with SQLite, and the bytes that they take on a cluster.
 - `policy`: the scheduler on a model of a large cluster.

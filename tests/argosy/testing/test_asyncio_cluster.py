@@ -13,9 +13,11 @@ import anyio.to_thread
 import httpx
 import pytest
 from fastapi import Depends, FastAPI
+from sqlalchemy.ext.asyncio import create_async_engine
 
 import argosy
 import argosy.testing
+from argosy import dbapi
 
 run = partial(argosy.testing.run, library="asyncio")
 
@@ -97,6 +99,18 @@ def test_open_and_connect_give_separate_clients_of_the_simulated_cluster(tmp_pat
     assert list(tmp_path.iterdir()) == []
     with argosy.open(tmp_path / "data") as db:
         assert db.count() == 0
+
+
+def test_async_sql_by_address_leads_to_the_simulated_cluster():
+    async def main(c):
+        engine = create_async_engine("argosy://127.0.0.1:1")
+        async with engine.begin() as connection:
+            await connection.exec_driver_sql("CREATE TABLE t AS SELECT 7 AS id")
+        await engine.dispose()
+        async with dbapi.connect_async("127.0.0.1:1") as connection:
+            return await (await connection.execute("SELECT id FROM t")).fetchall()
+
+    assert run(main) == [(7,)]
 
 
 def test_fastapi_application_with_sync_dependencies(argosy_cluster):

@@ -26,6 +26,8 @@ from argosy.sql.executor.query.row_locks import build_lock
 from argosy.sql.executor.query.sets import build_lateral, build_project_set
 from argosy.sql.executor.query.single_rows import input_for
 from argosy.sql.executor.query.sort import build_sort
+from argosy.sql.executor.routines.isolation import isolated
+from argosy.sql.executor.routines.writer import InterleavedWriter
 from argosy.sql.executor.scan import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.subquery import CompiledInitPlan, build_apply, run_init_plans
@@ -40,7 +42,7 @@ from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Planned
 from argosy.sql.planner import plan
-from argosy.sql.planner.context import PlanContext, StatementPlan, Tables
+from argosy.sql.planner.context import PlanContext, RoutineBinder, StatementPlan, Tables
 from argosy.sql.planner.dml import DmlPlanner
 from argosy.sql.planner.query.outputs import with_client_types
 from argosy.sql.planner.select import plan_query
@@ -123,17 +125,21 @@ def prepare(
     param_types: Sequence[TypeInfo],
     param_positions: Mapping[str, int],
     table_sizes: Mapping[bytes, int] | None = None,
+    routines: RoutineBinder | None = None,
 ) -> plan.PreparedPlan:
     """Plan and optimize a query, INSERT, UPDATE or DELETE for the known sizes of tables. Raises SqlError."""
     if any(each.type is Type.UNKNOWN for each in param_types):
         inferred = list(param_types)  # This plan is discarded, because it may have used a parameter before its type.
-        _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query))
+        _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query, routines))
         param_types = [TypeInfo(Type.TEXT, True) if each.type is Type.UNKNOWN else each for each in inferred]
-    context = PlanContext(tables, param_types, param_positions, plan_query)
+    context = PlanContext(tables, param_types, param_positions, plan_query, routines)
     query_plan = _plan_statement(statement, context)
     table_rows = TableRows(table_sizes or {})
     root = optimize(query_plan.root, table_rows)
     init_plans = tuple(replace(each, query=optimize(each.query, table_rows)) for each in context.init_plans)
+    writes = (each for each in (root, *(each.query for each in init_plans)) if isinstance(each, plan.Write))
+    if runs_code := context.calls_routines or any(each.table.triggers for each in writes):
+        context.environment(session=True)
     environment = None if context.environment_parameter is None else context.environment_parameter.position
     return plan.PreparedPlan(
         root,
@@ -145,6 +151,8 @@ def prepare(
         context.uses_session,
         param_types=tuple(param_types),
         takes_locks=context.takes_locks,
+        calls_routines=context.calls_routines,
+        runs_code=runs_code,
     )
 
 
@@ -166,16 +174,18 @@ def _uninstrumented(_: plan.Node, factory: OperatorFactory) -> OperatorFactory:
 
 def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninstrumented) -> Executable:
     """Compile a plan. `instrument` can wrap the operator factory of each node."""
-    init_plans = tuple(
-        CompiledInitPlan(
-            each.kind, each.position, build_operator(each.query.source, instrument), WriteExecutor(each.query)
-        )
-        if isinstance(each.query, plan.Write)
-        else CompiledInitPlan(each.kind, each.position, build_operator(each.query, instrument))
-        for each in prepared.init_plans
-    )
+
+    def build(part: plan.Root) -> tuple[OperatorFactory, WriteExecutor | None]:
+        factory = build_operator(part.source if isinstance(part, plan.Write) else part, instrument)
+        if prepared.runs_code:
+            factory = isolated(factory, prepared, is_last=part is prepared.root)
+        if not isinstance(part, plan.Write):
+            return factory, None
+        return factory, (InterleavedWriter if prepared.runs_code else WriteExecutor)(part)
+
+    init_plans = tuple(CompiledInitPlan(each.kind, each.position, *build(each.query)) for each in prepared.init_plans)
     root = prepared.root
-    factory = build_operator(root.source if isinstance(root, plan.Write) else root, instrument)
+    factory, writer = build(root)
     point_plan = factory if isinstance(factory, PointPlan) and not prepared.extra_params else None
     point_span = None if prepared.extra_params else _point_span(root) if point_plan is None else point_plan.span
     if not isinstance(root, plan.Write):
@@ -189,7 +199,7 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
             first_lock=_first_lock(root),
         )
     column_types = () if root.returning is None else _type_infos(root.returning.expressions)
-    writer, lock = WriteExecutor(root), _first_lock(root)
+    lock = _first_lock(root)
     return Executable(
         prepared, factory, init_plans, writer, column_types=column_types, point_span=point_span, first_lock=lock
     )
@@ -235,7 +245,7 @@ def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
     root = prepared.root
     if not isinstance(root, plan.Insert) or not isinstance(root.source, plan.Values):
         return executable
-    if prepared.extra_params > (prepared.environment is not None):
+    if prepared.extra_params > (prepared.environment is not None) or prepared.calls_routines:
         return executable
     bulk_rows = compile_bulk_values(root.source)
     if root.conflict is None or root.conflict.update is None:

@@ -36,7 +36,7 @@ def bulk_insert(
 ) -> Coro[WriteResult]:
     """Execute an INSERT batch by batch. The caller undoes it if it fails."""
     run = partial(_insert_batches, compiled, params, schema, state)
-    return SessionCalls(schema, state).run(run) if compiled.prepared.uses_session else run()
+    return SessionCalls(schema, state, compiled.prepared).run(run) if compiled.prepared.uses_session else run()
 
 
 def _insert_batches(

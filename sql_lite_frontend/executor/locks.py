@@ -9,6 +9,7 @@ from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import is_key_too_long
 from argosy.sql.storage.key_encoding import (
     ENUMS_PREFIX,
+    ROUTINES_PREFIX,
     SEQUENCES_PREFIX,
     TABLES_PREFIX,
     USER_TYPES_PREFIX,
@@ -40,7 +41,14 @@ TABLE_MODES: Final = {
     "exclusive": modes.PREFIX_EXCLUSIVE,
     "access exclusive": modes.PREFIX_EXCLUSIVE,
 }
-DESCRIPTOR_PREFIXES: Final = (TABLES_PREFIX, VIEWS_PREFIX, SEQUENCES_PREFIX, ENUMS_PREFIX, USER_TYPES_PREFIX)
+DESCRIPTOR_PREFIXES: Final = (
+    TABLES_PREFIX,
+    VIEWS_PREFIX,
+    SEQUENCES_PREFIX,
+    ENUMS_PREFIX,
+    USER_TYPES_PREFIX,
+    ROUTINES_PREFIX,
+)
 
 
 class StaleSnapshot(Exception):

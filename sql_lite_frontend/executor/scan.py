@@ -19,7 +19,15 @@ from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operato
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import BatchFunction, ParamRows, compile_bulk_row, compile_scalar, compile_values
-from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter, conjoin, split_conjuncts
+from argosy.sql.expression.nodes import (
+    Constant,
+    Expression,
+    Field,
+    Parameter,
+    calls_table_function,
+    conjoin,
+    split_conjuncts,
+)
 from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, encode_tuple, encode_value, prefix_end
@@ -416,7 +424,8 @@ def build_map(source: OperatorFactory, function: BatchFunction | None) -> Operat
 def build_values(node: plan.Values) -> OperatorFactory:
     """Return the operator factory for a Values node. Rows are compiled in batches to bound the function size."""
     compile_rows = _compile_by_column if len(node.rows) > 1 and node.fields else compile_values
-    lists = [compile_rows(node.rows[start : start + BATCH_ROWS]) for start in range(0, len(node.rows), BATCH_ROWS)]
+    size = 1 if any(calls_table_function(*each) for each in node.rows) else BATCH_ROWS
+    lists = [compile_rows(node.rows[start : start + size]) for start in range(0, len(node.rows), size)]
     return lambda execution: InMemoryScan(rows(execution.params) for rows in lists)
 
 

@@ -5,15 +5,19 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, tzinfo
 from math import inf
 from sys import maxsize
-from typing import Any, NamedTuple, NoReturn, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
-from argosy.sql.base.rows import Rows
-from argosy.sql.base.settings import TRANSACTION_SETTINGS, default_value, seconds_of
+from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.settings import SETTINGS, TRANSACTION_SETTINGS, checked_value, default_value, seconds_of
+from argosy.sql.base.stacks import Stack
 from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath
+from argosy.sql.base.system.relations import PUBLIC
+from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.locks import StaleSnapshot
 from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.spill.workspace import Workspace
@@ -32,6 +36,9 @@ from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction
 
+if TYPE_CHECKING:
+    from argosy.sql.executor.routines import frames as routines
+
 T = TypeVar("T")
 DrawnValues = tuple[Mapping[int, int], int | None, int]
 
@@ -49,6 +56,10 @@ class ConnectionCalls(Protocol):
 
     def finish(self) -> Coro[None]:
         """Do what the calls of a successful attempt have left for its end."""
+        ...
+
+    def nested(self) -> "ConnectionCalls":
+        """Return the calls of a statement that stored code runs inside the present one."""
         ...
 
 
@@ -72,6 +83,7 @@ class SessionState:
     calls: ConnectionCalls | None = None
     backend: Any = None  # the `Backend` of a PostgreSQL session, for its system tables and functions
     temporary_schema: str = ""  # It has a name from the session's first temporary object on.
+    code: "routines.CodeRunner | None" = None  # The session sets it.
     on_commit: dict[int, str] = field(default_factory=dict)  # the clauses of temporary tables, by table id
 
     def claim_temporary_schema(self, transaction: KvTransaction) -> Coro[Namespace]:
@@ -84,7 +96,8 @@ class SessionState:
 
     def path_inputs(self, state: "TransactionState | None") -> tuple[str, str, str] | None:
         """Return `search_path`, the user and the temporary schema, or None if bare names always mean `public`."""
-        return None
+        local = None if state is None else state.modes.settings.get("search_path")  # Only stored code sets it here.
+        return None if local is None else (local, "", "")
 
     def plan_key(self, key: tuple[str, Hashable], state: "TransactionState | None") -> tuple[str, Hashable]:
         """Return the key under which this session caches a plan, given the one for the statement and its parameters."""
@@ -109,6 +122,16 @@ class SessionState:
         elif name in TRANSACTION_SETTINGS and value == "on":
             raise SqlError("25P01", f"{name} applies to one transaction, and none is open", hint="run BEGIN first")
 
+    def set_config(self, name: str, value: str | None, local: bool, state: "TransactionState | None") -> str:
+        """Execute SET for stored code. The settings that only PostgreSQL connections have apply only there."""
+        if value is not None and name in SETTINGS:
+            self.assign(name, checked_value(name, value), local, state)
+        elif name != "search_path":
+            raise SqlError("0A000", f"setting {name} in a function is supported only on a PostgreSQL connection")
+        elif state is not None:
+            state.set_local(name, value or PUBLIC)
+        return value or ""
+
     def setting(self, name: str) -> str:
         """Return the value of a setting or a pragma."""
         return self.settings.get(name, default_value(name))
@@ -122,6 +145,13 @@ class SessionState:
 
     def warn(self, message: str, sqlstate: str = "01000") -> None:
         """Send a warning to the client, if its protocol has notices."""
+
+    def report(self, level: str, error: SqlError) -> None:
+        """Send what RAISE reports below the level of an exception, if the client's protocol has notices."""
+
+    def shown_value(self, value: Value, kind: TypeInfo, state: "TransactionState") -> str:
+        """Return the text of a value that is not NULL, under the session's settings."""
+        return text_encoder(kind, self.zone(state))(value)
 
     @property
     def read_only(self) -> bool:
@@ -184,6 +214,9 @@ class TransactionState:
     4. Under READ COMMITTED, `rechecks` holds the checks that have passed and that the commit repeats, and `kept_reads`
        the prefixes under which the reads of the present statement are dependencies (docs/internals/locks.md).
     5. While it `postpones_checks`, the immediate checks of foreign keys join `deferred_checks` too.
+    6. `frames` holds the running statements that call functions or fire triggers, outermost first.
+    7. A query outside BEGIN has an attempt that never `commits`.
+    8. A statement that `continues_copy` inserts a batch of a COPY, and fires no triggers FOR EACH STATEMENT.
     """
 
     def __init__(
@@ -197,7 +230,7 @@ class TransactionState:
         catalog: CatalogDependency,
     ) -> None:
         self.catalog = transaction.state.revalidation = catalog
-        self.is_read_committed = self.has_begun = self.postpones_checks = False
+        self.is_read_committed = self.has_begun = self.postpones_checks = self.continues_copy = False
         self.rechecks: list[object] = []
         self.kept_reads: tuple[bytes, ...] = ()
         self.workspace, self.table_sizes = workspace, table_sizes
@@ -210,6 +243,10 @@ class TransactionState:
         self.modes = DEFAULT_MODES
         self.deferred_checks: list[Any] = []
         self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
+        self.frames: list[routines.Frame] = []
+        self.depth = self.trigger_depth = 0  # the numbers of running functions, and of the triggers among them
+        self.stack: Stack | None = None  # the one on which the statement runs, if it calls functions
+        self.commits = not autocommit
         self.outbox: NotificationOutbox | None = None
         self._reserved_ts = 0
         self.savepoints: list[SqlSavepoint] = []

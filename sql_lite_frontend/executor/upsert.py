@@ -77,8 +77,17 @@ class ConflictHandler:
             conflicting.update((each.key, each.row) for each in found.values())
         self._remover.delete(buffer, list(map(self._old_values, conflicting.values())))
 
-    def insert(self, buffer: WriteBuffer, rows: Rows, execution: ExecutionContext) -> Coro[Rows]:
-        """Insert `rows`, applying the conflict action where needed. Returns the new values of all rows written."""
+    def insert(
+        self,
+        buffer: WriteBuffer,
+        rows: Rows,
+        execution: ExecutionContext,
+        before_update: Callable[[Rows], Coro[Rows]] | None = None,
+    ) -> Coro[Rows]:
+        """Insert `rows`, applying the conflict action where needed. Returns the new values of all rows written.
+
+        `before_update` can alter or drop the source rows of an update.
+        """
         if self._skips_invalid:
             rows = [row for row in rows if self._is_valid(row)]
         self._writer.check(rows)
@@ -101,7 +110,9 @@ class ConflictHandler:
                 buffer.known_absent.update(key for _, key in row_keys if existing[key] is None)
                 written += self._writer.insert(buffer, [row])
             elif self._updater is not None:
-                written += self._updater.update(buffer, row, conflicting.get(key), key, execution.params)
+                changes = self._updater.changes(buffer, row, conflicting.get(key), key, execution.params)
+                changes = changes if before_update is None else (yield from before_update(changes))
+                written += self._updater.writer.update(buffer, changes) if changes else ()
             if self._adds_xmax and len(written) > count:
                 written[-1] += (int(key is not None),)
         return written
@@ -178,16 +189,16 @@ class _ConflictUpdater:
     """The compiled DO UPDATE action."""
 
     def __init__(self, table: Table, update: plan.OnConflictUpdate) -> None:
-        self._writer = RowWriter(update, table)
+        self.writer = RowWriter(update, table)
         self._project = compile_projection(update.row, update.fields)
         self._filter: Callable[[Rows, Sequence[Any]], Any] | None = None
         if update.condition is not None:
             self._filter = compile_filter(update.condition, update.fields)
 
-    def update(
+    def changes(
         self, buffer: WriteBuffer, row: Row, conflicting: ConflictingRow | None, key: bytes, params: Sequence[Any]
     ) -> Rows:
-        """Update the conflicting row and return its new value in a list, which is empty if WHERE rejects the row.
+        """Return the source row for the update of the conflicting row in a list, which is empty if WHERE rejects it.
 
         Raises 21000 if this statement has already written the row.
         """
@@ -202,4 +213,4 @@ class _ConflictUpdater:
         if self._filter is not None and not self._filter(pair, params):
             return []
         changes: Rows = self._project(pair, params)
-        return self._writer.update(buffer, changes)
+        return changes

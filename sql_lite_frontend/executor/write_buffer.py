@@ -4,6 +4,7 @@ Uniqueness is checked against the state after the whole statement, so an UPDATE 
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from copy import copy
 from itertools import islice
 from typing import Any
 
@@ -126,6 +127,19 @@ class WriteBuffer:
         earlier = self._spilled.visited.find(keys)
         return [row for row, key in zip(first, keys, strict=True) if key not in earlier]
 
+    def detach(self) -> "WriteBuffer":
+        """Return a buffer with the changes so far, and forget them."""
+        earlier, self._spilled = copy(self), None
+        self._clear(self.changes is not None)
+        return earlier
+
+    def add_log(self, later: "WriteBuffer") -> None:
+        """Take over what another flushed buffer has logged. Neither may have spilled."""
+        if self.changes is not None:
+            self.changes += later.changes or ()
+        for index, values in later.unchecked.items():
+            self.unchecked.setdefault(index, []).extend(values)
+
     def change_parts(self) -> Iterable[list[RowChanges]]:
         """Return the logged rows of a flushed buffer, in parts of bounded size."""
         return (self.changes or [],) if self._spilled is None else self._spilled.changes()
@@ -176,6 +190,8 @@ class WriteBuffer:
 
     def flush(self, transaction: KvTransaction, state: TransactionState) -> Coro[None]:
         """Check uniqueness and pass all changes to the transaction, or none. Raises 23505 or StaleSnapshot."""
+        for each in state.frames:
+            each.before_write(self._table, self)
         if self._spilled is not None:
             yield from state.atomically(self._flush_spilled(self._spilled, transaction, state))
             return

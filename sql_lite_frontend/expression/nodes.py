@@ -109,6 +109,12 @@ class Operation:
         return f"{self.name}({', '.join(inner)})"
 
 
+class TableCall(Operation):
+    """A call of a volatile stored function that uses tables. It sees what its statement has done to earlier rows."""
+
+    __slots__ = ()
+
+
 Expression = Field | Constant | Parameter | Operation
 
 
@@ -136,6 +142,11 @@ def walk(expression: Expression) -> Iterator[Expression]:
 def is_volatile(expression: Expression) -> bool:
     """Return whether two evaluations of the expression for the same row can differ."""
     return isinstance(expression, Operation) and (expression.volatile or any(map(is_volatile, expression.arguments)))
+
+
+def calls_table_function(*expressions: Expression) -> bool:
+    """Return whether any of the expressions has a `TableCall`."""
+    return any(type(part) is TableCall for each in expressions if is_volatile(each) for part in walk(each))
 
 
 def evaluate_once(value: Expression, build: Callable[[Expression], Expression], slot: int = 0) -> Expression:

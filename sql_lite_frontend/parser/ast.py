@@ -28,6 +28,8 @@ from argosy.sql.parser.utility.session_ast import TransactionStmt as Transaction
 if TYPE_CHECKING:
     from argosy.sql.parser.statement import Statement
 
+STORED = "."  # the schema of a call in a stored text, where the search path has no say
+NAMED_ARGUMENT = "named argument"  # the name of the call for `name => value`
 GROUPING = "GROUPING"  # the name of the call for GROUPING(…), which is syntax and not a function
 
 
@@ -57,6 +59,14 @@ class Column:
     name: str
     location: int = -1
     dialect: Dialect = Dialect.ARGOSY  # PostgreSQL's names match only exactly.
+
+
+@dataclass(frozen=True, slots=True)
+class Variable(Column):
+    """A name in a function that can stand for `value`, which reads a variable. `conflict` is as in a `Program`."""
+
+    value: "Expression | None" = None
+    conflict: str = "error"
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,6 +151,7 @@ class Call:
     distinct: bool = False
     order_by: tuple["OrderByItem", ...] = ()  # the order of an aggregate's input
     dialect: Dialect = Dialect.ARGOSY  # whose rules choose the function and its result type
+    schema: str = field(default="", compare=False)  # `public` or `STORED`; any other schema is part of the name
 
 
 class AnyNull(Call):

@@ -12,6 +12,7 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text
 from argosy.sql.parser import ast
+from argosy.sql.parser.utility.block_ast import Program
 
 _EMBEDDED = re.compile(r"(\(\s*)?postgres\s*\(\s*'((?:[^']|'')*+)'\s*\)(?(1)\s*\))", re.IGNORECASE)
 
@@ -47,10 +48,19 @@ def parse_postgres_query(source: str) -> ast.Query:
     return parse_query(source)
 
 
+def parse_stored_program(language: str, text: str, name: str, parameters: tuple[str, ...], result: str) -> Program:
+    """Return the AST of a function's body, like `parse_program`."""
+    with _postgres_extra():
+        from argosy.sql.parser.pg_query.routines.blocks import parse_program
+    return parse_program(language, text, name, parameters, result)
+
+
 @contextmanager
 def _postgres_extra() -> Iterator[None]:
     try:
         yield
     except ImportError as error:
-        message = "the statement uses a default, constraint, index or view that is written in PostgreSQL's dialect"
+        message = (
+            "the statement uses a default, constraint, index, view or trigger that is written in PostgreSQL's dialect"
+        )
         raise SqlError("0A000", message, hint="install Argosy with its `postgres` extra") from error

@@ -150,6 +150,8 @@ class Binder:
         if expression is not None:
             return expression
         match node:
+            case ast.Variable():
+                return self._bind_variable(node)
             case ast.Constant(value, sql_type):
                 return Constant(value, sql_type, node.declared)
             case ast.Column("", name) if name in rules_of(node.dialect).bare_calls:
@@ -175,6 +177,15 @@ class Binder:
             case ast.WindowCall() | ast.Star() | ast.Default() | ast.Subquery():
                 raise _misplaced(node)
         assert_never(node)
+
+    def _bind_variable(self, node: ast.Variable) -> Expression:
+        """Bind a name that a variable has. Raises 42702 if a column has it too, unless the function settles that."""
+        assert node.value is not None, "a variable has a value"
+        column = None if node.conflict == "use_variable" else self.scope.try_resolve(node)
+        if column is not None and node.conflict == "error":
+            message = f'column reference "{node.table}{"." * bool(node.table)}{node.name}" is ambiguous'
+            raise SqlError("42702", message, node.location, "it could be a variable or a column; rename the variable")
+        return column or self.bind(node.value)
 
     def _bind_with_shared_operands(self, node: ast.Call) -> Expression:
         if node.name == ast.GROUPING:

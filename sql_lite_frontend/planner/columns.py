@@ -1,6 +1,7 @@
 """The rules for writing to columns: conversion, NOT NULL, constant defaults, and what an update has to maintain."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from argosy.sql.base.datatypes.builtin.fractions import precision_of
 from argosy.sql.base.datatypes.pg_types import data_type
@@ -25,13 +26,21 @@ def plan_row_update(
 ) -> tuple[plan.Update, tuple[Expression, ...]]:
     """Plan the assignment of new values to a row that has `fields`. Returns an Update, and the row of its source."""
     changed = {*assigned, *(position for position, each in enumerate(table.columns) if each.generated)}
+    if table.has_row_trigger("UPDATE", only_before=True):
+        changed = set(range(len(table.columns)))
     indexes = tuple(each for each in table.indexes if not changed.isdisjoint(each.source_columns))
     # The old values of a foreign key show whether it changes, and so whether its parent has to be read.
     keys = (table.positions_of(each.column_ids) for each in table.foreign_keys)
     referencing = (position for each in keys if not changed.isdisjoint(each) for position in each)
     old_positions = tuple(dict.fromkeys((*old_column_positions(table, indexes), *referencing)))
     row = (*(fields[each] for each in old_positions), *(assigned.get(i, field) for i, field in enumerate(fields)))
-    return plan.Update(table, plan.NO_ROWS, old_positions, indexes, plan_checks(table, changed)), row
+    checks = plan_checks(table, changed)
+    return plan.Update(table, plan.NO_ROWS, old_positions, indexes, checks, set_positions=tuple(assigned)), row
+
+
+def before_triggers(table: Table, column: Column, event: str) -> Column:
+    """Return a column as a plan writes it. If a trigger can still replace a NULL, the executor checks NOT NULL."""
+    return replace(column, not_null=False) if table.has_row_trigger(event, only_before=True) else column
 
 
 def generated_column_error(column: Column, location: int, identity_hint: str) -> SqlError:
@@ -41,10 +50,12 @@ def generated_column_error(column: Column, location: int, identity_hint: str) ->
 
 
 def old_column_positions(table: Table, indexes: Sequence[Index]) -> tuple[int, ...]:
-    """Return the positions of the old values that a write needs: the primary key, then the index columns."""
-    return tuple(
-        dict.fromkeys((*table.primary_key, *(position for each in indexes for position in each.source_columns)))
-    )
+    """Return the positions of the old values that a write needs: the primary key, then the index columns.
+
+    Triggers need all columns.
+    """
+    others = (position for each in indexes for position in each.source_columns)
+    return tuple(dict.fromkeys((*table.primary_key, *(range(len(table.columns)) if table.triggers else others))))
 
 
 def column_position(table: Table, column: ast.Column) -> int:
@@ -73,10 +84,15 @@ def enforce_not_null(column: Column, value: Expression) -> Expression:
         return value
 
     def refuse(_: bool) -> None:
-        raise SqlError("23502", f"column {column.name} cannot be NULL").for_postgres(column=column.name)
+        raise null_violation(column)
 
     violation = Operation("refuse_null", (Constant(True, value.type),), value.type, False, refuse)
     return Operation("coalesce", (value, violation), value.type, False)
+
+
+def null_violation(column: Column) -> SqlError:
+    """Return the error for a NULL in a column that is NOT NULL."""
+    return SqlError("23502", f"column {column.name} cannot be NULL").for_postgres(column=column.name)
 
 
 def column_default(column: Column) -> Constant:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
@@ -16,7 +16,7 @@ from argosy.sql.expression.nodes import (
 )
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.binder import Binder, Scope
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.storage.catalog import Table
 
@@ -49,6 +49,16 @@ class StatementPlan(NamedTuple):
     columns: tuple[str, ...]
 
 
+class RoutineBinder(Protocol):
+    """The binding of calls of stored functions. Each method returns None for a call that cannot be of one."""
+
+    def bind(self, node: ast.Call, binder: Binder, context: "PlanContext") -> Expression | None:
+        """Bind a call that must have one value."""
+
+    def bind_rows(self, node: ast.Call, binder: Binder, context: "PlanContext", in_from: bool) -> plan.SetCall | None:
+        """Bind a call in FROM, or else one that returns a set."""
+
+
 @dataclass(slots=True)
 class PlanContext:
     """The state for planning one statement: its tables, its parameters and its uncorrelated subqueries.
@@ -56,12 +66,14 @@ class PlanContext:
     `plan_query` plans a nested query. `init_plans` collects the uncorrelated subqueries in evaluation order.
     `work_tables` has one entry for each recursive query whose recursive part is being planned.
     `shared_queries` has the init plan and the column names of each WITH query that is evaluated only once.
+    `routines` is set only if the statement may call stored functions, because loading them takes a request.
     """
 
     tables: Tables
     param_types: Sequence[TypeInfo]
     param_positions: Mapping[str, int]
     plan_query: Callable[["PlanContext", ast.Query, "OuterScope | None"], QueryPlan]
+    routines: "RoutineBinder | None" = None
     init_plans: list[plan.InitPlan] = field(default_factory=list)
     work_tables: list[plan.WorkTable] = field(default_factory=list)
     shared_queries: dict[ast.WithQuery, tuple[plan.InitPlan, tuple[str, ...]]] = field(default_factory=dict)
@@ -70,6 +82,7 @@ class PlanContext:
     environment_parameter: Parameter | None = None
     uses_session: bool = False
     takes_locks: bool = False
+    calls_routines: bool = False
     _subquery_count: int = 0
     _trial_count: int = 0
 

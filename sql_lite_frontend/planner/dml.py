@@ -19,6 +19,7 @@ from argosy.sql.planner.binding.coercion import to_result
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.check_constraints import plan_checks
 from argosy.sql.planner.columns import (
+    before_triggers,
     column_default,
     column_position,
     generated_column_error,
@@ -84,7 +85,7 @@ class DmlPlanner:
                 message = f"SET can only assign to columns of {scan.alias}, not of {name.table}"
                 raise SqlError("42P01", message, name.location)
             position = column_position(scan.table, name)
-            column = scan.table.columns[position]
+            column = before_triggers(scan.table, scan.table.columns[position], "UPDATE")
             if position in assigned:
                 message = f"column {name.name} is assigned more than once"
                 raise SqlError("42701", message, name.location).for_postgres(state="42601")

@@ -11,7 +11,13 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.columns import coerce_to_column, column_position, generated_column_error, output_fields
+from argosy.sql.planner.columns import (
+    before_triggers,
+    coerce_to_column,
+    column_position,
+    generated_column_error,
+    output_fields,
+)
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.stored.defaults import bind_default, default_sequence
 from argosy.sql.planner.subquery import ClauseBinder
@@ -32,7 +38,10 @@ class InsertRows:
         self._rules = rules_of(statement.dialect)
         # INSERT OR IGNORE skips a row with a forbidden NULL, which is left to the executor.
         ignore = statement.alternative == "ignore"
-        self._columns = [replace(each, not_null=False) if ignore else each for each in table.columns]
+        self._columns = [
+            replace(each, not_null=False) if ignore else before_triggers(table, each, "INSERT")
+            for each in table.columns
+        ]
         self._defaults: dict[int, Expression] = {}
         self._generated: dict[int, plan.GeneratedValue] = {}
         self._given: Sequence[int] = ()

@@ -633,6 +633,7 @@ class Update:
     checks: CheckConstraints | None = None
     returning: Returning | None = None
     joined: bool = False
+    set_positions: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -722,6 +723,8 @@ class PreparedPlan:
     uses_session: bool = False
     param_types: tuple[TypeInfo, ...] = ()
     takes_locks: bool = False  # whether it has a locking clause
+    calls_routines: bool = False  # whether an expression calls a stored function
+    runs_code: bool = False  # whether it does, or writes a table with triggers
 
     @property
     def write(self) -> Write:

@@ -65,10 +65,19 @@ class ClauseBinder:
         if self.pending_applies:
             raise SqlError("0A000", f"a correlated subquery is not supported in {clause_name}", location)
 
+    def bind_rows(self, node: ast.Call, in_from: bool) -> plan.SetCall | None:
+        """Bind a call of a set-returning function, or in FROM of any stored function. Returns None for any other."""
+        if (bind_call := rules_of(node.dialect).functions.set_function(node.name)) is not None:
+            return bind_call(tuple(map(self.bind, node.arguments)), self.binder.site(node.name, node.location))
+        routines = self._context.routines
+        return None if routines is None else routines.bind_rows(node, self.binder, self._context, in_from)
+
     def _intercept(self, node: ast.Expression) -> Expression | None:
         expression = self._bind_outer_aggregate(node) if _is_aggregate(node) else None
         if expression is None and self._hook is not None:
             expression = self._hook(node)
+        if expression is None and self._context.routines is not None and type(node) is ast.Call:
+            expression = self._context.routines.bind(node, self.binder, self._context)
         if expression is None and isinstance(node, ast.Subquery):
             expression = self.bound_subqueries.get(id(node))
             if expression is None:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 VOID = ""
 SLEEP_SECONDS_MAX = 1e9
 _SESSION_LOCKS = ("pg_advisory_lock", "pg_try_advisory_lock", "pg_advisory_lock_shared", "pg_try_advisory_lock_shared")
+Position = tuple[dict[tuple[str, Key], int], float, int]
 
 
 class PostgresCalls:
@@ -40,25 +41,42 @@ class PostgresCalls:
         self._results: dict[tuple[str, Key], list[Value]] = {}
         self._replayed: dict[tuple[str, Key], int] = {}
         self._owed = self._slept = 0.0
+        self._notice_count = 0
         self.is_sleeping = False
 
     def start_statement(self) -> None:
         """Forget the previous statement."""
-        self._results, self._slept = {}, 0.0
+        self._results, self._slept, self._notice_count = {}, 0.0, len(self._session.notices)
 
     def start_attempt(self) -> None:
         """Begin to replay the calls."""
-        self._replayed, self._owed = {}, 0.0
+        self.rewind(({}, 0.0, self._notice_count))
+
+    def position(self) -> Position:
+        """Return how far the attempt has got."""
+        return dict(self._replayed), self._owed, len(self._session.notices)
+
+    def rewind(self, position: Position) -> None:
+        """Replay the calls from a position on, and take back what RAISE has reported since then."""
+        self._replayed, self._owed = dict(position[0]), position[1]
+        notices, count = self._session.notices, position[2]
+        if len(notices) > count:
+            notices[count:] = [each for each in notices[count:] if not each.is_raised]
+
+    def nested(self) -> "_NestedCalls":
+        """Return the calls of a statement that stored code runs inside this one."""
+        return _NestedCalls(self)
 
     def finish(self) -> Coro[None]:
         """Sleep for the time that is owed, and undo the session's locks that only an earlier attempt has taken."""
-        yield from self._sleep()
+        yield from self.sleep()
         for (name, key), results in self._results.items():
             while name in _SESSION_LOCKS and len(results) > self._replayed.get((name, key), 0):
                 if results.pop():
                     yield from self._session.locks.unlock(key, name.endswith("_shared"))
 
-    def _sleep(self) -> Coro[None]:
+    def sleep(self) -> Coro[None]:
+        """Sleep for the time that is owed."""
         if (seconds := min(self._owed, SLEEP_SECONDS_MAX) - self._slept) > 0:
             self.is_sleeping = True
             try:
@@ -92,12 +110,12 @@ class PostgresCalls:
         if sum(len(results) for (each, _), results in self._results.items() if each in SIGNALS) >= SIGNALS_MAX:
             message = f"a statement can signal at most {SIGNALS_MAX} sessions, and this one has done so"
             raise SqlError("54000", message, hint="run it again for the others")
-        yield from self._sleep()
+        yield from self.sleep()
         result = yield from SIGNALS[name](state, *arguments)
         self._results.setdefault((name, arguments), []).append(result)
 
     def _use_lock(self, name: str, key: Key, state: TransactionState) -> Coro[None]:
-        yield from self._sleep()
+        yield from self.sleep()
         locks, is_shared = self._session.locks, name.endswith("_shared")
         if name == "pg_advisory_unlock_all":
             result = yield from locks.unlock_all()
@@ -109,3 +127,11 @@ class PostgresCalls:
             depth = len(state.savepoints) if "xact" in name else None
             result = yield from locks.acquire(key, is_shared, depth, "try" not in name, timeout)
         self._results.setdefault((name, key), []).append(result)
+
+
+class _NestedCalls:
+    """The calls of a statement in stored code. They are replayed with those of the client's statement."""
+
+    def __init__(self, calls: PostgresCalls) -> None:
+        self.call, self.nested, self.finish = calls.call, calls.nested, calls.sleep
+        self.start_attempt = partial(calls.rewind, calls.position())

@@ -18,6 +18,7 @@ from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options
 from argosy.sql.executor.references.enforcement import run_deferred_checks
+from argosy.sql.executor.routines.triggers import fire_for_statement
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
@@ -222,6 +223,7 @@ class CopyIn:
             each.parent == name.name for each in table.foreign_keys
         )
         self._rows_max = self._engine.load_limits.delete_keys // (1 + len(table.indexes))
+        yield from fire_for_statement(table, "INSERT", True, state)
 
     def feed(self, data: bytes) -> Coro[None]:
         """Take a piece of the data, which may end anywhere."""
@@ -290,6 +292,8 @@ class CopyIn:
                 yield from within(partial(self._insert_batch, rows[start : start + INSERT_ROWS]), writes=True)
             if is_last and self._checks_at_end:
                 yield from within(_run_postponed_checks, writes=True)
+            if is_last and self._table.triggers:
+                yield from within(partial(fire_for_statement, self._table, "INSERT", False), writes=True)
         except SqlError as error:
             error.offset, error.fields["context"] = None, f"COPY {self._table.name}"
             name_table(error, self._table.name)
@@ -299,10 +303,11 @@ class CopyIn:
         if loading := as_loading(state.transaction):
             yield from loading.checkpoint()
         batches, state.postpones_checks = [ParameterBatch(self._types, rows)], self._checks_at_end
+        state.continues_copy = True
         try:
             self.count += yield from execute_batches(self._insert, batches, self._engine, state)
         finally:
-            state.postpones_checks = False
+            state.postpones_checks = state.continues_copy = False
         yield from state.workspace.pace(4 * len(rows))
 
 

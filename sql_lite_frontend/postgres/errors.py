@@ -1,41 +1,24 @@
 """Errors and notices as PostgreSQL's clients expect them."""
 
-import re
 from typing import NamedTuple
 
-from argosy.sql.base.errors import SqlError, shown
+from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError, shown
 from argosy.sql.base.system.qualified import bare_name, schema_of
+from argosy.sql.base.wording import reworded
 
-# The engine raises these errors in many places, with the same few forms. Each maps to PostgreSQL's form.
-_WORDINGS = {
-    "42P01": (
-        (r"(?:table|view|sequence) (.+) does not exist", r'relation "\1" does not exist'),
-        (r"(.+) is not a table or alias in this statement", r'missing FROM-clause entry for table "\1"'),
-    ),
-    "42P07": ((r"(?:table|view|sequence|index) (.+) already exists", r'relation "\1" already exists'),),
-    "42701": ((r"column (.+) of (.+) already exists", r'column "\1" of relation "\2" already exists'),),
-    "42703": (
-        (r"column (.+) named in (.+) does not exist(.*)", r'column "\1" named in \2 does not exist\3'),
-        (r"column (.+) does not exist in table (.+)", r'column "\1" of relation "\2" does not exist'),
-        (r"column (.+) of (.+) does not exist", r'column "\1" of relation "\2" does not exist'),
-        (r"column ([^.]+) does not exist", r'column "\1" does not exist'),
-    ),
-    "42704": (
-        (r"(index|constraint) (\S+) does not exist", r'\1 "\2" does not exist'),
-        (r"table (.+) has no constraint (.+)", r'constraint "\2" of relation "\1" does not exist'),
-    ),
-}
-_REWORDED_CHARS_MAX = 400
 _RETRY_HINT = "The transaction might succeed if retried."
 _DEFAULTS_HINT = "After `argosy rules --postgres-defaults`, writers wait for each other under READ COMMITTED instead."
 
 
 class Notice(NamedTuple):
-    """A message that accompanies a result. `severity` is NOTICE or WARNING."""
+    """A message that accompanies a result. `severity` is NOTICE or WARNING, or another level of RAISE."""
 
     severity: str
     state: str
     message: str
+    detail: str = ""
+    hint: str = ""
+    is_raised: bool = False
 
 
 def client_error(
@@ -48,7 +31,9 @@ def client_error(
     `has_defaults` is false without `--postgres-defaults`.
     """
     (state, message), hint, fields = error.postgres_wording, error.hint, dict(error.fields)
-    if state == "08006" and "disk" in message:
+    if error.state == "P0001":  # The wording of RAISE stays as it is.
+        pass
+    elif state == "08006" and "disk" in message:
         state = "53100"
     elif state == "08006" or (state == "40003" and not committing):
         state, fields["detail"], hint = "40001", message, "The transaction did not commit. Retry it."
@@ -56,14 +41,15 @@ def client_error(
     elif state == "40001" and "detail" not in fields:
         fields["detail"], hint = message, _RETRY_HINT if has_defaults else f"{_RETRY_HINT} {_DEFAULTS_HINT}"
         message = "could not serialize access due to concurrent update"
-    elif '"' not in message and len(message) <= _REWORDED_CHARS_MAX:
-        matches = ((re.fullmatch(pattern, message), form) for pattern, form in _WORDINGS.get(state, ()))
-        message = next((match.expand(form) for match, form in matches if match), message)
+    else:
+        message = reworded(state, message)
     if "table" in fields:
         fields.setdefault("schema", schema_of(fields["table"]))
         fields["table"] = bare_name(fields["table"])
     position = None if offset is None or error.offset is None else offset + error.offset
-    result = SqlError(state, message, position, "" if "SHOW " in hint else hint)  # That is the other dialect's SHOW.
+    known = state if state in SQLSTATE_NAMES else "P0001"  # RAISE can give any code.
+    result = SqlError(known, message, position, "" if "SHOW " in hint else hint)  # That is the other dialect's SHOW.
+    result.state, result.postgres_wording = state, (state, result.message)
     result.fields = {name: shown(value) for name, value in fields.items()}
     return result
 

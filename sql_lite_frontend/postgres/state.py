@@ -5,7 +5,9 @@ from datetime import tzinfo
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError, shown
+from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import default_value
+from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.transaction_state import SessionState, TransactionState
 from argosy.sql.postgres.advisory import AdvisoryLocks
 from argosy.sql.postgres.connection_functions import PostgresCalls
@@ -193,6 +195,17 @@ class PostgresState(SessionState):
         """Queue a warning for the client."""
         self._queue(Notice("WARNING", sqlstate, shown(message)))
 
+    def report(self, level: str, error: SqlError) -> None:
+        """Queue what RAISE reports. Unlike another notice, it may be a repetition."""
+        if len(self.notices) < NOTICES_MAX:
+            self.notices.append(
+                Notice(level.upper(), *error.postgres_wording, error.fields.get("detail", ""), error.hint, True)
+            )
+
+    def shown_value(self, value: Value, kind: TypeInfo, state: TransactionState) -> str:
+        """Return the text of a value that is not NULL, under the session's settings."""
+        return self.text_style(state).encoder(kind)(value)
+
     def _queue(self, notice: Notice) -> None:
         if len(self.notices) < NOTICES_MAX and notice not in self.notices:  # A retry repeats its notices.
             self.notices.append(notice)
@@ -200,4 +213,4 @@ class PostgresState(SessionState):
     def drop_unwanted_notices(self, state: TransactionState | None) -> None:
         """Remove the notices below client_min_messages."""
         wanted = MESSAGE_LEVELS[MESSAGE_LEVELS.index((state or self).setting("client_min_messages")) :]
-        self.notices[:] = [each for each in self.notices if each.severity.lower() in wanted]
+        self.notices[:] = [each for each in self.notices if each.severity.lower() in (*wanted, "info")]

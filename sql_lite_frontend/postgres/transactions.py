@@ -63,6 +63,7 @@ class Transactions(Session):
 
     def __init__(self, engine: SqlEngine, settings: PostgresState) -> None:
         super().__init__(engine)
+        settings.code = self.session_state.code
         self.session_state = self._settings = settings
         self._locks, self._listener = settings.locks, settings.listener
         self.explicit = self.in_error = self.committing = False
@@ -161,11 +162,13 @@ class Transactions(Session):
         self._latest_state = state if autocommit else None
         return state
 
-    def _run_in_transaction(self, body: Callable[[TransactionState], Coro[T]], writes: bool = True) -> Coro[T]:
+    def _run_in_transaction(
+        self, body: Callable[[TransactionState], Coro[T]], writes: bool = True, commits: bool = False
+    ) -> Coro[T]:
         if writes and self.engine.cluster_version < POSTGRES_VERSION:  # Any REAL column could get NaN.
             yield from require_postgres_version(self.engine)
         try:
-            return (yield from super()._run_in_transaction(body, writes))
+            return (yield from super()._run_in_transaction(body, writes, commits))
         except Aborted as error:
             self._conflict = (
                 None if self.transaction is None or isinstance(error, Deadlock) else (self.transaction, error)

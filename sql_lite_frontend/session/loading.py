@@ -135,7 +135,9 @@ def delete_all_rows(name: ast.TableName, state: TransactionState, engine: Engine
     schema = yield from state.current_schema()
     name = yield from state.resolve(schema, name)
     table = yield from schema.table(transaction, (yield from schema.spelling(transaction, name.name)))
-    if table is None or (state.enforces_foreign_keys and (yield from schema.referencing(transaction, table.name))):
+    if table is None or table.triggers:
+        return None
+    if state.enforces_foreign_keys and (yield from schema.referencing(transaction, table.name)):
         return None
     yield from respect_fence(schema, table.name, engine)
     count = yield from transaction.count(table.prefix, prefix_end(table.prefix))

@@ -31,7 +31,9 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, OtherVersion, ParameterSpec
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.binding.site import UnboundCallError
 from argosy.sql.planner.plan import PreparedPlan, Write
+from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.stored.enums import resolve_types
 from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
 from argosy.sql.planner.stored.views import expand_views, load_views
@@ -89,11 +91,15 @@ def execute_planned(
         yield from respect_fence(schema, compiled.prepared.write.table.name, engine)
     if compiled.writer is not None and (loading := as_loading(transaction)):
         yield from loading.checkpoint()
-        if is_bulk_insert(compiled.prepared.root, state, loading):
+        if not compiled.prepared.runs_code and is_bulk_insert(compiled.prepared.root, state, loading):
             written = yield from state.atomically(bulk_insert(compiled, params, schema, state))
             return Result((), written.count, None, None, (), written.last_row_id)
     if compiled.prepared.uses_session:
-        return (yield from SessionCalls(schema, state).run(partial(_run_to_end, compiled, params, schema, state)))
+        return (
+            yield from SessionCalls(schema, state, compiled.prepared).run(
+                partial(_run_to_end, compiled, params, schema, state)
+            )
+        )
     return (yield from _run(compiled, params, schema, state))
 
 
@@ -202,7 +208,7 @@ def _run_to_end(compiled: Executable, params: tuple[Any, ...], schema: Schema, s
         Rows(),
         state.workspace.hold("the result of a query that uses a sequence or a setting", state.transaction),
     )
-    while (batch := (yield from result.next())) is not None:
+    while (batch := (yield from result.read())) is not None:
         yield from memory.hold(batch)
         rows += batch
     return Result(result.columns, first_batch=rows, column_types=result.column_types)
@@ -220,7 +226,11 @@ def _run_with_writes(
     def run() -> Coro[Result]:
         return state.atomically(WithWritesRun(compiled, schema, state).run(params))
 
-    return (yield from (SessionCalls(schema, state).run(run) if compiled.prepared.uses_session else run()))
+    return (
+        yield from (
+            SessionCalls(schema, state, compiled.prepared).run(run) if compiled.prepared.uses_session else run()
+        )
+    )
 
 
 def execute_batches(
@@ -250,7 +260,7 @@ def execute_batches(
     else:
         run = partial(_execute_each, plans, batches, schema, state)
     if plans[0][0].prepared.uses_session:
-        return (yield from SessionCalls(schema, state).run(run))
+        return (yield from SessionCalls(schema, state, plans[0][0].prepared).run(run))
     return (yield from (run() if plans[0][0].bulk_rows else state.atomically(run())))
 
 
@@ -334,14 +344,21 @@ def prepare_statement(
         tables = yield from load_tables(statement, schema, state.transaction)
 
     def plan() -> PreparedPlan:
-        return prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
+        return prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows, routines)
 
+    prepared, routines, has_types = None, None, False
     try:
-        try:
-            prepared = yield from compute(plan, is_long)
-        except UnresolvedTypeError:  # Few statements name an enum type, so the others are not searched for one.
-            statement, param_types = yield from resolve_types(statement, param_types, schema, state.transaction)
-            prepared = yield from compute(plan, is_long)
+        while prepared is None:  # Few statements name a user's type or function, so those are loaded on demand.
+            try:
+                prepared = yield from compute(plan, is_long)
+            except UnresolvedTypeError:
+                if has_types:
+                    raise
+                statement, param_types = yield from resolve_types(statement, param_types, schema, state.transaction)
+                has_types = True
+            except UnboundCallError:
+                if routines or not (routines := (yield from load_binder(schema, state.transaction, path))):
+                    raise
         if (yield from _is_outdated(prepared, state)):  # Only planning shows which sizes matter.
             prepared = yield from compute(plan, is_long)
     except RecursionError:

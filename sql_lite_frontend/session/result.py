@@ -107,9 +107,13 @@ class Result:
 
     def next(self) -> Coro[Rows | None]:
         """Return the next batch of rows, which may be empty, or None at the end. Raises SqlError."""
+        return translate_errors(self.read())
+
+    def read(self) -> Coro[Rows | None]:
+        """Like `next`, but leave the errors of the key-value layer as they are."""
         rows = self.next_nowait()
         if rows is None and self._source is not None:
-            rows = yield from translate_errors(self._source.next())
+            rows = yield from self._source.next()
             if rows is None or self._source.exhausted:
                 self._source = None
         return rows

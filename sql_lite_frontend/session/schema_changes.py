@@ -6,11 +6,15 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.user_types import composite_of
+from argosy.sql.base.errors import SEPARATOR, SqlError
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.bulk_insert import bulk_insert
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
-from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces
+from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces, routines
+from argosy.sql.planner.binding.site import UnboundCallError
+from argosy.sql.planner.routines.functions import load_functions
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums
 from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.statements.alter.statement import alter
@@ -26,6 +30,8 @@ from argosy.sql.statements.namespaces.statements import (
     drop_temporary,
     set_schema,
 )
+from argosy.sql.statements.routines.functions import alter_function, create_function, drop_functions
+from argosy.sql.statements.routines.triggers import change_trigger, create_trigger
 from argosy.sql.statements.schema.comments import set_comment
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.removal import drop, truncate
@@ -38,6 +44,11 @@ from argosy.sql.statements.types.extensions import create_extension, drop_extens
 from argosy.sql.storage.key_encoding import row_type_use_key, table_prefix
 
 _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
+    routines.CreateFunction: create_function,
+    routines.AlterFunction: alter_function,
+    routines.DropFunction: drop_functions,
+    routines.CreateTrigger: create_trigger,
+    routines.ChangeTrigger: change_trigger,
     namespaces.CreateSchema: create_schema,
     namespaces.DropSchema: drop_schemas,
     namespaces.AlterSchema: alter_schema,
@@ -54,6 +65,20 @@ _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
 
 def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
     """Execute a schema change. Returns the number of rows that CREATE TABLE ... AS stored, and otherwise -1."""
+    try:
+        return (yield from _change(parsed, params, context))
+    except UnboundCallError as error:
+        stored = (yield from load_functions(context.schema, context.transaction)).bare_names
+        called = bare_name(error.message.removeprefix("function ").partition("(")[0].replace(".", SEPARATOR))
+        if called not in stored or isinstance(parsed.statement, changes.CreateView | changes.CreateTableAs):
+            raise
+        hint = "a query, a view, a trigger and the default of a new row can call it; check the types of the arguments"
+        raise SqlError(
+            "0A000", f"calling the stored function {called} is not supported here", error.offset, hint
+        ) from None
+
+
+def _change(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
     parsed = replace(parsed, statement=(yield from resolve_definition(context, parsed.statement)))
     if references := references_in(parsed.statement):
         types = yield from load_types(references, context.schema, context.transaction)

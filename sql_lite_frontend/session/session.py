@@ -16,9 +16,11 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.builder import Executable
 from argosy.sql.executor.references.enforcement import recheck_constraints, run_deferred_checks
+from argosy.sql.executor.routines.frames import NeedsCommit
 from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, SessionState, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Parameters
+from argosy.sql.parser.utility.block_ast import Program
 from argosy.sql.parser.utility.postgres_ast import Listen, Notify
 from argosy.sql.session.executemany import batch_parameters, group_parameters
 from argosy.sql.session.loading import (
@@ -32,6 +34,7 @@ from argosy.sql.session.loading import (
 from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_batch_groups, execute_batches, execute_planned
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
+from argosy.sql.session.routines.runner import Runner
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.utility import execute_utility
 from argosy.sql.session.versions import require_postgres_version
@@ -50,7 +53,15 @@ from argosy.txn.protocol.replies import ReadResponse
 
 T = TypeVar("T")
 READ_ONLY_STATEMENTS = (
-    ast.Query | ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck | ast.LockTables | Listen | Notify
+    ast.Query
+    | ast.Explain
+    | ast.Show
+    | ast.SetConstraints
+    | ast.ForeignKeyCheck
+    | ast.LockTables
+    | Listen
+    | Notify
+    | Program
 )
 PointQuery = tuple[Executable, bytes, int, Send]  # the plan, the row's key, the end of the pin, and the read
 
@@ -80,6 +91,7 @@ class Session:
         self.transaction: KvTransaction | None = None
         self.state: TransactionState | None = None  # It is set whenever `transaction` is.
         self.session_state = SessionState(engine.counters, Locker(engine.database, is_firm=False))
+        self.session_state.code = Runner(engine)
         self.failed = False
 
     @property
@@ -215,8 +227,10 @@ class Session:
             transaction, autocommit, engine.sources, self.session_state, engine.workspace, engine.table_sizes, catalog
         )
 
-    def _run_in_transaction(self, body: Callable[[TransactionState], Coro[T]], writes: bool = True) -> Coro[T]:
-        """Run `body` in the open transaction, or else in a transaction of its own."""
+    def _run_in_transaction(
+        self, body: Callable[[TransactionState], Coro[T]], writes: bool = True, commits: bool = False
+    ) -> Coro[T]:
+        """Run `body` in the open transaction, or else in one of its own, which commits if it `writes` or `commits`."""
         self.require_not_failed()
         state, locker = self.state, self.session_state.locker
         try:
@@ -225,7 +239,10 @@ class Session:
                     state.require_writable()
                 result = yield from run_statement(body, state)
             else:
-                result = yield from (self._write_alone(body) if writes else self._read_alone(body))
+                result = yield from (self._write_alone(body, writes) if writes or commits else self._read_alone(body))
+        except NeedsCommit as needs:  # Only running the statement shows what its functions and triggers do.
+            yield from locker.release_unwanted()
+            return (yield from self._run_again(body, needs.creates_storage))
         except ArgosyError as error:
             self._name_key(error)
             is_survived = isinstance(error, Deadlock) and self.survives_deadlock
@@ -237,6 +254,11 @@ class Session:
         if locker.attempts:
             yield from locker.release_unwanted()
         return result
+
+    def _run_again(self, body: Callable[[TransactionState], Coro[T]], creates_storage: bool) -> Coro[T]:
+        if creates_storage:
+            return self._run_with_storage(None, body)
+        return self._run_in_transaction(body, writes=False, commits=True)
 
     def _name_key(self, error: ArgosyError) -> None:
         """Note the row or table of a conflict on its error, for `translate_errors`."""
@@ -257,13 +279,15 @@ class Session:
             if transaction.has_locks:
                 transaction.rollback()
 
-    def _write_alone(self, body: Callable[[TransactionState], Coro[T]]) -> Coro[T]:
+    def _write_alone(self, body: Callable[[TransactionState], Coro[T]], writes: bool) -> Coro[T]:
         drawn = self.session_state.drawn_values()
 
         def attempt(transaction: KvTransaction) -> Coro[tuple[T, PendingWork]]:
             self.session_state.restore_drawn(drawn)
             state = self._new_state(transaction)
-            state.require_writable()
+            state.commits = True
+            if writes:
+                state.require_writable()
             result = yield from run_statement(body, state)
             yield from self._prepare_commit(state)
             return result, state.pending
@@ -448,6 +472,8 @@ class Session:
             return self._delete_all_rows(parsed, params, state)
         if isinstance(parsed.statement, PLANNED_STATEMENTS):
             return execute_planned(parsed, params, self._engine, state)
+        if isinstance(parsed.statement, Program):
+            return Runner(self._engine).do(parsed.statement, state)
         # A schema change writes key by key, and any of them may exceed the transaction's limit.
         return state.atomically(execute_utility(parsed, params, self._engine, state))
 

@@ -27,6 +27,7 @@ from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, CreateType, TypeChange
 from argosy.sql.parser.schema.namespaces import CreateSchema
+from argosy.sql.parser.schema.routines import CreateFunction, CreateTrigger
 from argosy.sql.parser.utility.postgres_ast import Listen, Notify
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
@@ -66,7 +67,7 @@ def execute_utility(
                 if prepared.takes_locks:
                     state.allow_row_locks()
                 run = partial(_explain_analyze, prepared, params, engine, schema, state)
-                lines = yield from (SessionCalls(schema, state).run(run) if prepared.uses_session else run())
+                lines = yield from (SessionCalls(schema, state, prepared).run(run) if prepared.uses_session else run())
             else:
                 lines = yield from _explain(prepared, params, engine)
             return Result(("plan",), first_batch=[(shown(line),) for line in lines], column_types=(TEXT,))
@@ -98,6 +99,8 @@ def _execute_schema_change(
         if isinstance(parsed.statement, CreateType):
             since = APPLICATIONS_VERSION
         yield from require_postgres_version(engine, since)
+    if isinstance(parsed.statement, CreateFunction | CreateTrigger):
+        yield from require_postgres_version(engine, ROUTINES_VERSION)
     if isinstance(parsed.statement, CreateSchema) and parsed.statement.name != PUBLIC:
         yield from require_postgres_version(engine, ROUTINES_VERSION)
     if context.rules.ignores_case:

@@ -7,7 +7,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
-from argosy.sql.planner.stored.views import find_nodes
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.storage.versions import POSTGRES_VERSION
 from argosy.txn.client.cluster_version import fetch_cluster_version

@@ -39,7 +39,9 @@ class WithWritesRun:
     def run(self, params: tuple[Any, ...]) -> Coro[Result]:
         """Execute all parts and compute all rows. The caller must undo the writes if this raises."""
         compiled, state, prepared = self._compiled, self._state, self._compiled.prepared
-        if any(each.kind == HIDDEN_WRITE for each in prepared.init_plans):
+        if prepared.runs_code:  # Its frame hides the writes, and fires the AFTER triggers at the end.
+            state.frames[-1].postponed = []
+        elif any(each.kind == HIDDEN_WRITE for each in prepared.init_plans):
             if as_loading(state.transaction):
                 message = (
                     "reading a table that a WITH query changes is not supported in a transaction that creates tables"

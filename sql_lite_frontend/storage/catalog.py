@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.datatypes.builtin.enums import EnumType
 from argosy.sql.base.datatypes.user_types import TypeDescriptor
@@ -23,6 +24,7 @@ from argosy.sql.storage.descriptors import Check, Column, ForeignKey, Index, Ref
 from argosy.sql.storage.key_encoding import (
     ENUMS_PREFIX,
     EXTENSIONS_PREFIX,
+    ROUTINES_PREFIX,
     SEQUENCES_PREFIX,
     TABLES_PREFIX,
     USER_TYPES_PREFIX,
@@ -35,7 +37,8 @@ from argosy.sql.storage.key_encoding import (
     table_key,
     view_key,
 )
-from argosy.txn.client.transaction import KvTransaction
+from argosy.sql.storage.routines import Overloads, Routine
+from argosy.txn.client.transaction import KvTransaction, ScanPage
 
 __all__ = ["Check", "Column", "ForeignKey", "Index", "Sequence", "Table", "View", "decode_table", "encode_table"]
 
@@ -62,6 +65,7 @@ class Schema:
     links: dict[str, Any] = field(default_factory=dict)  # the resolved foreign keys of each table
     enum_types: list[EnumType] | None = None
     type_descriptors: list[TypeDescriptor] | None = None
+    functions: object = None  # the `Functions` of the planner, once a statement has needed them
     system_catalog: Any = None  # the cache of PostgreSQL's system tables, once a statement has read them
     plans: StatementCache = field(default_factory=StatementCache)
 
@@ -168,6 +172,13 @@ class SchemaCache:
         """Return the cached tables, starting with those of the newest version."""
         return [table for schema in reversed(self._versions.values()) for table in schema.tables.values() if table]
 
+    def retire(self, schema: Schema) -> None:
+        """Stop caching for a schema that a statement still uses although its transaction has changed the catalog."""
+        schema.caching = False
+        if self._versions.get(schema.version) is schema:
+            del self._versions[schema.version]
+        self.latest = Schema() if self.latest is schema else self.latest
+
     def of(self, version: bytes | None) -> Schema:
         """Return the schema of a catalog version. Raises 57P01."""
         schema = self._versions.get(version)
@@ -209,6 +220,15 @@ def all_user_types(transaction: KvTransaction) -> Coro[list[TypeDescriptor]]:
     """Return all composite types and domains. Each follows those that it uses."""
     rows = yield from transaction.scan(USER_TYPES_PREFIX, prefix_end(USER_TYPES_PREFIX))
     return sorted((decode_descriptor(TypeDescriptor, value) for _, value in rows), key=lambda each: each.id)
+
+
+def all_routines(transaction: KvTransaction) -> Coro[list[Routine]]:
+    """Return all functions, ordered by name. A transaction does not conflict with their changes."""
+    found, page = list[Routine](), ScanPage([], ROUTINES_PREFIX)
+    while page.resume_key is not None:
+        page = yield from transaction.peek_page(page.resume_key, prefix_end(ROUTINES_PREFIX), SCAN_ROWS_MAX, False)
+        found += (each for _, value in page.rows for each in decode_descriptor(Overloads, value).routines)
+    return found
 
 
 def all_extensions(transaction: KvTransaction) -> Coro[list[str]]:

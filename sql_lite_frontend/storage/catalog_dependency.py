@@ -48,6 +48,7 @@ class CatalogDependency(Revalidation):
 
     def __init__(self, schemas: SchemaCache, pinned: PinnedKey) -> None:
         self.key, self._pinned = pinned.key, pinned
+        self.newest: Schema | None = None  # the last result of `current`
         self.searches: list[CatalogQuery] = []
         self.queries: dict[object, CatalogQuery] = {}
         self.recheck_constraints: Callable[[], Coro[None]] | None = None
@@ -67,7 +68,7 @@ class CatalogDependency(Revalidation):
         if self._outdated:
             self.replace_outdated_version(transaction)
         schema = self._schemas.of(state.writes.get(self.key, self._version))
-        self._used[schema] = None
+        self._used[schema], self.newest = None, schema
         return schema
 
     def pinned_schema(self, state: TxnState) -> tuple[Schema, int] | None:

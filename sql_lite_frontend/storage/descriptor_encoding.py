@@ -29,6 +29,7 @@ from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import STORAGE_TYPES, Type, TypeInfo
 from argosy.sql.storage.descriptors import Check, Column, Index, Namespace, Sequence, Table, View
+from argosy.sql.storage.routines import Overloads
 from argosy.sql.storage.versions import needs_postgres_version
 
 T = TypeVar("T")
@@ -62,7 +63,7 @@ def decode_table(stored: bytes) -> Table:
     return _from_tuple(*parts) if version == TUPLE_FORMAT else decode_descriptor(Table, stored)
 
 
-def encode_descriptor(descriptor: Table | View | Sequence | Namespace | EnumType | TypeDescriptor) -> bytes:
+def encode_descriptor(descriptor: Table | View | Sequence | Namespace | EnumType | TypeDescriptor | Overloads) -> bytes:
     """Encode a descriptor in format 4, 5 or 6."""
     version = POSTGRES_FORMAT if needs_postgres_version(descriptor) else NAMED_FORMAT
     return encode_plain((QUALIFIED_FORMAT if SEPARATOR in descriptor.name else version, _to_plain(descriptor)))

@@ -17,6 +17,7 @@ from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, index_prefix
+from argosy.sql.storage.routines import Trigger
 from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
 
 # In `Index.columns`, the position of the index's first expression. It is above every column position.
@@ -228,6 +229,7 @@ class Table:
     - `primary_key_name` is empty if the constraint has its default name.
     - `short_names` means that generated names follow PostgreSQL's rule, whose parser cuts a name after 63 bytes.
     - With `triggers_disabled`, a write to the table neither checks foreign keys nor runs their actions.
+    - `triggers` is ordered by name, as they fire.
     """
 
     id: int
@@ -246,6 +248,7 @@ class Table:
     comment: str = ""
     short_names: bool = False
     triggers_disabled: bool = False
+    triggers: tuple[Trigger, ...] = ()
 
     def __post_init__(self) -> None:
         """Give the table its first storage id, and ids to the columns that have none."""
@@ -331,6 +334,12 @@ class Table:
     def readable_indexes(self) -> tuple[Index, ...]:
         """The primary index and all plain secondary indexes that are fully built."""
         return (self.primary_index, *(each for each in self.indexes if not each.building and each.is_plain))
+
+    def has_row_trigger(self, event: str, only_before: bool = False) -> bool:
+        """Return whether the table has a trigger for each row of INSERT, UPDATE or DELETE."""
+        return any(
+            each.for_each_row and event in each.events and each.is_before >= only_before for each in self.triggers
+        )
 
     def stored_columns(self, index: Index) -> tuple[int, ...]:
         """Return the positions of the columns that an entry of `index` stores in its value, in order."""

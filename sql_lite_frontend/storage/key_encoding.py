@@ -214,6 +214,7 @@ def enum_key(name: str) -> bytes:
     return ENUMS_PREFIX + encode_value(name)
 
 
+ROUTINES_PREFIX = index_prefix(CATALOG_TABLE_ID, 55)  # The keys go on with the name that the functions share.
 USER_TYPES_PREFIX = index_prefix(CATALOG_TABLE_ID, 45)
 
 

@@ -24,6 +24,7 @@ from argosy.sql.storage.key_encoding import (
     ENUMS_PREFIX,
     INDEXES_PREFIX,
     NAMESPACES_PREFIX,
+    ROUTINES_PREFIX,
     SEQUENCES_PREFIX,
     TABLES_PREFIX,
     USER_TYPES_PREFIX,
@@ -41,6 +42,7 @@ Group = tuple[bytes, ...]
 RELATIONS: Group = (TABLES_PREFIX, VIEWS_PREFIX, SEQUENCES_PREFIX)
 INDEXES: Group = (INDEXES_PREFIX,)
 TYPES: Group = (ENUMS_PREFIX, USER_TYPES_PREFIX, TABLES_PREFIX)
+ROUTINES: Group = (ROUTINES_PREFIX,)
 LOOKUPS_MAX = 4_096  # the results that one catalog version keeps
 
 
@@ -74,7 +76,7 @@ def find_name(schema: Schema, transaction: KvTransaction, path: SearchPath, grou
 
     If there is none, the result is a name that no object has, and that a message shows as it was written.
     """
-    candidates = path.candidates(written)
+    candidates = path.candidates(written, with_temporary=group != ROUTINES)
     if candidates == [written] or SEPARATOR in written:
         return candidates[0]
     if (found := schema.lookups.get((group, *candidates))) is None:

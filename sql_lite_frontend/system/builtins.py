@@ -12,7 +12,7 @@ HEAP_OID, BTREE_OID = 2, 403
 INDEX_METHODS = {"": BTREE_OID, "gist": 783, "gin": 2742, "brin": 3580, "spgist": 4000}  # by `Index.method`
 DEFAULT_TABLESPACE_OID = 1663
 TABLESPACES = {"pg_default": DEFAULT_TABLESPACE_OID, "pg_global": 1664}
-LANGUAGES = {"internal": 12, "c": 13, "sql": 14}
+LANGUAGES = {"internal": 12, "c": 13, "sql": 14, "plpgsql": 13_500}
 # All of them order text by code point.
 COLLATIONS = {"default": 100, "C": 950, "POSIX": 951, "ucs_basic": 962}
 UTF8 = 6

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from zlib import crc32
 
 from argosy.sql.base.datatypes.builtin.enums import EnumType
-from argosy.sql.base.datatypes.pg_types import PgType, enum_type, pg_type_of
+from argosy.sql.base.datatypes.pg_types import ENUM_ARRAY_OFFSET, TYPES_BY_OID, PgType, enum_type, pg_type_of
 from argosy.sql.base.datatypes.user_types import Composite, Domain, TypeDescriptor, nested_types
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.names import quote_name
@@ -32,6 +32,7 @@ from argosy.sql.storage.descriptors import (
     Table,
     View,
 )
+from argosy.sql.storage.routines import Routine, Trigger
 from argosy.sql.system.type_names import type_key
 
 NAMESPACES = {PG_CATALOG: 11, PUBLIC: 2200, INFORMATION_SCHEMA: 13318}
@@ -100,8 +101,12 @@ class Relation:
 
     @property
     def has_triggers(self) -> bool:
-        """Whether PostgreSQL would enforce foreign keys with triggers here. Only then does psql look for those keys."""
-        return self.is_referenced or any(each.kind == "f" for each in self.constraints)
+        """Whether it has triggers, or foreign keys, which PostgreSQL enforces with them. Only then does psql look."""
+        return (
+            bool(getattr(self.source, "triggers", ()))
+            or self.is_referenced
+            or any(each.kind == "f" for each in self.constraints)
+        )
 
     def attribute(self, name: str) -> Attribute | None:
         """Return the column with this name, or None."""
@@ -159,6 +164,8 @@ class CatalogObjects:
         self.composites: dict[int, Relation] = {}
         self.domain_checks: dict[int, tuple[int, str, str]] = {}  # the OID of the domain, the name and the text
         self.labels: dict[int, tuple[int, int, str]] = {}  # the OID of each label's type, its number and its text
+        self.routines: dict[int, Routine] = {}
+        self.public_routines: frozenset[str] = frozenset()  # their names
         self.extensions: list[str] = []
         self.by_name = {(each.schema, each.name): each for each in self.relations.values()}
         self._member_oids: set[int] = set()
@@ -166,6 +173,7 @@ class CatalogObjects:
         self.tables = [each for each in created if each.kind == "r"]
         self.views = [each for each in created if each.kind == "v"]
         self.sequences = [each for each in created if each.kind == "S"]
+        self.triggers = {FIRST_OBJECT_OID + each.id: (own, each) for own in self.tables for each in own.source.triggers}
         for table in self.tables:
             self._add_members(table)
         for table in self.tables:
@@ -191,6 +199,7 @@ class CatalogObjects:
         objects = CatalogObjects(sources, self.schemas)
         objects.add_types(self.enums.values(), self.extensions)
         objects.add_user_types(self.user_types.values())
+        objects.add_routines(self.routines.values())
         return objects
 
     def add_types(self, enums: Iterable[EnumType], extensions: Iterable[str]) -> None:
@@ -222,6 +231,24 @@ class CatalogObjects:
         for inner in (inner for outer in used for inner in nested_types(outer) if inner.id):
             for kind in (enum_type(inner, False), enum_type(inner, True)):
                 self.types.setdefault(kind.oid, kind)
+
+    def add_routines(self, routines: Iterable[Routine]) -> None:
+        """Add the stored functions, and the row types that they take and return."""
+        self.routines = {FIRST_OBJECT_OID + each.id: each for each in sorted(routines, key=lambda each: each.id)}
+        self.public_routines = frozenset(each.name for each in self.routines.values() if schema_of(each.name) == PUBLIC)
+        for each in self.routines.values():
+            for oid in (each.result_oid, *(own.type_oid for own in each.parameters)):
+                if (table := self.row_types.get(oid % ENUM_ARRAY_OFFSET)) is not None:
+                    for kind in (enum_type(table.source.row_type, False), enum_type(table.source.row_type, True)):
+                        self.types.setdefault(kind.oid, kind)
+
+    def routine_of(self, trigger: Trigger) -> Routine:
+        """Return the function of a trigger."""
+        return self.routines[FIRST_OBJECT_OID + trigger.routine_id]
+
+    def type_of(self, oid: int) -> PgType:
+        """Return a type that exists."""
+        return TYPES_BY_OID.get(oid) or self.types[oid]
 
     @property
     def indexes(self) -> list[Relation]:

@@ -31,6 +31,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-schema": 1,
     "sql-locks": 1,
     "sql-notify": 2,
+    "sql-triggers": 2,
     "sql-rows": 1,
     "sql-temp": 1,
     "sql-mixed": 2,

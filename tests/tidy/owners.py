@@ -91,6 +91,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     # threads and processes
     "threading": (
         "argosy/testing/asyncio_loop.py",
+        "sql_lite_frontend/base/stacks.py",
         "sql_lite_frontend/parser/pg_query/library.py",
         "node/storage/log/store.py",
         "node/base/fork.py",
@@ -113,7 +114,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         SHELL,
         "bench/*",
     ),
-    "queue": (
+    "queue": ("sql_lite_frontend/base/stacks.py", 
         "node/storage/log/store.py",
         "node/transport/resolver.py",
         "node/drivers/*",

@@ -217,7 +217,7 @@ class Backend:
 
     def _write_notices(self) -> None:
         for each in self._session.notices:
-            self._output += out.notice_response(each.severity, each.state, each.message, self._formats.encoding)
+            self._output += out.notice_response(each, self._formats.encoding)
         self._session.notices.clear()
 
     def _write_notifications(self) -> None:

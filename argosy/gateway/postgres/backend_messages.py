@@ -10,6 +10,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.text_formats.encodings import UTF8, Encoding
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.system.origins import COMPUTED, Origin
+from argosy.sql.postgres.errors import Notice
 
 AUTHENTICATION_OK, SASL, SASL_CONTINUE, SASL_FINAL = 0, 10, 11, 12
 _FIELD_CODES: Final = {
@@ -96,9 +97,10 @@ def _report(kind: bytes, severity: str, fields: Iterable[tuple[bytes, str]], enc
     return message(kind, b"".join([code + _string(text, encoding) for code, text in fields if text]) + b"\0")
 
 
-def notice_response(severity: str, state: str, text: str, encoding: Encoding) -> bytes:
+def notice_response(notice: Notice, encoding: Encoding) -> bytes:
     """Return a NoticeResponse."""
-    return _report(b"N", severity, ((b"C", state), (b"M", text)), encoding)
+    fields = (b"C", notice.state), (b"M", notice.message), (b"D", notice.detail), (b"H", notice.hint)
+    return _report(b"N", notice.severity, fields, encoding)
 
 
 def notification_response(process_id: int, channel: str, payload: str, encoding: Encoding) -> bytes:

@@ -16,14 +16,16 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
-from typing import Final
+from typing import Final, cast
 
 from greenlet import getcurrent, greenlet
 
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Wait
+from argosy.sql.base.stacks import Outcome, Stack
 from argosy.sql.expression.compiler import GENERATED_FILE
 
 TICK_SECONDS: Final = 0.01  # of CPU time, so an idle process gets no signals
+_STACKS: Final = f"{Stack.__module__}."
 _FUNCTIONS: Final = "argosy.sql.functions."
 _PURE_PACKAGES: Final = ("argosy.sql.base.", "argosy.sql.expression.", "re.", "regex.", "json.")
 _SUSPENDED: Final = Sleep(0.0)
@@ -56,10 +58,36 @@ def _is_evaluating(frame: FrameType | None) -> bool:
     while frame is not None:
         module = f"{frame.f_globals.get('__name__')}."
         is_inside = is_inside or frame.f_code.co_filename == GENERATED_FILE or module.startswith(_FUNCTIONS)
-        if module.startswith("importlib.") or not (is_inside or module.startswith(_PURE_PACKAGES)):
+        if module.startswith("importlib.") or (module == _STACKS and not is_inside):
+            return False
+        if not (is_inside or module.startswith(_PURE_PACKAGES)):
             return False
         frame = frame.f_back
     return is_inside
+
+
+class _StatementGreenlet(greenlet):
+    """The greenlet of a `GreenletStack`. Whichever greenlet resumes it becomes its parent."""
+
+
+class GreenletStack(Stack):
+    """The stack of a statement that calls stored functions."""
+
+    def _start(self, function: Callable[[], Outcome]) -> Outcome:
+        self._greenlet = _StatementGreenlet(function)
+        return cast(Outcome, self._greenlet.switch())
+
+    def _resume(self, outcome: Outcome) -> Outcome:
+        self._greenlet.parent = getcurrent()
+        return cast(Outcome, self._greenlet.switch(outcome))
+
+    def _suspend(self, outcome: Outcome) -> Outcome:
+        return _leave(self._greenlet, outcome)
+
+
+def _leave(current: greenlet, outcome: Outcome) -> Outcome:
+    assert current.parent is not None, "a statement's greenlet has a parent"
+    return cast(Outcome, current.parent.switch(outcome))
 
 
 class Preemption:
@@ -87,12 +115,15 @@ class Preemption:
             signal.signal(signal.SIGVTALRM, previous)
 
     def _on_tick(self, _signal: int, frame: FrameType | None) -> None:
-        running = self._running
-        if running is getcurrent() and running.parent is not None:
-            if self._has_ticked and _is_evaluating(frame):
-                running.parent.switch(_SUSPENDED)
-            else:
-                self._has_ticked = True
+        running, current = self._running, getcurrent()
+        if running is None or running.parent is None or not (current is running or type(current) is _StatementGreenlet):
+            return
+        if not (self._has_ticked and _is_evaluating(frame)):
+            self._has_ticked = True
+        elif current is running:
+            running.parent.switch(_SUSPENDED)
+        else:
+            _leave(current, Outcome(Sleep(0.0))).unwrap()
 
     def _wait_for_turn(self) -> Coro[None]:
         """Pause, so that each pass of the event loop continues only one statement, and then polls the sockets again."""

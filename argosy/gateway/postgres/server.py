@@ -21,6 +21,7 @@ from argosy.gateway.postgres.connection import CONNECTION, Connection, Shared
 from argosy.gateway.postgres.databases import Databases
 from argosy.gateway.postgres.housekeeping import return_memory
 from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
+from argosy.gateway.postgres.preemption import GreenletStack
 from argosy.gateway.postgres.siblings import KEY_BYTES, PID_BYTES, Siblings
 from argosy.node.base.clock import Clock, wall_time
 from argosy.node.transport.address import is_loopback
@@ -93,6 +94,7 @@ class _Server:
         self.siblings = Siblings(gateway.config.workers)
         self._workspace = system_workspace(self.siblings.count, gateway.config.memory_scale)
         self._workspace.clock, self._workspace.run_in_thread = Clock().now, self._shared.threads.run
+        self._workspace.new_stack = GreenletStack
         self._started_at = wall_time()
         self._databases = Databases(gateway.config.postgres_defaults)
         # By user number and database id, the most recently used last.

@@ -22,6 +22,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql-keys    sql/                foreign keys and generated keys; no orphan, and no value is generated twice
     sql-locks   sql/                advisory locks whose leases end; one holder at a time, and its writes are fenced
     sql-mixed   sql/                rows, jobs, keys and guards in one transaction; each order ships at most once
+    sql-triggers sql/               functions and triggers; a ledger explains each balance
     sql-notify  sql/                LISTEN and NOTIFY; each commit arrives once and in order, or the listener is dropped
     sql-rows    sql/                row locks at both isolation levels; no update is lost, and constraints hold
     sql-schema  sql/                ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
@@ -79,6 +80,12 @@ def _create_sql_locks_workload(rng: Random, clock: Callable[[], float]) -> Workl
     from argosy.testing.workloads.sql.advisory import AdvisoryLockWorkload
 
     return AdvisoryLockWorkload(rng, clock)
+
+
+def _create_sql_triggers_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.triggers import TriggerWorkload
+
+    return TriggerWorkload(rng, clock)
 
 
 def _create_sql_notify_workload(rng: Random, clock: Callable[[], float]) -> Workload:
@@ -147,6 +154,7 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-rows": _create_sql_rows_workload,
     "long-keys": LongKeyWorkload,
     "blobs": BlobWorkload,
+    "sql-triggers": _create_sql_triggers_workload,
     "sql-notify": _create_sql_notify_workload,
     "sql-temp": _create_sql_temp_workload,
     "sql-mixed": _create_sql_mixed_workload,

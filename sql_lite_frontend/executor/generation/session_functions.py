@@ -2,7 +2,8 @@
 
 A compiled expression cannot wait. A function that needs a request raises `_Wait` instead. The statement is then undone,
 the request is made, and the statement starts again. It replays the values that it has drawn, so none is skipped, and it
-draws more each time, so it starts again only a few times.
+draws more each time, so it starts again only a few times. A statement that calls stored functions has a stack on
+which it can wait instead (sql_lite_frontend/base/stacks.py).
 """
 
 from collections.abc import Callable
@@ -17,8 +18,10 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
 from argosy.sql.executor.generation.keys import require_sequence
+from argosy.sql.executor.routines.frames import Frame, in_frame, require_commit
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.functions.session import SESSION_FUNCTIONS
+from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.stored.defaults import object_name
 from argosy.sql.storage.catalog import Schema, Sequence
 from argosy.sql.storage.counters import sequence_counter
@@ -59,7 +62,11 @@ class _Drawn:
 class SessionCalls:
     """The calls of one statement. It has a method for each of SESSION_FUNCTIONS."""
 
-    def __init__(self, schema: Schema, state: TransactionState) -> None:
+    def __init__(self, schema: Schema, state: TransactionState, prepared: PreparedPlan | None = None) -> None:
+        self._prepared = prepared if prepared is not None and prepared.runs_code else None
+        self._calls = state.session.calls
+        if self._calls is not None and state.session_functions is not None:
+            self._calls = self._calls.nested()
         self._schema = schema
         self._state = state
         self._path = PUBLIC_PATH
@@ -74,35 +81,51 @@ class SessionCalls:
         """Run a statement, starting it again whenever a function has to wait. Raises 54000 if that never ends."""
         state = self._state
         self._path = yield from state.search_path(self._schema)
-        state.session_functions = self._call
+        outer, stack, work = state.session_functions, state.stack, state.atomically(self._run_attempts(attempt))
+        if self._prepared is not None and self._prepared.calls_routines:
+            require_commit(state)
+            if stack is None:
+                state.stack = state.workspace.new_stack()
+                work = state.stack.run(work)
+        state.session_functions = self._call if state.stack is None else self._call_waiting
         try:
-            return (yield from state.atomically(self._run_attempts(attempt)))
+            return (yield from work)
         finally:
-            state.session_functions = None
+            state.session_functions, state.stack = outer, stack
             for each in self._drawn.values():
                 self._put_back(each)
 
     def _run_attempts(self, attempt: Callable[[], Coro[T]]) -> Coro[T]:
-        session = self._state.session
         for _ in range(RESTARTS_MAX):
             self._moves, self._current_values, self._last_value = [], {}, None
             for each in self._drawn.values():
                 each.used = 0
-            if session.calls is not None:
-                session.calls.start_attempt()
+            if self._calls is not None:
+                self._calls.start_attempt()
             try:
-                result = yield from self._state.atomically(attempt())
+                work = (
+                    attempt()
+                    if self._prepared is None
+                    else in_frame(attempt, self._prepared, self._schema, self._state)
+                )
+                result = yield from self._state.atomically(work)
             except _Wait as wait:
                 yield from wait.request()
                 continue
-            if session.calls is not None:
-                yield from session.calls.finish()
-            yield from self._apply_moves()
-            if self._current_values:
-                session.current_values = {**session.current_values, **self._current_values}
-            session.last_value = session.last_value if self._last_value is None else self._last_value
+            if self._calls is not None:
+                yield from self._calls.finish()
+            yield from self._publish()
             return result
         raise SqlError("54000", "the statement uses too many sequences", hint="split it into several statements")
+
+    def _publish(self) -> Coro[None]:
+        """Let the statements that follow see what this one has done to sequences."""
+        session = self._state.session
+        yield from self._apply_moves()
+        if self._current_values:
+            session.current_values = {**session.current_values, **self._current_values}
+        session.last_value = session.last_value if self._last_value is None else self._last_value
+        self._current_values, self._last_value = {}, None
 
     def _put_back(self, drawn: _Drawn) -> None:
         """Return the values that were drawn ahead and not used."""
@@ -150,6 +173,11 @@ class SessionCalls:
             yield from self._state.session.counters.set(sequence_counter(sequence), value, used)
             self._moves_done += 1
 
+    @property
+    def frame(self) -> Frame:
+        """The frame of a statement that runs stored code."""
+        return self._state.frames[-1]
+
     @cached_property
     def system(self) -> "StatementContext":
         """The context of PostgreSQL's system tables and functions."""
@@ -157,8 +185,24 @@ class SessionCalls:
 
         return StatementContext(self._schema, self._state, _wait, self._path)
 
+    def _call_waiting(self, name: str, *arguments: Value) -> Value:
+        """Make a call on a stack that can wait, so that the statement need not start again."""
+        state, stack = self._state, self._state.stack
+        assert stack is not None, "the statement runs on a stack"
+        if name == "routine":
+            if self._current_values or self._moves:
+                stack.wait(self._publish())
+            return stack.wait(state.frames[-1].call(*arguments))
+        while True:
+            try:
+                return self._call(name, *arguments)
+            except _Wait as wait:
+                stack.wait(wait.request())
+
     def _call(self, name: str, *arguments: Value) -> Value:
-        calls = self._state.session.calls
+        if arguments == ("pg_trigger_depth",) and name == "system_function":
+            return self._state.trigger_depth
+        calls = self._calls
         if calls is not None and (result := calls.call(name, arguments, self._state, _wait)) is not NotImplemented:
             return result
         if name not in _FUNCTIONS:
@@ -248,6 +292,7 @@ class SessionCalls:
 _FUNCTIONS: dict[str, Callable[..., Value]] = {
     "system_table": lambda calls, *name: calls.system.table(*name),
     "system_function": lambda calls, *call: calls.system.call(*call),
+    "frame": lambda calls: calls.frame,
     "pg_notify": SessionCalls.pg_notify,
     **{name: getattr(SessionCalls, name) for name in SESSION_FUNCTIONS},
 }

@@ -32,9 +32,11 @@ class SingleRows:
 
 
 def input_for(node: plan.Filter | plan.Project, source: OperatorFactory) -> OperatorFactory:
-    """Return `source`, or its single rows if the node uses advisory locks."""
+    """Return `source`, or its single rows if the node uses advisory locks or has a `TableCall`."""
     expressions = (node.condition,) if isinstance(node, plan.Filter) else node.expressions
     parts = (part for each in expressions if nodes.is_volatile(each) for part in nodes.walk(each))
-    if any(isinstance(each, nodes.Operation) and each.volatile and "advisory" in each.name for each in parts):
+    if any(
+        isinstance(each, nodes.Operation) and each.volatile and "advisory" in each.name for each in parts
+    ) or nodes.calls_table_function(*expressions):
         return lambda execution: SingleRows(source(execution))
     return source

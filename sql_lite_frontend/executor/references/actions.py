@@ -3,12 +3,17 @@
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 
+from argosy.sql.base.datatypes.builtin.fractions import value_type
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.rows import Rows
+from argosy.sql.base.types import Type
 from argosy.sql.executor.references.links import Link, Value
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field
+from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
 from argosy.sql.planner import plan
 from argosy.sql.planner.columns import coerce_to_column, old_column_positions, plan_row_update
 from argosy.sql.planner.context import PlanContext
@@ -58,3 +63,28 @@ def _compile_update(link: Link, action: str) -> Action:
         updater.update(buffer, project([(*each, *(new_values[link.value_of(each)] or ())) for each in rows], params))
 
     return run
+
+
+@lru_cache(ACTION_CACHE_SIZE)
+def action_statement(link: Link, action: str, parent_deleted: bool) -> CachedStatement:
+    """Return an action as a statement, which fires triggers. Its parameters are the old key and then the new one."""
+    assert link.parent is not None, "only an existing table can lose rows"
+    child, dialect = link.child, Dialect.POSTGRES
+    table = ast.TableName(child.name, "child").resolved(child.name)
+    columns = [ast.Column("", child.columns[each].name, dialect=dialect) for each in link.positions]
+    tests = tuple(ast.Call("=", (each, ast.Parameter(at)), dialect=dialect) for at, each in enumerate(columns))
+    where = tests[0] if len(tests) == 1 else ast.Call("and", tests, dialect=dialect)
+    values = (
+        ast.Default()
+        if action == "set default"
+        else ast.Parameter(len(columns) + at)
+        if action == "cascade"
+        else ast.Constant(None, Type.NULL)
+        for at in range(len(columns))
+    )
+    statement: ast.Write = ast.Update(table, tuple(zip(columns, values, strict=True)), where, dialect=dialect)
+    if action == "cascade" and parent_deleted:
+        statement = ast.Delete(table, where)
+    types = tuple(value_type(link.parent.columns[each]) for each in link.parent_positions) * 2
+    key = f"the action of foreign key {link.key.name}", (child.id, action, parent_deleted)
+    return CachedStatement(key[0], statement, ParameterSpec(len(types), {}), dialect, types, key)

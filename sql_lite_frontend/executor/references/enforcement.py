@@ -14,7 +14,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import WORK_PER_STEP
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
-from argosy.sql.executor.references.actions import compile_action
+from argosy.sql.executor.references.actions import action_statement, compile_action
 from argosy.sql.executor.references.links import Link, RowSink, Value, read_rows, scan_table, table_links
 from argosy.sql.executor.references.uniqueness import UniqueCheck, check_again, check_written
 from argosy.sql.executor.spill.changes import RowChanges
@@ -140,6 +140,10 @@ class Enforcer:
             self._add_check(link, list(removed), from_parent=True)
         if action in ("no action", "restrict"):
             return
+        if link.child.triggers:
+            yield from _act_with_triggers(link, action, removed, deleted, state)
+            self.forget_rows(link.child)
+            return
         write = compile_action(link, action, deleted)
 
         def change(rows: Rows) -> None:
@@ -176,6 +180,16 @@ class Enforcer:
         yield from scan_table(link.child, self._state.transaction, add)
         if count <= HASHED_ROWS_MAX:
             self._hashed[link] = keys
+
+
+def _act_with_triggers(
+    link: Link, action: str, removed: dict[Value, Value | None], deleted: bool, state: TransactionState
+) -> Coro[None]:
+    """Apply an action with a statement for each value, as PostgreSQL does."""
+    assert state.session.code is not None, "a session can run triggers"
+    statement = action_statement(link, action, deleted)
+    for old, new in removed.items():
+        yield from state.session.code.execute(statement, (*old, *(new or (None,) * len(old))), state)
 
 
 def _old_values(positions: Sequence[int], change: RowChanges) -> list[Value] | None:

@@ -9,6 +9,7 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.limits import BATCH_WORK, OPERATOR_MEMORY_MAX, SPILL_BYTES_MAX, TOTAL_MEMORY_MAX, WORK_PER_STEP
 from argosy.sql.base.memory import HeldMemory, MemoryPool, Reservation, estimate_row_bytes
 from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.stacks import Stack, ThreadStack
 from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
 
@@ -59,6 +60,7 @@ class Workspace:
         self.held_limit = maxsize  # A memory budget lowers the limit for the rows of one operator that cannot spill.
         self.clock: Callable[[], float] | None = None
         self.run_in_thread: RunElsewhere | None = None
+        self.new_stack: Callable[[], Stack] = ThreadStack  # A host whose steps all run in one thread has a faster one.
         self._work = 0
         self._pause_at = 0.0
 

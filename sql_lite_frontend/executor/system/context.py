@@ -12,7 +12,16 @@ from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.generation.keys import last_key
 from argosy.sql.executor.system.lock_listing import list_locks
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.storage.catalog import Schema, Sequence, Table, View, all_enums, all_extensions, all_user_types
+from argosy.sql.storage.catalog import (
+    Schema,
+    Sequence,
+    Table,
+    View,
+    all_enums,
+    all_extensions,
+    all_routines,
+    all_user_types,
+)
 from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.databases import created_databases, databases_with_c_ctype
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
@@ -132,6 +141,7 @@ class StatementContext(SystemContext):
         )
         objects.add_types((yield from all_enums(transaction)), (yield from all_extensions(transaction)))
         objects.add_user_types((yield from all_user_types(transaction)))
+        objects.add_routines((yield from all_routines(transaction)))
         self._schema.system_catalog = CatalogCache(objects)
 
     def _read_databases(self) -> Coro[None]:

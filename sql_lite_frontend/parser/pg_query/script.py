@@ -6,7 +6,6 @@ from itertools import islice, takewhile
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import dml, session
-from argosy.sql.parser.pg_query.blocks import do_statement
 from argosy.sql.parser.pg_query.library import parse_tree
 from argosy.sql.parser.pg_query.nodes import Node, unsupported, unwrap
 from argosy.sql.parser.pg_query.scanner import scan, too_deep
@@ -15,6 +14,8 @@ from argosy.sql.parser.pg_query.schema.statements import SCHEMA_STATEMENTS
 from argosy.sql.parser.pg_query.schema.tables import select_into
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.statement import Statement, Tagged
+from argosy.sql.parser.stored import parse_stored_program
+from argosy.sql.parser.utility.block_ast import Program
 from argosy.sql.parser.utility.postgres_ast import Refused
 
 _SPACE = " \t\r\n\f\v"
@@ -83,7 +84,7 @@ def _statement(translator: Translator, node: Node) -> Tagged:
     if kind in session.RULES:
         return translator.apply(session.RULES, node)
     if kind == "DoStmt":
-        return do_statement(fields)
+        return _do(fields), "DO"
     if kind == "CreateRangeStmt":
         raise unsupported("CREATE TYPE … AS RANGE")
     if kind == "MergeStmt":
@@ -93,11 +94,18 @@ def _statement(translator: Translator, node: Node) -> Tagged:
     raise unsupported(" ".join(words[:length]), next(scan(translator.text)).start)
 
 
+def _do(node: Node) -> Program:
+    options = {each["DefElem"]["defname"]: each["DefElem"]["arg"]["String"].get("sval", "") for each in node["args"]}
+    if options.get("language", "plpgsql") != "plpgsql":
+        raise unsupported(f'DO in the language "{options["language"][:63]}"')
+    return parse_stored_program("plpgsql", options.get("as", ""), "", (), "void")
+
+
 def parse_query(text: str) -> ast.Query:
     """Parse the text of a stored query. Raises SqlError."""
     tree = _only_statement(text)
     require_no_parameters(tree, "a view", -1)
-    translator = Translator(text)
+    translator = Translator(text, 0, ast.STORED)
     return translator.whole(lambda: translator.query(tree))
 
 
@@ -108,7 +116,7 @@ def parse_expression(text: str) -> ast.Expression:
     if fields.keys() != {"targetList", "limitOption", "op"} or len(fields["targetList"]) != 1:
         raise SqlError("42601", "expected one expression")
     require_storable(fields, "a stored expression", -1)
-    return Translator(text, len(prefix)).expression(fields["targetList"][0]["ResTarget"]["val"])
+    return Translator(text, len(prefix), ast.STORED).expression(fields["targetList"][0]["ResTarget"]["val"])
 
 
 def _only_statement(text: str) -> Node:

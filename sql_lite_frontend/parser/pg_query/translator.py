@@ -34,10 +34,10 @@ class Translator(ExpressionBudget):
     `parameter_count` is the highest n of the `$n` seen so far. All methods raise SqlError with a position in `text`.
     """
 
-    def __init__(self, text: str, start: int = 0) -> None:
+    def __init__(self, text: str, start: int = 0, function_schema: str = "") -> None:
         # The limit on tokens bounds what is written out, so this one only has to bound the repetitions.
         super().__init__(EXPRESSION_NODES_MAX + len(text) // 2)
-        self.text = text
+        self.text, self.function_schema = text, function_schema
         self.parameter_count = 0
         self.databases: set[str] = set()
         self.queries = QueryTranslator(self)

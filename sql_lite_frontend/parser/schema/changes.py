@@ -141,9 +141,11 @@ class SetDeferrable:
 
 @dataclass(frozen=True, slots=True)
 class SetTriggers:
-    """DISABLE TRIGGER ALL or ENABLE TRIGGER ALL."""
+    """DISABLE TRIGGER or ENABLE TRIGGER, for one `name` or for all. `firing` is as in a `Trigger`."""
 
-    disabled: bool
+    firing: str
+    name: str
+    includes_foreign_keys: bool
 
 
 @dataclass(frozen=True, slots=True)

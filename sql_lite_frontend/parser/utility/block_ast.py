@@ -1,70 +1,187 @@
-"""The AST of DO blocks. Their SQL statements, expressions and types are still text."""
+"""The AST of DO blocks and of the bodies of functions.
 
+Each variable has a slot, which is its position among the values of a run. Types stay text until their block starts,
+because earlier steps can create them.
+"""
+
+from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from argosy.sql.parser.statement import Statement
 
 Body = tuple["Step", ...]
+Names = Mapping[tuple[str, str], int]  # the slots of the variables in scope, by label and name; the label may be empty
+# The variables of a trigger function. They follow its parameters, of which it has none.
+TRIGGER_VARIABLES = (
+    "new", "old", "tg_op", "tg_name", "tg_when", "tg_level", "tg_relid", "tg_relname", "tg_table_name",
+    "tg_table_schema", "tg_nargs", "tg_argv",
+)  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Sql:
+    """An SQL statement, and the variables that it can see. An expression is a query without the word SELECT."""
+
+    text: str
+    statement: "Statement"
+    names: Names
 
 
 @dataclass(frozen=True, slots=True)
-class SqlStep:
-    """An SQL statement, whose first row goes `into` variables. PERFORM and EXECUTE may have rows that go nowhere.
+class Dynamic:
+    """EXECUTE, with the expressions for the text and for its parameters."""
 
-    For EXECUTE, `text` is the expression that gives the statement, and `using` has those of its parameters.
-    """
+    text: Sql
+    using: tuple[Sql, ...]
 
-    kind: str  # `sql`, `perform` or `execute`
-    text: str
-    into: tuple[str, ...] = ()
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """A variable that gets a value, or one of its fields."""
+
+    slot: int
+    field: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """A statement whose first row goes `into` variables. Without any, it may have rows only if it `discards` them."""
+
+    source: Sql | Dynamic
+    into: tuple[Target, ...] = ()
     strict: bool = False
-    using: tuple[str, ...] = ()
+    discards: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Assign:
-    """An assignment, or with a `type` the declaration of a variable."""
+    """An assignment."""
 
+    target: Target
+    value: Sql
+
+
+@dataclass(frozen=True, slots=True)
+class Declaration:
+    """A variable. `type` is its text or the slot of another variable, or is empty if the value decides it."""
+
+    slot: int
     name: str
-    value: str
-    type: str = ""
+    type: str | int
+    value: Sql | None = None
+    not_null: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """DECLARE ... BEGIN ... END. Each handler has the starts of the SQLSTATEs that it catches."""
+    """DECLARE ... BEGIN ... END. Each handler has the starts of the SQLSTATEs that it catches.
 
-    variables: tuple[Assign, ...]
+    SQLSTATE has the slot `error_slot`, and SQLERRM the next one.
+    """
+
+    label: str
+    variables: tuple[Declaration, ...]
     body: Body
-    handlers: tuple[tuple[tuple[str, ...], Body], ...]
+    handlers: tuple[tuple[tuple[str, ...], Body], ...] = ()
+    error_slot: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Range:
+    """The integers of a FOR loop."""
+
+    first: Sql
+    last: Sql
+    step: Sql | None
+    reverse: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Loop:
+    """LOOP, or WHILE with its `condition`."""
+
+    label: str
+    condition: Sql | None
+    body: Body
 
 
 @dataclass(frozen=True, slots=True)
 class For:
-    """FOR over the rows of a statement, or over the integers between two expressions."""
+    """FOR over rows or integers. FOREACH is one over the rows of `unnest`."""
 
-    targets: tuple[str, ...]
-    source: SqlStep | tuple[str, str]
+    label: str
+    targets: tuple[Target, ...]
+    source: Sql | Dynamic | Range
     body: Body
+    is_foreach: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Jump:
+    """EXIT or CONTINUE. Without a label, it concerns the innermost loop."""
+
+    exits: bool
+    label: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Return:
-    """RETURN."""
+    """RETURN, or RETURN NEXT. `slot` is set if the value is only a variable."""
+
+    value: Sql | None
+    is_next: bool = False
+    slot: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ReturnQuery:
+    """RETURN QUERY, or the last statement of a function in SQL."""
+
+    source: Sql | Dynamic
 
 
 @dataclass(frozen=True, slots=True)
 class If:
-    """IF, as the conditions and the bodies of its branches. The condition of ELSE is `true`."""
+    """IF or CASE, as the conditions and the bodies of its branches. ELSE has no condition."""
 
-    branches: tuple[tuple[str, Body], ...]
+    branches: tuple[tuple[Sql | None, Body], ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Raise:
-    """RAISE. `level` is `notice`, `warning` or `exception`. The values of `arguments` go between the `parts`."""
+    """RAISE. The values of `arguments` go between the `parts` of the message. An empty `level` raises again.
+
+    `condition` is the name or the SQLSTATE that was given in place of a message.
+    """
 
     level: str
-    parts: tuple[str, ...]
-    arguments: tuple[str, ...]
+    parts: tuple[str, ...] = ()
+    arguments: tuple[Sql, ...] = ()
+    condition: str = ""
+    options: tuple[tuple[str, Sql], ...] = ()
 
 
-Step = Block | If | For | Assign | Raise | Return | SqlStep
+@dataclass(frozen=True, slots=True)
+class Diagnostics:
+    """GET DIAGNOSTICS or GET STACKED DIAGNOSTICS, with the name of the item for each target."""
+
+    items: tuple[tuple[Target, str], ...]
+
+
+Step = Block | If | Loop | For | Jump | Assign | Raise | Return | ReturnQuery | Run | Diagnostics
+
+
+class Program:
+    """A DO block or the body of a function. FOUND has the slot `found`, after those of the parameters.
+
+    `conflict` says what a name means that is both a column and a variable: `error`, `use_variable` or `use_column`.
+    `calls` has the bare names of the functions that it calls. Apart from those, it `uses_tables` or does not.
+    """
+
+    def __init__(
+        self, block: Block, slots: int, found: int, conflict: str, calls: frozenset[str], uses_tables: bool
+    ) -> None:
+        self.block, self.slots, self.found = block, slots, found
+        self.conflict, self.calls, self.uses_tables = conflict, calls, uses_tables

@@ -12,6 +12,10 @@ from argosy.sql.expression.nodes import Constant, Expression, Operation, Paramet
 _read_zone = attrgetter("zone")
 
 
+class UnboundCallError(SqlError):
+    """The error for a call that fits no built-in function. A caller with the catalog tries the stored functions."""
+
+
 @dataclass(frozen=True, slots=True)
 class Site:
     """The name and the location of a function, an operator or a clause.

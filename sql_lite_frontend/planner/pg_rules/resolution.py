@@ -7,18 +7,19 @@ from argosy.sql.base.absent import absent_feature, unsupported
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SqlError, shown
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions.pg_library.conversions import find_conversion
 from argosy.sql.functions.pg_library.overloads import ANY, Candidate, Types, best_overloads
 from argosy.sql.functions.registry import by_name
 from argosy.sql.functions.session import SESSION_FUNCTIONS
+from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.session import bind_session_function
-from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.pg_rules.casts import coerce, implicit, is_untyped, resolve_unknown, type_of
 
 
@@ -48,7 +49,7 @@ def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
     if not (candidates := _candidates(site.name, tuple(map(type_of, args)))):
         return None
     if len(candidates) > 1:
-        raise _call_error("42725", "is not unique", args, site)
+        raise call_error("42725", "is not unique", args, site)
     ((overload, types),) = candidates
     function, result = overload.function, overload.result.info
     arguments = tuple(
@@ -93,17 +94,21 @@ def undefined_call(args: Arguments, site: Site) -> SqlError:
     """Return the error for a function or an operator that does not exist for these arguments."""
     if absent_feature(phrase := f"{'function' if site.name.isidentifier() else 'operator'} {site.name}"):
         return unsupported(phrase, site.location)
-    return _call_error("42883", "does not exist", args, site)
+    return call_error("42883", "does not exist", args, site)
 
 
-def _call_error(state: str, problem: str, args: Arguments, site: Site) -> SqlError:
-    types, name = [type_of(each).sql_name for each in args[:20]], site.name[:63]
+def call_error(state: str, problem: str, args: Arguments, site: Site) -> SqlError:
+    """Return the error for a call that no function fits, or that several do."""
+    types, name = [type_of(each).sql_name for each in args[:20]], shown(site.name)[:127]
     name = {"neg": "-", "like": "~~", "ilike": "~~*"}.get(name, name)
     if name[0].isalpha() or name[0] == "_" or not 1 <= len(types) <= 2:
         message = f"function {name}({', '.join(types)}) {problem}"
     else:
         message = f"operator {problem}: " + " ".join((*types[:-1], name, types[-1]))
-    return SqlError(state, message, site.location, "check the name and the arguments; explicit casts may be needed")
+    hint = "check the name and the arguments; explicit casts may be needed"
+    if name == ast.NAMED_ARGUMENT:
+        message, hint = "no function takes these named arguments", "check them, or pass the arguments by position"
+    return (UnboundCallError if state == "42883" else SqlError)(state, message, site.location, hint)
 
 
 FUNCTIONS = (form(_session_function, *by_name(SESSION_FUNCTIONS.values(), Dialect.POSTGRES)),)

@@ -10,11 +10,11 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import FurtherScope, OuterScope, PlanContext, QueryPlan
-from argosy.sql.planner.stored.views import find_nodes
 
 
 def plan_with_query(

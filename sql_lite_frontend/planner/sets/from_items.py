@@ -12,7 +12,6 @@ from argosy.sql.expression.nodes import Expression, Field, FunctionValue
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.composites import field_at
-from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.pg_rules.casts import resolve_unknown
 from argosy.sql.planner.query.outputs import output_field
@@ -72,13 +71,13 @@ def _one_row(value: Value) -> Rows:
 
 
 def _bind(call: ast.Call, clause: ClauseBinder) -> plan.SetCall:
+    if (bound := clause.bind_rows(call, in_from=True)) is not None:
+        return bound
     if call.name == "with columns":
         inner, columns = call.arguments[0], [each for each in call.arguments[1:] if isinstance(each, ast.Cast)]
         assert isinstance(inner, ast.Call), "a column definition list follows a call"
         return bind_json_records(
             tuple(map(clause.bind, inner.arguments)), columns, clause.binder.site(inner.name, call.location)
         )
-    if (bind_call := rules_of(call.dialect).functions.set_function(call.name)) is not None:
-        return bind_call(tuple(map(clause.bind, call.arguments)), clause.binder.site(call.name, call.location))
     value = resolve_unknown(clause.bind(call))
     return plan.SetCall(call.name, (value,), (Field("", value.type, True, declared=value.declared),), _one_row, False)

@@ -11,7 +11,7 @@ from argosy.sql.functions.arrays.sets import json_records
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.composites import make_row, unless_all_null
 from argosy.sql.planner.binding.registry import Arguments, form
-from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.sets.functions import convert_to_signature
 
@@ -32,7 +32,7 @@ def bind_json_records(args: Arguments, columns: Sequence[ast.Cast], site: Site) 
     """Bind a function in FROM that has a column definition list. Each column is a cast of its name to its type."""
     if site.name not in JSON_RECORD_FUNCTIONS:
         message = 'a column definition list is only allowed for functions returning "record"'
-        raise SqlError("42601", message, site.location)
+        raise UnboundCallError("42601", message, site.location)
     (document,), _ = convert_to_signature(args, (site.name.partition("_")[0],), site)
     types = {each.argument.value: each for each in columns if isinstance(each.argument, ast.Constant)}
     if len(types) < len(columns):

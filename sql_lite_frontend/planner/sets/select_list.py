@@ -47,11 +47,10 @@ class SetPlanner:
             for each in _calls_in(node):
                 if functions.set_function(each.name):
                     raise misplaced(clause.binder.site(each.name, each.location))
-        if (bind_call := functions.set_function(node.name)) is None:
+        if (call := clause.bind_rows(node, in_from=False)) is None:
             return None
         from argosy.sql.planner.sets.records import as_record  # It needs the rules that have such functions.
 
-        call = bind_call(tuple(map(clause.bind, node.arguments)), clause.binder.site(node.name, node.location))
         key = call.name, call.arguments
         if key not in self._values:
             below = max((self.levels.get(each, 0) for each in nodes.referenced_fields(*call.arguments)), default=0)

@@ -12,6 +12,7 @@ from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
+from argosy.sql.parser.utility.trees import rewrite
 from argosy.sql.planner.binder import Binder, Scope
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.columns import column_default, enforce_not_null
@@ -19,7 +20,7 @@ from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
-from argosy.sql.planner.stored.views import pin_literal, rewrite
+from argosy.sql.planner.stored.views import pin_literal
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.storage.catalog import Column, Table
 

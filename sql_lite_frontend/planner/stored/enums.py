@@ -13,7 +13,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Typed, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
-from argosy.sql.planner.stored.views import T, find_nodes, rewrite
+from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
 from argosy.sql.storage.catalog import Column, Schema, all_tables
 from argosy.txn.client.transaction import KvTransaction
 

@@ -11,11 +11,13 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import reference_of
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.system.qualified import SearchPath, bare_name, schema_of, written_name
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.parser import ast
-from argosy.sql.planner.stored.views import T, relation_literal, rewrite, with_relation_literal
+from argosy.sql.parser.utility.trees import T, rewrite
+from argosy.sql.planner.stored.views import relation_literal, with_relation_literal
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import TABLES_PREFIX
-from argosy.sql.storage.namespaces import RELATIONS, TYPES, Group, find_name
+from argosy.sql.storage.namespaces import RELATIONS, ROUTINES, TYPES, Group, find_name
 from argosy.txn.client.transaction import KvTransaction
 
 NAMED_TYPES = (*TYPES, TABLES_PREFIX)  # A table is also the type of its rows.
@@ -32,6 +34,7 @@ def use_in(node: object, with_literals: bool = False) -> tuple[Use, int] | None:
     """Return the name that a node of PostgreSQL's dialect uses, and its location, or None.
 
     A literal such as that of `nextval('s')` counts only `with_literals`. A query resolves it when it is evaluated.
+    So does the name of a function, which the binder resolves.
     """
     if isinstance(node, ast.TableName):
         return (Use(RELATIONS, node.written), node.location) if node.dialect is Dialect.POSTGRES else None
@@ -40,6 +43,8 @@ def use_in(node: object, with_literals: bool = False) -> tuple[Use, int] | None:
         return Use(NAMED_TYPES, written_name(schema, bare_name(wanted.name))), wanted.location
     if with_literals and (literal := relation_literal(node)):
         return Use(RELATIONS, literal[0]), literal[1]
+    if with_literals and isinstance(node, ast.Call) and node.dialect is Dialect.POSTGRES and node.schema != PUBLIC:
+        return (Use(ROUTINES, node.name), node.location) if node.name.isidentifier() else None
     return None
 
 
@@ -66,6 +71,8 @@ def with_names(tree: T, names: Mapping[Use, str], with_literals: bool = False) -
 
     def resolve(node: object) -> object:
         if (found := use_in(node, with_literals)) is None or (name := names.get(found[0])) is None:
+            return None
+        if found[0].group == ROUTINES:
             return None
         if isinstance(node, ast.TableName):
             return node.resolved(name)

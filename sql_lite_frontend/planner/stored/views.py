@@ -1,10 +1,9 @@
 """Expansion of views: before a statement is planned, each view that it reads becomes a subquery in FROM."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import fields, is_dataclass, replace
+from dataclasses import replace
 from functools import lru_cache
-from typing import TypeVar, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.pg_types import named_type
@@ -16,13 +15,13 @@ from argosy.sql.base.system.relations import find_system_relation
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
 from argosy.sql.parser.stored import parse_postgres_query, postgres_source
+from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.stored.expressions import PARSE_CACHE_SIZE
 from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX, row_key_sequence, row_key_view, sequence_view
 from argosy.sql.storage.catalog import Schema, View
 from argosy.txn.client.transaction import KvTransaction
 
-T = TypeVar("T")
 _REGCLASS = named_type("regclass").info.declared
 VIEWS_PER_STATEMENT_MAX = 256  # counting each use, also by other views
 
@@ -35,35 +34,6 @@ def parse_view_query(text: str) -> ast.Query:
     query = parse(text).statement
     assert isinstance(query, ast.Query), "the text was a query when it was stored"
     return query
-
-
-def rewrite(node: T, replacer: Callable[[object], object]) -> T:
-    """Replace each part of an AST for which `replacer` does not return None. Unchanged parts keep their identity.
-
-    A part that appears several times has one replacement, because the binder recognizes copies by their identity.
-    """
-    replacements: dict[int, object] = {}
-
-    def visit(node: object) -> object:
-        if isinstance(node, tuple):
-            items = tuple(map(visit, node))
-            return node if all(new is old for new, old in zip(items, node, strict=True)) else items
-        if not is_dataclass(node) or isinstance(node, type):
-            return node
-        if (replacement := replacer(node)) is None:
-            parts = ((each.name, getattr(node, each.name)) for each in fields(node))
-            changed = {name: new for name, old in parts if (new := visit(old)) is not old}
-            replacement = replace(node, **changed) if changed else node
-        return node if replacement is node else replacements.setdefault(id(node), replacement)
-
-    return cast(T, visit(node))  # A replacement must be valid in the place of the part that it replaces.
-
-
-def find_nodes(node: object, kind: type[T]) -> list[T]:
-    """Return the parts of an AST that have this type."""
-    found: list[T] = []
-    rewrite(node, lambda each: found.append(each) if isinstance(each, kind) else None)
-    return found
 
 
 def relation_literal(node: object) -> tuple[str, int] | None:

@@ -17,8 +17,7 @@ from argosy.sql.parser.parameters import OtherVersion
 from argosy.sql.parser.pg_query.script import parse_script
 from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.utility import postgres_ast as pg
-from argosy.sql.parser.utility.block_ast import Block
-from argosy.sql.postgres.commands.blocks import BlockRun
+from argosy.sql.parser.utility.block_ast import Program
 from argosy.sql.postgres.commands.databases import alter_database, change_databases
 from argosy.sql.postgres.commands.explain import EXPLAIN_COLUMNS, explain_types, plan_as_json
 from argosy.sql.postgres.copying import CopyIn, start_copy_out
@@ -388,12 +387,9 @@ class Commands:
     def _alter_database(self, _: Portal, statement: pg.AlterDatabase) -> Coro[None]:
         return self._transactions.within(partial(alter_database, statement, self._state.backend), writes=True)
 
-    def _do(self, _: Portal, statement: Block) -> Coro[None]:
-        yield from self._objects.detach_portals(0)
-        locks_version = self._state.locks.version
-        yield from BlockRun(self._engine, self._transactions, self._state).run(statement)
-        if self._state.locks.version != locks_version:
-            self._objects.forget_mark()
+    def _do(self, portal: Portal, _: Program) -> Coro[Result]:
+        self._transactions.open()
+        return self._run_in_engine(portal, portal.prepared, ())
 
     def _refuse(self, _: Portal, statement: pg.Refused) -> Coro[None]:
         yield from ()
@@ -429,6 +425,6 @@ _HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Result | None]]] = 
     **dict.fromkeys((pg.CreateDatabase, pg.DropDatabase), Commands._change_databases),
     pg.AlterDatabase: Commands._alter_database,
     pg.NoEffect: Commands._check_tables,
-    Block: Commands._do,
+    Program: Commands._do,
     pg.Refused: Commands._refuse,
 }

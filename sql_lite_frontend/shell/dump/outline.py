@@ -44,6 +44,8 @@ def outline_dump(
     for owner in objects:
         if any(each.domain or isinstance(each.declared, Composite) for each in owner.columns):
             raise ShellError(f"{owner.name} has a column of a composite type or a domain; use pg_dump or a backup")
+        if getattr(owner, "triggers", ()):
+            raise ShellError(f"{owner.name} has triggers; use pg_dump or a backup")
     for enum in enums:
         if set(catalog.names) <= set(names) or any(uses_type(each, enum) for each in objects):
             outline.first.append(definitions.enum_statement(enum))

@@ -108,6 +108,12 @@ def drop_column(context: SchemaContext, table: Table, action: changes.DropMember
             drop = changes.DropMember("constraint", ast.Column("", constraint, location), True, action.cascade)
             yield from drop_constraint(context, (yield from context.current(table)), drop)
     table = yield from context.current(table)
+    for trigger in table.triggers:
+        if column.id in trigger.column_ids or name in column_names(trigger.condition):
+            require_cascade(f"trigger {trigger.name}")
+            table = context.save(
+                table, replace(table, triggers=tuple(each for each in table.triggers if each != trigger))
+            )
     remaining = with_columns(table, [each for each in table.columns if each.id != column.id])
     require_type_unnamed(remaining, column, location)
     yield from save_layout(context, table, remaining)

@@ -138,13 +138,6 @@ def set_deferrable(context: SchemaContext, table: Table, action: changes.SetDefe
     context.save(table, replace(table, foreign_keys=keys))
 
 
-def set_triggers(context: SchemaContext, table: Table, action: changes.SetTriggers) -> Coro[None]:
-    """Suspend or resume foreign keys for the writes to a table. As in PostgreSQL, resuming checks no rows."""
-    yield from ()
-    if table.triggers_disabled != action.disabled:
-        context.save(table, replace(table, triggers_disabled=action.disabled))
-
-
 def add_check_constraint(context: SchemaContext, table: Table, definition: ast.CheckDef, validate: bool) -> Coro[Table]:
     """Add a CHECK constraint. Raises 42710 or 23514."""
     require_new_constraint(table, definition.name, definition.location)

@@ -56,7 +56,9 @@ def rename_column(context: SchemaContext, table: Table, column: ast.Column, name
     require_new_column(table, name)
     before = yield from meanings(context, table.name)
     columns = tuple(replace(each, name=new) if at == position else each for at, each in enumerate(table.columns))
-    context.save(table, _with_texts(replace(table, columns=columns), lambda text: rename_in_text(text, old, new)))
+    triggers = tuple(replace(each, condition=rename_in_text(each.condition, old, new)) for each in table.triggers)
+    renamed = replace(table, columns=columns, triggers=triggers)
+    context.save(table, _with_texts(renamed, lambda text: rename_in_text(text, old, new)))
 
     def follow(key: ForeignKey) -> ForeignKey:
         return replace(key, parent_columns=tuple(new if each == old else each for each in key.parent_columns))

@@ -11,6 +11,7 @@ from argosy.sql.statements.alter import columns, constraints, renaming
 from argosy.sql.statements.alter.column_type import set_type
 from argosy.sql.statements.alter.shape import has_column
 from argosy.sql.statements.definition.sequences import change_sequence
+from argosy.sql.statements.routines.triggers import set_triggers
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table, all_tables
 
@@ -83,7 +84,7 @@ def _apply(context: SchemaContext, table: Table, action: changes.Action) -> Coro
         case changes.SetDeferrable():
             return constraints.set_deferrable(context, table, action)
         case changes.SetTriggers():
-            return constraints.set_triggers(context, table, action)
+            return set_triggers(context, table, action)
         case changes.Validate(constraint):
             return constraints.validate_constraint(context, table, constraint)
         case changes.SetDefault():

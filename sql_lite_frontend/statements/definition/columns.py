@@ -14,10 +14,12 @@ from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import postgres_source, stored_dialect
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.context import PlanContext
+from argosy.sql.planner.context import PlanContext, RoutineBinder
 from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import nextval_sequence, nextval_text
 from argosy.sql.planner.stored.enums import resolve_default
@@ -74,10 +76,13 @@ def with_default(
         yield from require_sequence(sequence, Schema(caching=False), state.transaction)
         text = nextval_text(sequence)
         default = parse_stored_expression(text)
-    value, is_constant = _bind_default(column, default, text, location)
+    routines, schema = None, Schema(caching=False)
+    if find_nodes(default, ast.Call):
+        routines = yield from load_binder(schema, state.transaction, (yield from state.search_path(schema)))
+    value, is_constant = _bind_default(column, default, text, location, routines)
     if (fixed := with_offsets(text, value, state.session.zone(state))) != text:
         text = fixed
-        value, is_constant = _bind_default(column, parse_stored_expression(text), text, location)
+        value, is_constant = _bind_default(column, parse_stored_expression(text), text, location, routines)
     if is_constant and not (column.domain and compile_scalar(value)(()) is None):  # NULL overrides a domain's default.
         constant = encode_constant(column.type, compile_scalar(value)(()))
         source = text if constant and postgres_source(text) and not enum_of(column) else ""
@@ -85,9 +90,11 @@ def with_default(
     return replace(column, default=b"", default_text=text, default_source="", inherits_default=False)
 
 
-def _bind_default(column: Column, default: ast.Expression, text: str, location: int) -> tuple[Expression, bool]:
+def _bind_default(
+    column: Column, default: ast.Expression, text: str, location: int, routines: RoutineBinder | None
+) -> tuple[Expression, bool]:
     """Return the value of a default, by the rules of the dialect of its text, and whether it is constant."""
-    context = PlanContext({}, (), {}, plan_query)
+    context = PlanContext({}, (), {}, plan_query, routines)
     binder = ClauseBinder(context, Scope()).binder
     rules = rules_of(stored_dialect(text))
     column = replace(column, not_null=False) if rules.allows_null_default else column

@@ -13,14 +13,15 @@ from argosy.sql.base.system.qualified import TEMPORARY, is_temporary, sibling_na
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.enums_and_extensions import AlterEnum, CreateEnum, CreateType, DropEnum
+from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.paths import Use, find_uses, uses_in, with_names
-from argosy.sql.planner.stored.views import T, find_nodes, parse_view_query, rewrite
+from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.statements.namespaces.creation import new_name, schema_exists
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.source_text import replace_whole_names
 from argosy.sql.storage.catalog import all_tables
-from argosy.sql.storage.namespaces import INDEXES, RELATIONS, TYPES
+from argosy.sql.storage.namespaces import INDEXES, RELATIONS, ROUTINES, TYPES
 
 # The field that names what a statement creates.
 _CREATED = {
@@ -50,7 +51,7 @@ def resolve_definition(context: SchemaContext, statement: Any) -> Coro[Any]:
         if isinstance(definition, ast.CreateTable):  # The new table can reference itself.
             own = definition.table.name
             names |= {use: own for use in names if _hides(own, names[use], path.candidates(use.written), use)}
-        statement = with_names(_with_qualified_texts(statement, names), names, True)
+        statement = with_names(with_qualified_texts(statement, names), names, True)
     _require_same_lifetime(statement)
     return statement
 
@@ -134,7 +135,7 @@ def _require_same_lifetime(statement: Any) -> None:
                 raise SqlError("42P16", message, key.parent.location)
 
 
-def _with_qualified_texts(statement: T, names: Mapping[Use, str]) -> T:
+def with_qualified_texts(statement: T, names: Mapping[Use, str]) -> T:
     """Write the schemas of the objects outside `public` into the texts that a statement stores."""
     qualified = {use: name for use, name in names.items() if SEPARATOR in name[1:] and name != use.written}
 
@@ -146,7 +147,7 @@ def _with_qualified_texts(statement: T, names: Mapping[Use, str]) -> T:
         for use, location in uses_in(tree, True):
             if use in qualified:
                 spelled = quote_name(qualified[use])
-                edits[location] = quote_text(spelled) if location in literals else spelled
+                edits[location] = quote_text(spelled) if location in literals and use.group != ROUTINES else spelled
         return replace_whole_names(text, edits)
 
     def qualify(node: object) -> object:

@@ -12,6 +12,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.statements.alter.renaming import move_table, move_view
 from argosy.sql.statements.definition.sequences import change_sequence, drop_sequence
+from argosy.sql.statements.routines.functions import drop_named, move_functions
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.removal import drop
 from argosy.sql.statements.types.dependents import keeping_row_type, release_row_types
@@ -21,12 +22,14 @@ from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_tab
 from argosy.sql.storage.descriptors import Sequence, View
 from argosy.sql.storage.key_encoding import (
     ENUMS_PREFIX,
+    ROUTINES_PREFIX,
     SEQUENCES_PREFIX,
     TABLES_PREFIX,
     USER_TYPES_PREFIX,
     VIEWS_PREFIX,
 )
 from argosy.sql.storage.namespaces import namespace_span
+from argosy.sql.storage.routines import Overloads
 
 
 class Kind(NamedTuple):
@@ -71,6 +74,7 @@ _TABLES = Kind(
 
 # A schema is emptied in this order.
 KINDS = (
+    Kind("function", ROUTINES_PREFIX, lambda each: decode_descriptor(Overloads, each).name, drop_named, move_functions),
     Kind(
         "view",
         VIEWS_PREFIX,

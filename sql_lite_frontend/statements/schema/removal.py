@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.routines.triggers import fire_for_statement
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import Drop, Truncate
 from argosy.sql.statements.definition.foreign_keys import has_references
@@ -138,7 +139,18 @@ def truncate(context: SchemaContext, statement: Truncate) -> Coro[None]:
                     f"cannot truncate table {name.name}: foreign key {key.name} of table {child.name} references it"
                 )
                 raise SqlError("0A000", message, name.location, f"truncate {child.name} too, or add CASCADE")
-        yield from empty_table(context, table)
+    yield from _fire_truncate(context, names, is_before=True)
+    for name in names:
+        yield from empty_table(context, table := (yield from context.table(name)))
         for column in table.columns if statement.restart_identity else ():
             if column.sequence:
                 yield from change_sequence(column.sequence, (("restart", None),), context.state, context.rng)
+    yield from _fire_truncate(context, names, is_before=False)
+
+
+def _fire_truncate(context: SchemaContext, names: list[ast.TableName], is_before: bool) -> Coro[None]:
+    loading = context.loading
+    noted = loading.scanned_tables, loading.changed_tables  # The triggers' statements start their own.
+    for name in names:
+        yield from fire_for_statement((yield from context.table(name)), "TRUNCATE", is_before, context.state)
+    loading.scanned_tables, loading.changed_tables = noted

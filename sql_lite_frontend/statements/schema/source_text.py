@@ -8,8 +8,9 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parser import tokenize
 from argosy.sql.parser.pg_query.schema.tokens import Token, tokens_of
 from argosy.sql.parser.stored import embed_postgres, postgres_source
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
-from argosy.sql.planner.stored.views import find_nodes, parse_view_query
+from argosy.sql.planner.stored.views import parse_view_query
 
 Edit = tuple[int, int, str]  # the start and the end of a part of the text, and its replacement
 

@@ -13,8 +13,8 @@ from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.statement import Statement
+from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.stored.views import find_nodes, rewrite
 from argosy.sql.statements.definition.foreign_keys import with_parent_spelling
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.source_text import replace_names

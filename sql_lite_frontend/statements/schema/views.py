@@ -17,12 +17,14 @@ from argosy.sql.executor.system.origins import numeric_precisions
 from argosy.sql.expression.nodes import Constant, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.context import PlanContext, QueryPlan
+from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.enums import resolve_types
-from argosy.sql.planner.stored.views import expand_views, find_nodes, load_views, parse_view_query
+from argosy.sql.planner.stored.views import expand_views, load_views, parse_view_query
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.source_text import rename_at, replace_table
 from argosy.sql.storage.catalog import Column, Table, View
@@ -145,7 +147,7 @@ def views_using(context: SchemaContext, table: Table, column: Column) -> Coro[li
 def require_valid_views(context: SchemaContext, table: str, subject: str, cascade: bool) -> Coro[None]:
     """Raise 2BP01 if a change has broken a view that reads the table, or drop that view with `cascade`."""
     for view in (yield from dependent_views(context, table)):
-        if isinstance((yield from _meaning_or_error(context, view.text)), SqlError):
+        if isinstance((yield from meaning_or_error(context, view.text)), SqlError):
             if not cascade:
                 raise dependency_error(subject, f"view {view.name}", -1)
             yield from drop_view(context, view.name)
@@ -162,15 +164,15 @@ def keep_meanings(context: SchemaContext, before: Meanings, table: str, names: M
     renamed = next((new for old, new in names.items() if old != new), "")
     for view, meaning in before:
         text, tried = view.text, set[int | None]({None})
-        outcome = yield from _meaning_or_error(context, text)
+        outcome = yield from meaning_or_error(context, text)
         # Each reference to the old name is reported as an unknown column, one at a time.
         while renamed and isinstance(outcome, SqlError) and outcome.state == "42703" and outcome.offset not in tried:
             tried.add(outcome.offset)
             text = rename_at(text, [outcome.offset or 0], renamed)
-            outcome = yield from _meaning_or_error(context, text)
+            outcome = yield from meaning_or_error(context, text)
         if outcome == meaning:
             _put(context, view, text)
-        elif isinstance((yield from _meaning_or_error(context, _pin(context, view, table, names))), SqlError):
+        elif isinstance((yield from meaning_or_error(context, _pin(context, view, table, names))), SqlError):
             hint = "drop the view, and create it again afterwards"
             raise dependency_error(f"change table {table}", f"view {view.name}", -1, hint)
 
@@ -185,7 +187,8 @@ def _pin(context: SchemaContext, view: View, table: str, names: Mapping[str, str
     return text
 
 
-def _meaning_or_error(context: SchemaContext, text: str) -> Coro[Meaning | SqlError]:
+def meaning_or_error(context: SchemaContext, text: str) -> Coro[Meaning | SqlError]:
+    """Return the meaning of a view's text, or the error that binding it raises."""
     try:
         return (yield from bind_query(context, parse_view_query(text)))[1]
     except SqlError as error:
@@ -201,9 +204,10 @@ def bind_query(
     """Return the plan of a query before it is optimized, and its meaning."""
     query = expand_views(query, (yield from load_views(query, context.schema, context.transaction)))
     query, param_types = yield from resolve_types(query, param_types, context.schema, context.transaction)
-    planning = PlanContext(
-        (yield from load_tables(query, context.schema, context.transaction)), param_types, positions or {}, plan_query
-    )
+    tables, routines = (yield from load_tables(query, context.schema, context.transaction)), None
+    if find_nodes(query, ast.Call):
+        routines = yield from load_binder(context.schema, context.transaction, (yield from context.path()))
+    planning = PlanContext(tables, param_types, positions or {}, plan_query, routines)
     planned = plan_query(planning, query, None)
     parts: Meaning = []
     identities: dict[Field, object] = {}

@@ -6,12 +6,15 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
+from argosy.sql.base.datatypes.pg_types import ENUM_ARRAY_OFFSET
 from argosy.sql.base.datatypes.user_types import Composite, TypeDescriptor, nested_types
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.planner.stored.enums import NamedType, find_enum
 from argosy.sql.statements.alter.columns import drop_column
+from argosy.sql.statements.routines.functions import drop_users_of_type
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.views import drop_view
 from argosy.sql.statements.types.uses import contains_type, uses_type
@@ -51,6 +54,8 @@ def drop_dependents(
 
     `subject` is as in `dependency_error`. `dropped` names the objects that the statement drops anyway.
     """
+    oid = FIRST_OBJECT_OID + used.id
+    yield from drop_users_of_type(context, (oid, oid + ENUM_ARRAY_OFFSET), cascade, subject)
     users = yield from users_of(context, used)
     named = list[tuple[str, Sequence[Table | View | TypeDescriptor]]](
         zip(("table", "view", "type"), (users.tables, users.views, users.types), strict=True)

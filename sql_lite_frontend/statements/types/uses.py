@@ -11,9 +11,10 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import postgres_source
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.stored.enums import NamedType, references_in
 from argosy.sql.planner.stored.expressions import parse_stored_expression
-from argosy.sql.planner.stored.views import find_nodes, parse_view_query
+from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.statements.schema.source_text import replace_whole_names
 from argosy.sql.storage.descriptors import Column, Index, Table, View
 

@@ -113,6 +113,13 @@ class LoadingTransaction:
         view._buffer = self._buffer.copy()
         return view.kv
 
+    def swap_buffer(self, buffer: LoadBuffer | None) -> LoadBuffer:
+        """Read through another buffer from now on, and return the present one. Without one, return a copy of it."""
+        if buffer is None:
+            return self._buffer.copy()
+        buffer, self._buffer = self._buffer, buffer
+        return buffer
+
     @property
     def start_ts(self) -> int:
         """The timestamp at which published storage is read."""

@@ -14,6 +14,7 @@ from argosy.sql.base.system.signatures import VISIBILITY_KINDS
 from argosy.sql.planner.system.listing import Routine
 from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
+from argosy.sql.system.functions import routines
 from argosy.sql.system.functions.lookup import to_alias, type_is_visible, type_name
 from argosy.sql.system.objects import Attribute, Relation
 from argosy.sql.system.printing import definitions
@@ -46,7 +47,14 @@ def require_attribute(relation: Relation, name: str) -> Attribute:
 
 
 def _style(context: SystemContext, pretty: bool) -> Style:
-    return Style(pretty, context.qualifies_names, context.backend.text_encoder, context.is_dump, context.spell)
+    return Style(
+        pretty,
+        context.qualifies_names,
+        context.backend.text_encoder,
+        context.is_dump,
+        context.spell,
+        context.objects.public_routines,
+    )
 
 
 def _expression(context: SystemContext, handle: str, _: int, pretty: bool = False) -> str | None:
@@ -65,6 +73,8 @@ def _expression(context: SystemContext, handle: str, _: int, pretty: bool = Fals
         return definitions.source_of(domain.default)
     if kind == "CHECK" and oid in objects.constraints and objects.constraints[oid].kind == "c":
         return definitions.check_text(objects.constraints[oid], _style(context, pretty))
+    if kind == "WHEN" and oid in objects.triggers:
+        return definitions.source_of(objects.triggers[oid][1].condition)
     index = objects.relations.get(oid)
     if index is None or index.table is None:
         return None
@@ -94,7 +104,11 @@ def _index(context: SystemContext, oid: int, column: int = 0, pretty: bool = Fal
 
 def _view(context: SystemContext, name_or_oid: str | int, _: Value = None) -> str | None:
     view = find_relation(context, name_or_oid, "v")
-    return None if view is None else definitions.view_definition(view, context.qualifies_names)
+    return (
+        None
+        if view is None
+        else definitions.view_definition(view, context.objects.public_routines if context.qualifies_names else None)
+    )
 
 
 def _rule(context: SystemContext, oid: int, _: bool = False) -> str | None:
@@ -173,7 +187,7 @@ def _pure(function: Callable[..., Value]) -> Callable[..., Value]:
 
 # These describe kinds of objects that Argosy lacks, so no OID has a description.
 _OF_MISSING_OBJECTS = (
-    "pg_get_triggerdef", "pg_get_partkeydef", "pg_get_partition_constraintdef", "pg_get_statisticsobjdef",
+    "pg_get_partkeydef", "pg_get_partition_constraintdef", "pg_get_statisticsobjdef",
     "pg_get_statisticsobjdef_columns", "pg_get_function_sqlbody", "pg_partition_root", "shobj_description",
     "pg_relation_filepath", "pg_stat_get_numscans", *(f"pg_{each}_is_visible" for each in VISIBILITY_KINDS),
 )  # fmt: skip
@@ -181,22 +195,27 @@ _OF_MISSING_OBJECTS = (
 FUNCTIONS: dict[str, Callable[..., Value]] = {
     **dict.fromkeys(_OF_MISSING_OBJECTS, lambda *_: None),
     "format_type": lambda context, oid, modifier: type_name(context, oid, modifier) or type_names.format_type(oid),
-    "oidvectortypes": lambda _, oids: ", ".join(map(type_names.format_type, oids.items)),
+    "oidvectortypes": lambda context, oids: ", ".join(type_name(context, each) or "???" for each in oids.items),
     "pg_get_expr": _expression,
     "pg_get_constraintdef": _constraint,
     "pg_get_indexdef": _index,
     "pg_get_viewdef": _view,
     "pg_get_ruledef": _rule,
     "pg_get_serial_sequence": _serial_sequence,
-    "pg_get_functiondef": _function(_function_definition),
-    "pg_get_function_result": _function(lambda routine: type_names.format_type(routine.result)),
-    "pg_get_function_arguments": _function(builtins.argument_list),
-    "pg_get_function_identity_arguments": _function(builtins.argument_list),
+    "pg_get_triggerdef": routines.trigger_definition,
+    "pg_get_functiondef": routines.for_stored(routines.definition, _function(_function_definition)),
+    "pg_get_function_result": routines.for_stored(
+        routines.result, _function(lambda routine: type_names.format_type(routine.result))
+    ),
+    "pg_get_function_arguments": routines.for_stored(routines.arguments, _function(builtins.argument_list)),
+    "pg_get_function_identity_arguments": routines.for_stored(
+        partial(routines.arguments, with_defaults=False), _function(builtins.argument_list)
+    ),
     "obj_description": _object_description,
     "col_description": lambda context, oid, number: _description(context, {0: oid, 1: PG_CLASS, 2: number}),
     "pg_table_is_visible": _relation_is_visible,
     "pg_type_is_visible": type_is_visible,
-    "pg_function_is_visible": _builtin_visibility(builtins.functions),
+    "pg_function_is_visible": routines.for_stored(routines.is_visible, _builtin_visibility(builtins.functions)),
     "pg_operator_is_visible": _builtin_visibility(builtins.operators),
     "pg_collation_is_visible": _builtin_visibility(builtins.COLLATIONS.values),
     "pg_opclass_is_visible": _builtin_visibility(lambda: [each[0] for each in _OPERATOR_CLASSES]),

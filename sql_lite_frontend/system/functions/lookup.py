@@ -10,10 +10,11 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.system.names import parse_name, quote_name, split_types
-from argosy.sql.base.system.qualified import written_name
+from argosy.sql.base.system.qualified import bare_name, qualified_name, written_name
 from argosy.sql.base.system.relations import PG_CATALOG
 from argosy.sql.base.text_formats.numbers import OID_LIMIT
 from argosy.sql.planner.system.listing import Routine
+from argosy.sql.storage.routines import Routine as StoredRoutine
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.type_names import format_type, parse_enum_name, parse_type, type_schema
@@ -94,19 +95,34 @@ def _listed(oids: Callable[[SystemContext], Mapping[str, int]], noun: str, state
     return AliasType(find_oid, find_name, noun, state)
 
 
+def routine_name(context: SystemContext, routine: StoredRoutine) -> str:
+    """Return the name of a stored function as SQL, with its schema unless the search path leads to it."""
+    names = {each.name for each in context.objects.routines.values()}
+    found = next((each for each in context.path.candidates(bare_name(routine.name), False) if each in names), None)
+    return quote_name(bare_name(routine.name) if found == routine.name else qualified_name(routine.name))
+
+
 def _routines(routines: Callable[[], Mapping[int, Routine]], noun: str, with_arguments: bool) -> AliasType:
     """Return the type for functions or operators, which are named with or without their argument types."""
 
     def find_oid(context: SystemContext, text: str) -> int | None:
         head, _, arguments = text.partition("(") if with_arguments else (text, "", "")
         schema, name = parse_name(head)
+        stored = {oid: each for oid, each in context.objects.routines.items() if noun == "function"}
         oids = [each for each in builtins.oids_by_name().get(name, ()) if each in routines()]
         if with_arguments:
             types = tuple(_type_oid(context, each) for each in split_types(arguments) if each.lower() != "none")
             oids = [each for each in oids if routines()[each].arguments == types]
-        return oids[0] if len(oids) == 1 and schema in ("", PG_CATALOG) else None
+            stored = {oid: each for oid, each in stored.items() if each.input_oids == types}
+        oids = oids if schema in ("", PG_CATALOG) else []
+        for candidate in context.path.candidates(written_name(schema, name), with_temporary=False):
+            oids = oids or [oid for oid, each in stored.items() if each.name == candidate]
+        return oids[0] if len(oids) == 1 else None
 
-    def find_name(_: SystemContext, oid: int) -> str | None:
+    def find_name(context: SystemContext, oid: int) -> str | None:
+        if (stored := context.objects.routines.get(oid)) is not None:
+            types = ",".join(type_name(context, each) or "" for each in stored.input_oids)
+            return routine_name(context, stored) + f"({types})" * with_arguments
         routine = routines().get(oid)
         if routine is None:
             return None

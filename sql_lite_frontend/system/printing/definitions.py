@@ -1,7 +1,7 @@
 """The definitions of defaults, constraints, indexes and views, as the pg_get_* functions return them."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import replace
 from decimal import Decimal
 from itertools import zip_longest
@@ -14,12 +14,13 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Parameter
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import postgres_source
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.enums import references_in
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
-from argosy.sql.planner.stored.views import find_nodes, parse_view_query
+from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, ForeignKey, Index, constraint_timing
 from argosy.sql.system.objects import Attribute, Constraint, Relation
 from argosy.sql.system.printing.expressions import (
@@ -49,7 +50,7 @@ def print_expression(table: Relation, stored: str, style: Style, target_oid: int
         printer = kind(binder, source or EXPRESSION_PREFIX + stored, style)
         return printer.print(parse_stored_expression(stored), target_oid)
     except (UnprintableError, SqlError):
-        return Fragment(f"({source or stored})", ATOM, 0)
+        return Fragment(f"({qualified_source(stored, style.routines if style.qualified else None)})", ATOM, 0)
 
 
 def source_of(stored: str) -> str:
@@ -169,20 +170,32 @@ def index_definition(relation: Relation, style: Style = PLAIN) -> str:
     )
 
 
-def view_definition(view: Relation, qualified: bool = False) -> str | None:
-    """Return the query of a view as it was written, or None for a system view, which has none."""
-    if view.source is None:
-        return None
-    text = postgres_source(view.source.text) or view.source.text
-    query = parse_view_query(view.source.text) if qualified else None
-    locations = {each.location for each in find_nodes(query, ast.TableName) if not each.schema}
-    locations |= {
-        each.location
-        for each in references_in(query)
-        if not each.is_qualified and not _QUALIFIED.match(text, each.location)
-    }
+def _with_public(text: str, tree: object, routines: Container[str]) -> str:
+    """Write `public` before the names of tables, types and stored functions that have no schema."""
+    locations = {each.location for each in find_nodes(tree, ast.TableName) if not each.schema}
+    named = [each.location for each in references_in(tree) if not each.is_qualified]
+    named += [
+        each.location for each in find_nodes(tree, ast.Call) if each.name in routines and each.schema == ast.STORED
+    ]
+    locations |= {each for each in named if not _QUALIFIED.match(text, each)}
     for location in sorted(locations - {-1}, reverse=True):
         if not text[:location].rstrip().endswith("."):  # Argosy's dialect accepts a schema, and forgets it.
             text = f"{text[:location]}{PUBLIC}.{text[location:]}"
+    return text
+
+
+def qualified_source(stored: str, routines: Container[str] | None) -> str:
+    """Return a stored expression as it was written. Given the functions in `public`, it gets that schema."""
+    if routines is None or (source := postgres_source(stored)) is None:
+        return source_of(stored)
+    return _with_public(source, parse_stored_expression(stored), routines)
+
+
+def view_definition(view: Relation, routines: Container[str] | None = None) -> str | None:
+    """Return the query of a view like `qualified_source`, or None for a system view, which has none."""
+    if view.source is None:
+        return None
+    text = source_of(view.source.text)
+    text = text if routines is None else _with_public(text, parse_view_query(view.source.text), routines)
     # The terminator must not become part of a comment.
     return f" {text.strip()}" + ("\n;" if "--" in text.strip().rpartition("\n")[2] else ";")

@@ -27,6 +27,7 @@ class Style(NamedTuple):
     encoder: Callable[[TypeInfo], Writer] = text_encoder
     portable: bool = False
     spell: Callable[[str], str] = quote_name
+    routines: frozenset[str] = frozenset()  # the stored functions in `public`
 
 
 PLAIN = Style()

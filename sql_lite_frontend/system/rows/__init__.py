@@ -4,6 +4,7 @@
     tables        the rows of a table as tuples, and their cache
     relations     pg_class, pg_attribute, pg_constraint and the other tables that describe the user's objects
     grouped_keys  the primary keys on which a view depends
+    routines      pg_trigger, and the stored functions in pg_proc
     builtin       pg_type, pg_proc and the other tables that describe the engine
     enums_and_extensions  pg_enum and pg_extension
     activity      pg_stat_activity and pg_stat_statements

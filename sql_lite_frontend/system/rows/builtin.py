@@ -13,6 +13,7 @@ from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import NAMESPACES, OWNER_OID
 from argosy.sql.system.printing.definitions import source_of
+from argosy.sql.system.rows import routines
 from argosy.sql.system.rows.registry import Row, RowSource
 from argosy.sql.system.rows.relations import node_tree
 from argosy.sql.system.type_names import OIDS, type_schema
@@ -75,7 +76,8 @@ def _type_row(kind: PgType) -> Row:
     )  # fmt: skip
 
 
-def _functions(_: SystemContext) -> Iterator[Row]:
+def _functions(context: SystemContext) -> Iterator[Row]:
+    yield from routines.functions(context)
     for oid, each in builtins.functions().items():
         yield dict(
             oid=oid, proname=each.name, pronamespace=NAMESPACE, proowner=OWNER_OID, procost=1.0, prokind=each.kind,
@@ -140,7 +142,9 @@ def _collations(_: SystemContext) -> Iterator[Row]:
 
 def _languages(_: SystemContext) -> Iterator[Row]:
     for name, oid in builtins.LANGUAGES.items():
-        yield dict(oid=oid, lanname=name, lanowner=OWNER_OID, lanpltrusted=name == "sql")
+        yield dict(
+            oid=oid, lanname=name, lanowner=OWNER_OID, lanpltrusted=name.endswith("sql"), lanispl=name == "plpgsql"
+        )
 
 
 def _tablespaces(_: SystemContext) -> Iterator[Row]:

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
-from argosy.sql.planner.stored.views import find_nodes, parse_view_query, rewrite
+from argosy.sql.parser.utility.trees import find_nodes, rewrite
+from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.system.objects import CatalogObjects, Constraint, Relation
 
 

@@ -26,6 +26,7 @@ from argosy.sql.system.objects import (
     identity_code,
 )
 from argosy.sql.system.printing.definitions import index_attributes, used_columns
+from argosy.sql.system.rows import routines
 from argosy.sql.system.rows.grouped_keys import grouped_keys
 from argosy.sql.system.rows.registry import Row, RowSource
 from argosy.sql.system.type_names import find_type, type_schema
@@ -165,6 +166,7 @@ def _rules(context: SystemContext) -> Iterator[Row]:
 
 
 def _descriptions(context: SystemContext) -> Iterator[Row]:
+    yield from routines.descriptions(context.objects)
     yield dict(objoid=NAMESPACES[PUBLIC], classoid=PG_NAMESPACE, description=PUBLIC_COMMENT)
     for schema in (each for each in context.objects.schemas if each.comment):
         yield dict(objoid=context.objects.namespaces[schema.name], classoid=PG_NAMESPACE, description=schema.comment)
@@ -186,7 +188,7 @@ def _descriptions(context: SystemContext) -> Iterator[Row]:
 
 def _dependencies(context: SystemContext) -> Iterator[Row]:
     names = ("classid", "objid", "refclassid", "refobjid", "refobjsubid", "deptype")
-    for source in (_relation_dependencies, _member_dependencies, _type_dependencies):
+    for source in (_relation_dependencies, _member_dependencies, _type_dependencies, routines.dependencies):
         yield from (dict(zip(names, each, strict=True)) for each in source(context.objects))
 
 

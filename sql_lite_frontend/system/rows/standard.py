@@ -10,6 +10,7 @@ from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import SCHEMA_OWNER, Attribute, Constraint, Relation, identity_code
 from argosy.sql.system.printing.definitions import check_text, default_text, view_definition
+from argosy.sql.system.rows import routines
 from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import constraint_columns, sequence_type
 
@@ -156,6 +157,7 @@ def _sequences(context: SystemContext) -> Iterator[Row]:
 
 
 def _routines(context: SystemContext) -> Iterator[Row]:
+    yield from routines.standard_functions(context)
     for oid, each in builtins.functions().items():
         result = TYPES_BY_OID[each.result]
         yield dict(

@@ -9,10 +9,10 @@ from argosy.sql.base.system.relations import INFORMATION_SCHEMA, SystemColumn, S
 from argosy.sql.base.types import Type
 from argosy.sql.planner.system.tables import system_type
 from argosy.sql.system.context import SystemContext, TableRows
-from argosy.sql.system.rows import activity, builtin, enums_and_extensions, relations, standard, views
+from argosy.sql.system.rows import activity, builtin, enums_and_extensions, relations, routines, standard, views
 from argosy.sql.system.rows.registry import Compute, Lifetime
 
-_MODULES = (activity, builtin, enums_and_extensions, relations, standard, views)
+_MODULES = (activity, builtin, enums_and_extensions, relations, routines, standard, views)
 ROW_SOURCES = {name: each for module in _MODULES for each in module.ROW_SOURCES for name in each.names.split()}
 _BLANKS = {Type.BOOLEAN: False, Type.INTEGER: 0, Type.REAL: 0.0, Type.TEXT: "", Type.BLOB: b""}
 

@@ -66,8 +66,8 @@ def test_a_change_that_would_break_a_definition_is_refused(pg, setup, statement,
 @pytest.mark.parametrize(
     ("body", "state"),
     [
-        ("DECLARE n t.id%TYPE; BEGIN END", "0A000"),
-        ("BEGIN WHILE true LOOP END LOOP; END", "0A000"),
+        ("DECLARE c CURSOR FOR SELECT 1; BEGIN END", "0A000"),
+        ("BEGIN COMMIT; END", "0A000"),
         ("BEGIN CREATE TYPE d AS RANGE (subtype = int); EXCEPTION WHEN others THEN NULL; END", "0A000"),
         ("BEGIN START TRANSACTION; END", "0A000"),
         ("BEGIN IF true THEN NULL; END", "42601"),

@@ -25,5 +25,8 @@ def test_roles_limit_queries_writes_and_advisory_locks(cluster):  # noqa: F811
     for text in ("CREATE DATABASE d", "SELECT setval('t_k_seq', 9)", "TRUNCATE t", "COPY t FROM STDIN"):
         with pytest.raises(SqlError, match="42501"):
             reader.answers(text, [b"5\n"])
+    writer("CREATE FUNCTION wipe() RETURNS void LANGUAGE sql AS 'DELETE FROM t'")
+    for text in ("SELECT wipe()", "DROP FUNCTION wipe"):
+        assert reader.error(text).state == "42501", text
     reader("BEGIN; SAVEPOINT s; DELETE FROM t; RELEASE s")
     assert (reader.error("COMMIT").state, writer("TABLE t")) == ("42501", [(1,)])

@@ -41,7 +41,7 @@ def test_schema_changes_give_the_recorded_results(pg, section):
         ("CREATE VIEW v AS SELECT a FROM t WITH CHECK OPTION", "CHECK OPTION"),
         ("CREATE MATERIALIZED VIEW v AS SELECT 1", "MATERIALIZED VIEW"),
         ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "ENABLE ROW SECURITY"),
-        ("ALTER TABLE t DISABLE TRIGGER x", "DISABLE TRIGGER"),
+        ("ALTER TABLE t DISABLE RULE x", "DISABLE RULE"),
     ],
 )
 def test_an_option_that_could_change_a_result_is_refused_by_name(pg, statement, feature):

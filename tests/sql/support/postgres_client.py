@@ -13,6 +13,7 @@ from argosy.sql.postgres.copying import CopyIn, CopyOut
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.portals import Portal
 from argosy.sql.postgres.session import PostgresSession
+from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR, LoginSettings
 
 
 @dataclass
@@ -83,9 +84,11 @@ def simple_query(session: PostgresSession, text: str, data: Iterable[bytes] = ()
 class PostgresClient:
     """A connection. Without parameters it uses the simple protocol, and with them the extended one."""
 
-    def __init__(self, engine: PostgresEngine, run: Any, **options: str) -> None:
+    def __init__(
+        self, engine: PostgresEngine, run: Any, login: LoginSettings = RELEASED_BEHAVIOR, **options: str
+    ) -> None:
         self.engine, self.wait = engine, run
-        self.session = PostgresSession(engine, "argosy", "argosy", 1, options)
+        self.session = PostgresSession(engine, "argosy", "argosy", 1, options, login=login)
 
     def connect(self, **options: str) -> "PostgresClient":
         """Return another connection, with these startup options."""

@@ -5,12 +5,24 @@ from typing import TYPE_CHECKING, TypeVar
 
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.qualified import written_name
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import unqualified
-from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, path_as_text, rule, unsupported
+from argosy.sql.parser.pg_query.nodes import (
+    POSTGRES,
+    SCHEMAS,
+    Node,
+    Rule,
+    call,
+    path_as_text,
+    rule,
+    strings,
+    unsupported,
+)
 from argosy.sql.parser.query.lowering import INTERVAL_ARGUMENTS, OPERATOR_NAMES, filtered, single_input, within_group
 
 if TYPE_CHECKING:
@@ -68,9 +80,7 @@ _EXCLUSIONS = {0x8000: "current row", 0x10000: "group", 0x20000: "ties"}
 
 def _function_call(translator: "Translator", fields: Node) -> ast.Expression:
     location = translator.location(fields)
-    name = unqualified(fields["funcname"], location)
-    if name in RESERVED_NAMES or not name.isidentifier():
-        raise SqlError("42883", f"function {name} does not exist", location)
+    name, schema = _function_name(translator, fields, location)
     if name not in AGGREGATES and name not in ("array_agg", "regr_count"):
         for field, words in _AGGREGATE_SYNTAX.items():
             if field in fields:
@@ -80,15 +90,25 @@ def _function_call(translator: "Translator", fields: Node) -> ast.Expression:
     if name == "regr_count" and len(values) == 2:
         name, arguments = "count", (call("pair", values, location),)
     order = sort_keys(translator, fields.get("agg_order")) or _distinct_order(name, values, fields, location)
-    result = ast.Call(
-        "to_json" if name == "row_to_json" else name, arguments, location, "agg_distinct" in fields, order, POSTGRES
-    )
+    name = "to_json" if name == "row_to_json" else name
+    result = ast.Call(name, arguments, location, "agg_distinct" in fields, order, POSTGRES, schema)
     result = _with_aggregate_clauses(translator, result, fields)
     if (over := fields.get("over")) is None:
         return result
     if "name" in over:
         return ast.WindowCall(result, ast.Window(over["name"], (), (), None, translator.location(over)), location)
     return ast.WindowCall(result, window(translator, over), location)
+
+
+def _function_name(translator: "Translator", fields: Node, location: int) -> tuple[str, str]:
+    """Return the name and the schema of a `Call`. A name that the AST has for other syntax gets a schema."""
+    *qualifiers, name = strings(fields["funcname"])
+    if len(qualifiers) > 2:
+        raise SqlError("42601", "improper qualified name (too many dotted names)", location)
+    schema = "".join(qualifiers[-1:])
+    if schema not in ("", *SCHEMAS) or name in RESERVED_NAMES or not name.isidentifier():
+        return written_name(schema or PUBLIC, name), ""
+    return name, PUBLIC if schema == PUBLIC else translator.function_schema
 
 
 def _with_aggregate_clauses(translator: "Translator", result: ast.Call, fields: Node) -> ast.Call:
@@ -166,7 +186,7 @@ def _named_arguments(
     """Return the arguments in positional order, with the defaults of those that are omitted."""
     parameters = NAMED_PARAMETERS.get(name)
     if parameters is None:
-        raise unsupported(f"a named argument of {name}", location, "pass the arguments by position")
+        return tuple(_argument(translator, each) for each in nodes)
     mismatch = SqlError("42883", f"{name} takes {', '.join(parameters)}, each once", location)
     values: dict[str, ast.Expression] = {}
     has_named = False
@@ -181,6 +201,13 @@ def _named_arguments(
     if any(default is None and key not in values for key, default in parameters.items()):
         raise mismatch
     return tuple(values.get(key, ast.Constant(default, Type.UNKNOWN, location)) for key, default in parameters.items())
+
+
+def _argument(translator: "Translator", node: Node) -> ast.Expression:
+    if (named := node.get("NamedArgExpr")) is None:
+        return translator.expression(node)
+    parts = ast.Constant(named["name"], Type.TEXT), translator.expression(named["arg"])
+    return call(ast.NAMED_ARGUMENT, parts, translator.location(node))
 
 
 def sort_keys(translator: "Translator", nodes: list[Node] | None) -> tuple[ast.OrderByItem, ...]:

@@ -8,6 +8,7 @@ from argosy.sql.parser.pg_query.nodes import Node, unsupported
 from argosy.sql.parser.pg_query.schema import source
 from argosy.sql.parser.pg_query.schema.enums_and_extensions import type_name
 from argosy.sql.parser.pg_query.schema.names import object_kind, relation
+from argosy.sql.parser.pg_query.schema.routines import FUNCTION_KINDS, signature
 from argosy.sql.parser.pg_query.schema.schemas import rename_schema
 from argosy.sql.parser.pg_query.schema.sequences import sequence_options
 from argosy.sql.parser.pg_query.schema.tables import IDENTITY_KINDS, TableElements, require_immediate, typed_column
@@ -15,6 +16,7 @@ from argosy.sql.parser.pg_query.schema.tokens import Tokens, after, items, token
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.enums_and_extensions import AlterEnum
+from argosy.sql.parser.schema.routines import AlterFunction, ChangeTrigger
 from argosy.sql.parser.statement import Tagged
 
 # These concern PostgreSQL's owners, physical layout and statistics, or turn off what Argosy does not have.
@@ -24,9 +26,9 @@ NO_EFFECT = frozenset(
         *("ChangeOwner", "ClusterOn", "DropCluster", "SetLogged", "SetUnLogged", "DropOids", "SetTableSpace"),
         *("SetRelOptions", "ResetRelOptions", "SetStatistics", "SetOptions", "ResetOptions", "SetStorage"),
         *("SetCompression", "ReplicaIdentity", "DisableRowSecurity", "NoForceRowSecurity"),
-        *("EnableTrigUser", "DisableTrigUser"),
     )
 )
+_FIRING = {"Enable": "O", "Disable": "D", "EnableAlways": "A", "EnableReplica": "R"}
 
 
 def alter_table(translator: Translator, node: Node) -> Tagged:
@@ -65,8 +67,9 @@ def _action(translator: Translator, table: ast.TableName, command: Node, tokens:
             return changes.SetDeferrable(
                 replace(member, name=key["conname"]), "deferrable" in key, "initdeferred" in key
             )
-        case "AT_DisableTrigAll" | "AT_EnableTrigAll":
-            return changes.SetTriggers(subtype == "AT_DisableTrigAll")
+        case _ if "Trig" in subtype:
+            firing = _FIRING[subtype.removeprefix("AT_").partition("Trig")[0]]
+            return changes.SetTriggers(firing, member.name, subtype.endswith("All"))
         case "AT_AddColumn" | "AT_AddConstraint":
             elements = TableElements(translator)
             elements.add(definition, tokens)
@@ -118,6 +121,10 @@ def rename(translator: Translator, node: Node) -> Tagged:
     tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
     if renamed == "schema":
         return rename_schema(node), tag
+    if renamed in FUNCTION_KINDS:
+        return AlterFunction(signature(node["object"]), (("name", node["newname"]),)), tag
+    if renamed == "trigger":
+        return ChangeTrigger(node["subname"], relation(translator, node["relation"]), new_name=node["newname"]), tag
     if renamed == "type":
         return AlterEnum(type_name(translator, node["object"]), new_name=node["newname"]), tag
     if kind not in ("table", "view", "index", "sequence"):

@@ -4,9 +4,11 @@ from argosy.sql.base.system.relations import PUBLIC, PUBLIC_COMMENT
 from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
 from argosy.sql.parser.pg_query.schema.enums_and_extensions import type_name
 from argosy.sql.parser.pg_query.schema.names import object_kind, relation
+from argosy.sql.parser.pg_query.schema.routines import FUNCTION_KINDS, signature
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.namespaces import AlterSchema, CreateSchema, DropSchema, SetSchema
+from argosy.sql.parser.schema.routines import AlterFunction
 from argosy.sql.parser.statement import Statement, Tagged
 
 
@@ -39,6 +41,8 @@ def set_schema(translator: Translator, node: Node) -> Tagged:
     """Translate ALTER ... SET SCHEMA."""
     kind = object_kind(node["objectType"])
     tag = f"ALTER {kind.upper()}"
+    if kind in FUNCTION_KINDS:
+        return AlterFunction(signature(node["object"]), (("schema", node["newschema"]),)), tag
     if kind in ("type", "domain"):
         kind, name = "type", type_name(translator, node["object"])
     elif kind in ("table", "view", "sequence"):

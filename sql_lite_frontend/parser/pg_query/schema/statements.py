@@ -6,7 +6,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
-from argosy.sql.parser.pg_query.schema import enums_and_extensions, schemas, source
+from argosy.sql.parser.pg_query.schema import enums_and_extensions, routines, schemas, source
 from argosy.sql.parser.pg_query.schema.alterations import alter_table, rename
 from argosy.sql.parser.pg_query.schema.indexes import create_index
 from argosy.sql.parser.pg_query.schema.names import columns, dotted_relation, object_kind, relation
@@ -15,10 +15,11 @@ from argosy.sql.parser.pg_query.schema.tables import create_table, create_table_
 from argosy.sql.parser.pg_query.schema.tokens import after, tokens_of
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.schema import changes
+from argosy.sql.parser.schema.routines import AlterFunction, ChangeTrigger, DropFunction
 from argosy.sql.parser.statement import Tagged
 
 # No such object can be created, so DROP ... IF EXISTS has nothing to do.
-ABSENT_KINDS = ("materialized view", "foreign table", "trigger", "rule", "policy", "function", "procedure")
+ABSENT_KINDS = ("materialized view", "foreign table", "rule", "policy", "procedure")
 
 
 def _create_view(translator: Translator, node: Node) -> Tagged:
@@ -45,6 +46,10 @@ def _drop(translator: Translator, node: Node) -> Tagged:
         return changes.NoChange(f"{kind} does not exist, skipping"), tag
     if kind in ("type", "domain", "extension"):
         return enums_and_extensions.drop(translator, node), tag
+    if kind in routines.FUNCTION_KINDS:
+        return DropFunction(tuple(map(routines.signature, node["objects"])), if_exists, cascade), tag
+    if kind == "trigger":
+        return ChangeTrigger(*routines.named_trigger(translator, node["objects"][0]), if_exists), tag
     if kind == "schema":
         return schemas.drop_schema(node), tag
     if kind not in ("table", "view", "index", "sequence"):
@@ -64,6 +69,11 @@ def _comment(translator: Translator, node: Node) -> Tagged:
     kind = object_kind(node["objtype"])
     if kind in ("type", "domain", "extension"):
         return enums_and_extensions.comment(translator, node), "COMMENT"
+    if kind in routines.FUNCTION_KINDS:
+        return AlterFunction(routines.signature(node["object"]), (("comment", node.get("comment", "")),)), "COMMENT"
+    if kind == "trigger":
+        trigger = routines.named_trigger(translator, node["object"])
+        return ChangeTrigger(*trigger, comment=node.get("comment", "")), "COMMENT"
     if kind == "schema":
         return schemas.comment_on_schema(node), "COMMENT"
     if kind not in ("table", "view", "index", "sequence", "column", "constraint"):
@@ -79,12 +89,15 @@ def _comment(translator: Translator, node: Node) -> Tagged:
 def _alter_owner(translator: Translator, node: Node) -> Tagged:
     if node["objectType"] == "OBJECT_SCHEMA":
         return schemas.alter_schema_owner(node), "ALTER SCHEMA"
+    if object_kind(node["objectType"]) in routines.FUNCTION_KINDS:
+        return AlterFunction(routines.signature(node["object"])), "ALTER FUNCTION"
     return enums_and_extensions.alter_owner(translator, node)
 
 
 # Maps the parser's name for a statement to the function that returns its AST and its command tag.
 SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], Tagged]] = {
     "AlterEnumStmt": enums_and_extensions.alter_enum,
+    "AlterFunctionStmt": routines.alter_function,
     "AlterObjectSchemaStmt": schemas.set_schema,
     "AlterOwnerStmt": _alter_owner,
     "AlterSeqStmt": alter_sequence,
@@ -94,10 +107,12 @@ SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], Tagged]] = {
     "CreateDomainStmt": enums_and_extensions.create_domain,
     "CreateEnumStmt": enums_and_extensions.create_enum,
     "CreateExtensionStmt": enums_and_extensions.create_extension,
+    "CreateFunctionStmt": routines.create_function,
     "CreateSchemaStmt": schemas.create_schema,
     "CreateSeqStmt": create_sequence,
     "CreateStmt": create_table,
     "CreateTableAsStmt": create_table_as,
+    "CreateTrigStmt": routines.create_trigger,
     "DropStmt": _drop,
     "GrantStmt": schemas.grant,
     "IndexStmt": create_index,

@@ -60,7 +60,7 @@ def test_a_syntax_error_has_its_position_in_the_whole_text():
         ("EXPLAIN (FORMAT XML) SELECT 1", "FORMAT XML"),
         ("PREPARE TRANSACTION 'a'", "PREPARE TRANSACTION"),
         ("MERGE INTO a USING b ON true WHEN MATCHED THEN DELETE", "MERGE"),
-        ("create or replace function f() returns int return 1", "CREATE OR REPLACE FUNCTION"),
+        ("create or replace aggregate f(int) (sfunc = g, stype = int)", "CREATE OR REPLACE AGGREGATE"),
     ],
 )
 def test_unsupported_syntax_is_refused_by_name(text, feature):

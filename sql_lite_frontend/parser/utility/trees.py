@@ -1,0 +1,36 @@
+"""The traversal of an AST."""
+
+from collections.abc import Callable
+from dataclasses import fields, is_dataclass, replace
+from typing import TypeVar, cast
+
+T = TypeVar("T")
+
+
+def rewrite(node: T, replacer: Callable[[object], object]) -> T:
+    """Replace each part of an AST for which `replacer` does not return None. Unchanged parts keep their identity.
+
+    A part that appears several times has one replacement, because the binder recognizes copies by their identity.
+    """
+    replacements: dict[int, object] = {}
+
+    def visit(node: object) -> object:
+        if isinstance(node, tuple):
+            items = tuple(map(visit, node))
+            return node if all(new is old for new, old in zip(items, node, strict=True)) else items
+        if not is_dataclass(node) or isinstance(node, type):
+            return node
+        if (replacement := replacer(node)) is None:
+            parts = ((each.name, getattr(node, each.name)) for each in fields(node))
+            changed = {name: new for name, old in parts if (new := visit(old)) is not old}
+            replacement = replace(node, **changed) if changed else node
+        return node if replacement is node else replacements.setdefault(id(node), replacement)
+
+    return cast(T, visit(node))  # A replacement must be valid in the place of the part that it replaces.
+
+
+def find_nodes(node: object, kind: type[T]) -> list[T]:
+    """Return the parts of an AST that have this type."""
+    found: list[T] = []
+    rewrite(node, lambda each: found.append(each) if isinstance(each, kind) else None)
+    return found

@@ -1,0 +1,6 @@
+"""The planner's view of stored functions.
+
+functions.py    the functions of a catalog version with their types, and the lookup of a type by its text
+calls.py        the choice among overloads, and the binding of calls
+variables.py    the variables in a function's statements, and the conversions of assignments
+"""

@@ -1,0 +1,209 @@
+"""Binding of the calls of stored functions. A built-in function that fits a call goes first."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import NamedTuple, cast
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.fractions import value_type
+from argosy.sql.base.datatypes.definition import Mode
+from argosy.sql.base.datatypes.pg_types import PgType, pg_type_of
+from argosy.sql.base.datatypes.user_types import base_type, composite_of, record_type
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, bare_name
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.expression.nodes import Expression, Field, Operation, TableCall
+from argosy.sql.functions.environment import Environment
+from argosy.sql.functions.pg_library.overloads import best_candidates
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.binder import Binder
+from argosy.sql.planner.binding.coercion import to_client_type
+from argosy.sql.planner.binding.session import call_session
+from argosy.sql.planner.binding.site import Site, UnboundCallError
+from argosy.sql.planner.context import PlanContext
+from argosy.sql.planner.routines.functions import ANY_RECORD, TRIGGER, Function, Functions, load_functions
+from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.routines import INPUT_MODES
+from argosy.txn.client.transaction import KvTransaction
+
+
+def load_binder(schema: Schema, transaction: KvTransaction, path: SearchPath) -> Coro["CallBinder | None"]:
+    """Return the binder for a statement, or None if there are no functions."""
+    functions = yield from load_functions(schema, transaction)
+    return CallBinder(functions, path) if functions.by_id else None
+
+
+class _Match(NamedTuple):
+    """A function, and for each argument of a call the position of its parameter."""
+
+    function: Function
+    positions: tuple[int, ...]
+
+
+def _match(function: Function, names: Sequence[str]) -> _Match | None:
+    """Assign the arguments, of which those given by position have empty names, to the parameters."""
+    parameters = function.routine.parameters
+    inputs = [at for at, each in enumerate(parameters) if each.mode in INPUT_MODES]
+    slots = inputs + inputs[-1:] * len(names) if inputs and parameters[inputs[-1]].mode == "v" else inputs
+    by_name = {parameters[at].name: at for at in inputs if parameters[at].mode != "v"}
+    if len(names) > len(slots) or any(name and name not in by_name for name in names):
+        return None
+    positions = tuple(by_name[name] if name else at for name, at in zip(names, slots, strict=False))
+    if any(names) and len(set(positions)) < len(positions):
+        return None
+    return _Match(function, positions) if all(at in positions or at in function.defaults for at in inputs) else None
+
+
+def _wanted(match: _Match) -> tuple[PgType, ...]:
+    kinds = ((pg_type_of(match.function.types[at]), match.function.routine.parameters[at]) for at in match.positions)
+    return tuple(kind.element or kind if own.mode == "v" else kind for kind, own in kinds)
+
+
+def _call(function: Function, environment: Environment, *values: Value) -> Value:
+    return call_session("routine", environment, function, values)
+
+
+def _one_row(compute: Callable[..., Value], *values: Value) -> Rows:
+    return [(compute(*values),)]
+
+
+class CallBinder:
+    """The stored functions that one statement can see."""
+
+    def __init__(self, functions: Functions, path: SearchPath) -> None:
+        self._functions, self._path = functions, path
+
+    def _named(self, node: ast.Call) -> list[Function]:
+        if node.dialect is not Dialect.POSTGRES or bare_name(node.name) not in self._functions.bare_names:
+            return []
+        names = (PUBLIC_PATH if node.schema else self._path).candidates(node.name, with_temporary=False)
+        return [each for name in names for each in self._functions.by_name.get(name, ())]
+
+    def bind(self, node: ast.Call, binder: Binder, context: PlanContext) -> Expression | None:
+        """Bind a call that must have one value. Raises 42883, 42725 or 0A000."""
+        if not (named := self._named(node)):
+            return None
+        function, value = self._bind(node, named, binder, context)
+        if function is not None and function.routine.returns_set:
+            hint = "call it in FROM or in the select list"
+            raise SqlError("0A000", f"set-returning function {node.name} is not allowed here", node.location, hint)
+        return value
+
+    def bind_rows(self, node: ast.Call, binder: Binder, context: PlanContext, in_from: bool) -> plan.SetCall | None:
+        """Bind a call in FROM, or else one that returns a set."""
+        columns = None
+        if node.name == "with columns":
+            casts = [each for each in node.arguments[1:] if isinstance(each, ast.Cast)]
+            columns = record_type((cast(ast.Constant, each.argument).value, each) for each in casts).info
+            node = cast(ast.Call, node.arguments[0])
+        named = self._named(node)
+        if not any(in_from or each.routine.returns_set for each in named):
+            return None
+        function, value = self._bind(node, named, binder, context, columns)
+        if function is None or not isinstance(value, Operation) or not (in_from or function.routine.returns_set):
+            return None
+        routine, compute = function.routine, partial(_call, function)
+        if in_from and function.result == ANY_RECORD.info:
+            message = 'a column definition list is required for functions returning "record"'
+            raise SqlError("42601", message, node.location)
+        name = routine.parameters[routine.outputs[0]].name if in_from and len(routine.outputs) == 1 else ""
+        field, rows = Field(name, value.type, True, declared=value.declared), partial(_one_row, compute)
+        return plan.SetCall(
+            bare_name(node.name), value.arguments, (field,), compute if routine.returns_set else rows, False
+        )
+
+    def _bind(
+        self, node: ast.Call, named: list[Function], binder: Binder, context: PlanContext, row: TypeInfo | None = None
+    ) -> tuple[Function | None, Expression]:
+        """Return the function that fits, unless it is built in, and the call. `row` is a column definition list."""
+        # These modules are loaded only with PostgreSQL's dialect.
+        from argosy.sql.planner.pg_rules.casts import type_of
+        from argosy.sql.planner.pg_rules.resolution import bind_postgres_call, call_error
+
+        site, (names, nodes) = binder.site(node.name, node.location), _split_names(node)
+        args = tuple(
+            to_client_type(each) if each.type in (Type.ANY, Type.EXACT_REAL) else each
+            for each in map(binder.bind, nodes)
+        )
+        try:
+            if not any(names):
+                return None, bind_postgres_call(node.name, args, site)
+        except UnboundCallError:
+            pass
+        matches = filter(None, (_match(each, names) for each in named))
+        found = best_candidates(node.name, [(each, _wanted(each)) for each in matches], tuple(map(type_of, args)))
+        # Of the functions with the same types, the first along the path hides the others.
+        found = [
+            each
+            for each in found
+            if each[1] != found[0][1] or each[0].function.routine.name == found[0][0].function.routine.name
+        ]
+        if len(found) != 1:
+            raise call_error(*(("42725", "is not unique") if found else ("42883", "does not exist")), args, site)
+        function, positions = found[0][0]
+        if function.routine.result_oid == TRIGGER.oid:
+            raise SqlError("0A000", "trigger functions can only be called as triggers", node.location)
+        if row is not None and function.result != ANY_RECORD.info:
+            message = 'a column definition list is only allowed for functions returning "record"'
+            raise SqlError("42601", message, node.location)
+        function = function if row is None else replace(function, result=row)
+        context.calls_routines = True
+        return function, self._operation(function, _arguments(function, positions, args, binder, site), site)
+
+    def _operation(self, function: Function, arguments: list[Expression], site: Site) -> Operation:
+        routine, result = function.routine, value_type(base_type(function.result))
+        if result == ANY_RECORD.info and not routine.returns_set and not composite_of(result):
+            hint = "give the function OUT parameters, or call it in FROM with a column definition list"
+            raise SqlError("0A000", "a call whose record has unknown columns is not supported", site.location, hint)
+        is_volatile = routine.volatility == "volatile"
+        kind = TableCall if is_volatile and self._functions.uses_tables(function.program) else Operation
+        return kind(
+            str(function),
+            (site.environment(session=True), *arguments),
+            result.type,
+            True,
+            partial(_call, function),
+            volatile=is_volatile,
+            strict=False,
+            declared=result.declared,
+        )
+
+
+def _split_names(node: ast.Call) -> tuple[list[str], list[ast.Expression]]:
+    """Return the name, which may be empty, and the value of each argument. Raises 42601."""
+    names, values = list[str](), list[ast.Expression]()
+    for each in node.arguments:
+        if isinstance(each, ast.Call) and each.name == ast.NAMED_ARGUMENT:
+            names.append(cast(ast.Constant, each.arguments[0]).value)
+            values.append(each.arguments[1])
+        elif any(names):
+            raise SqlError("42601", "positional argument cannot follow named argument", each.location)
+        else:
+            names.append("")
+            values.append(each)
+    return names, values
+
+
+def _arguments(
+    function: Function, positions: Sequence[int], args: Sequence[Expression], binder: Binder, site: Site
+) -> list[Expression]:
+    """Return a value of the right type for each input parameter."""
+    from argosy.sql.planner.pg_rules.casts import coerce_to_declared
+    from argosy.sql.planner.pg_rules.resolution import bind_postgres_call
+
+    values = []
+    for at, (own, kind) in enumerate(zip(function.routine.parameters, function.types, strict=True)):
+        if own.mode not in INPUT_MODES:
+            continue
+        given = [each for each, position in zip(args, positions, strict=True) if position == at]
+        if given and own.mode == "v":
+            element = kind._replace(type=kind.type.element or kind.type)
+            items = tuple(coerce_to_declared(each, element, Mode.IMPLICIT, site) for each in given)
+            given = [bind_postgres_call("array", items, site)]
+        value = given[0] if given else binder.bind(function.defaults[at])
+        values.append(coerce_to_declared(value, kind, Mode.ASSIGNMENT, site))
+    return values

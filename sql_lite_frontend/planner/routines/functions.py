@@ -1,0 +1,129 @@
+"""The stored functions of a catalog version, with the present definitions of their types."""
+
+import re
+from dataclasses import dataclass
+from functools import cached_property
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.enums import enum_of
+from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME, pg_type_of, type_of_oid
+from argosy.sql.base.datatypes.user_types import record_type
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.names import parse_name, quote_name
+from argosy.sql.base.system.qualified import SearchPath, bare_name
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.parser import ast
+from argosy.sql.parser.stored import parse_postgres_expression, parse_stored_program, postgres_source
+from argosy.sql.parser.utility.block_ast import Program
+from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums, resolve_types, resolved_type
+from argosy.sql.planner.stored.expressions import parse_stored_expression
+from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
+from argosy.sql.storage.catalog import Schema, all_routines
+from argosy.sql.storage.routines import Routine, Trigger
+from argosy.txn.client.transaction import KvTransaction
+
+TRIGGER, VOID, ANY_RECORD = (TYPES_BY_NAME[each] for each in ("trigger", "void", "record"))
+_LIKE = re.compile(r"(.*?)\s*%\s*(type|rowtype)\s*(\[\s*\])?", re.IGNORECASE | re.DOTALL)
+
+
+@dataclass(frozen=True, eq=False)
+class Function:
+    """A function with the `types` of its parameters, and their `defaults` by position.
+
+    The `result` of a trigger function, and of one whose caller lists its columns, is `record`.
+    """
+
+    routine: Routine
+    types: tuple[TypeInfo, ...]
+    defaults: dict[int, ast.Expression]
+    result: TypeInfo
+
+    @cached_property
+    def program(self) -> Program:
+        """The parsed body."""
+        return program_of(self.routine)
+
+    def __str__(self) -> str:
+        inputs = (each for each, own in zip(self.types, self.routine.parameters, strict=True) if own.mode in "ibv")
+        return f"{quote_name(self.routine.name)}({','.join(pg_type_of(each, True).sql_name for each in inputs)})"
+
+
+def program_of(routine: Routine) -> Program:
+    """Parse the body of a function. One in SQL sees only its input parameters. Raises SqlError."""
+    result = {TRIGGER.oid: "trigger", VOID.oid: "void"}.get(routine.result_oid, "value")
+    if routine.outputs or routine.returns_set:
+        result = " ".join(("out",) * bool(routine.outputs) + ("set",) * routine.returns_set)
+    names = tuple(each.name for each in routine.parameters if routine.language != "sql" or each.mode in "ibv")
+    return parse_stored_program(routine.language, routine.body, bare_name(routine.name), names, result)
+
+
+def condition_of(trigger: Trigger) -> Program:
+    """Return the program that evaluates the WHEN of a trigger. Its parameters are NEW and OLD."""
+    body = f"BEGIN RETURN ({postgres_source(trigger.condition)}); END"
+    return parse_stored_program("plpgsql", body, "", ("new", "old"), "value")
+
+
+class Functions:
+    """All functions, by stored name and by id."""
+
+    def __init__(self, functions: list[Function]) -> None:
+        self.by_id = {each.routine.id: each for each in functions}
+        self.by_name: dict[str, list[Function]] = {}
+        for each in functions:
+            self.by_name.setdefault(each.routine.name, []).append(each)
+        self.bare_names = frozenset(map(bare_name, self.by_name))
+
+    def uses_tables(self, program: Program) -> bool:
+        """Return whether a program may read or write a table, also through the functions that it calls."""
+        return program.uses_tables or not self.bare_names.isdisjoint(map(bare_name, program.calls))
+
+
+def load_functions(schema: Schema, transaction: KvTransaction) -> Coro[Functions]:
+    """Return the functions of a catalog version."""
+    if isinstance(schema.functions, Functions) and schema.caching:
+        return schema.functions
+    routines = yield from all_routines(transaction)
+    oids = {oid for each in routines for oid in (each.result_oid, *(own.type_oid for own in each.parameters))}
+    infos = {oid: ANY_RECORD.info if oid == TRIGGER.oid else type_of_oid(oid) for oid in sorted(oids)}
+    texts = {
+        own.default: parse_stored_expression(own.default) for each in routines for own in each.parameters if own.default
+    }
+    references = [*filter(None, map(enum_of, infos.values())), *references_in(tuple(texts.values()))]
+    named = (yield from load_types(references, schema, transaction)) if references else []
+    functions = []
+    for each in routines:
+        types = tuple(resolved_type(infos[own.type_oid], named) for own in each.parameters)
+        defaults = {
+            at: resolve_enums(texts[own.default], named) for at, own in enumerate(each.parameters) if own.default
+        }
+        result = resolved_type(infos[each.result_oid], named)
+        if len(outputs := each.outputs) > 1:
+            names = (each.parameters[at].name or f"column{number}" for number, at in enumerate(outputs, 1))
+            result = record_type(zip(names, (types[at] for at in outputs), strict=True)).info
+        functions.append(Function(each, types, defaults, result))
+    schema.functions = loaded = Functions(functions)
+    return loaded
+
+
+def find_type(text: str, path: SearchPath, schema: Schema, transaction: KvTransaction) -> Coro[TypeInfo]:
+    """Return the type that a text names, also with %TYPE or %ROWTYPE. Raises 42704, 42703 and others."""
+    name, like, brackets = match.groups("") if (match := _LIKE.fullmatch(text)) else (text, "", "")
+    column = ""
+    if like.lower() == "type":
+        name, _, column = name.rpartition(".")
+    try:
+        cast = parse_postgres_expression(f"CAST(NULL AS {name})")
+        cast = with_names(cast, (yield from find_uses(uses_in(cast), path, schema, transaction)))
+        cast, _ = yield from resolve_types(cast, (), schema, transaction)
+    except SqlError as error:
+        error.offset = None
+        raise
+    if not isinstance(cast, ast.Cast):
+        raise SqlError("42601", f'invalid type name "{text[:63]}"')
+    found = TypeInfo(cast.type, True, cast.declared)
+    if column:
+        members = {each.name: each for each in getattr(cast.declared, "members", ())}
+        if (member := members.get(parse_name(column)[1])) is None:
+            raise SqlError("42703", f"column {column} of {name} does not exist")
+        found = TypeInfo(member.type, True, member.declared)
+    return found._replace(type=found.type.array) if brackets and found.type is not Type.ANY else found

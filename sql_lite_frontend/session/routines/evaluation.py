@@ -1,0 +1,263 @@
+"""The variables of one run of a program, and the expressions and statements that use them.
+
+A variable reaches a statement as a parameter. An expression that reads no table is compiled to a plain function, and
+needs neither a plan's operators nor a snapshot.
+"""
+
+from collections.abc import Callable, Hashable, Sequence
+from functools import partial
+from typing import NamedTuple, cast
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.fractions import value_type
+from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
+from argosy.sql.base.datatypes.user_types import base_type, composite_of, record_type
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.types import Type, Typed, TypeInfo
+from argosy.sql.executor.generation.session_functions import SessionCalls
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.expression.compiler import compile_scalar
+from argosy.sql.expression.nodes import Expression, Parameter
+from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
+from argosy.sql.parser.pg_query.routines.reader import BODY_CHARS_MAX
+from argosy.sql.parser.pg_query.script import parse_script
+from argosy.sql.parser.statement import Statement
+from argosy.sql.parser.utility.block_ast import Dynamic, Program, Sql, Target
+from argosy.sql.parser.utility.trees import find_nodes
+from argosy.sql.planner import plan
+from argosy.sql.planner.context import PlanContext
+from argosy.sql.planner.routines.functions import find_type
+from argosy.sql.planner.routines.variables import assigned, with_parameters
+from argosy.sql.planner.select import plan_query
+from argosy.sql.session.planned import prepare_statement
+from argosy.sql.session.resources import EngineResources
+from argosy.sql.session.routines.nesting import Output, execute_inside
+from argosy.sql.storage.catalog import Schema
+
+TEXT, UNASSIGNED = TypeInfo(Type.TEXT, True), TypeInfo(Type.NULL, True)
+ENTRIES_MAX = 4_096  # for one program, whose records may take ever new types
+
+
+class Scalar(NamedTuple):
+    """A compiled expression over parameters. If it is not `is_pure`, the environment follows them."""
+
+    compute: Callable[[Sequence[Value]], Value]
+    type: TypeInfo
+    is_pure: bool
+    prepared: plan.PreparedPlan
+
+
+class Site(NamedTuple):
+    """A statement whose parameters are the variables in `slots`, for as long as those have the `types`."""
+
+    slots: tuple[int, ...]
+    types: list[TypeInfo]
+    parsed: CachedStatement
+    scalar: Scalar | None
+
+
+def info_of(typed: Typed) -> TypeInfo:
+    """Return the type that a variable of this type has in an expression."""
+    return value_type(base_type(typed))._replace(nullable=True)
+
+
+def _parsed(text: str, statement: Statement, types: Sequence[TypeInfo], key: Hashable) -> CachedStatement:
+    types = tuple(map(info_of, types))
+    return CachedStatement(
+        text, statement, ParameterSpec(len(types), {}), Dialect.POSTGRES, types, (text, (key, types))
+    )
+
+
+def _only_expression(prepared: plan.PreparedPlan) -> Expression | None:
+    """Return the value of a plan that only computes one, or else None."""
+    root = prepared.root
+    if prepared.extra_params > (prepared.environment is not None) or len(prepared.columns) != 1:
+        return None
+    if isinstance(root, plan.Project) and isinstance(root.source, plan.Values) and len(root.source.rows) == 1:
+        return None if root.source.fields else root.expressions[0]
+    return root.rows[0][0] if isinstance(root, plan.Values) and len(root.rows) == 1 else None
+
+
+class Evaluator:
+    """The variables of a run. A slot in `records` takes the type of each value that it gets.
+
+    `_cache` holds what was compiled for the program under the present catalog version and search path.
+    """
+
+    def __init__(
+        self, program: Program, engine: EngineResources, schema: Schema, state: TransactionState, is_volatile: bool
+    ) -> None:
+        self.program, self.engine, self.state, self._is_volatile = program, engine, state, is_volatile
+        self.values: list[Value] = [None] * program.slots
+        self.types = [UNASSIGNED] * program.slots
+        self.records, self.required = set[int](), dict[int, str]()
+        self._use(schema)
+
+    def _use(self, schema: Schema) -> None:
+        key = self.state.session.plan_key(("", self.program), self.state)
+        cache: dict[Hashable, object] | None = schema.plans.get(key)
+        if cache is None or len(cache) > ENTRIES_MAX:
+            cache = schema.cache_plan(key, {})
+        self.schema, self._cache = schema, cache
+
+    def find_type(self, text: str) -> Coro[TypeInfo]:
+        """Return the type that a declaration names."""
+        if text not in self._cache:
+            path = yield from self.state.search_path(self.schema)
+            self._cache[text] = yield from find_type(text, path, self.schema, self.state.transaction)
+        return cast(TypeInfo, self._cache[text])
+
+    # -- Expressions -------------------------------------------------------------------------------------------------
+
+    def _site(self, sql: Sql) -> Coro[Site]:
+        statement, slots = with_parameters(sql, self.types, self.program.conflict)
+        types, scalar = [self.types[each] for each in slots], None
+        parsed = _parsed(sql.text, statement, types, sql)
+        if isinstance(statement, ast.Select) and statement.source is None and not find_nodes(statement, ast.Subquery):
+            prepared = yield from prepare_statement(
+                statement, parsed.param_spec, self.schema, self.state, parsed.param_types or ()
+            )
+            if (value := _only_expression(prepared)) is not None:
+                scalar = Scalar(compile_scalar(value), info_of(value), not prepared.extra_params, prepared)
+        self._cache[sql] = site = Site(slots, types, parsed, scalar)
+        return site
+
+    def _cached(self, sql: Sql) -> Site | None:
+        site = cast(Site | None, self._cache.get(sql))
+        return site if site is not None and site.types == [self.types[each] for each in site.slots] else None
+
+    def _compute(self, scalar: Scalar, params: list[Value]) -> Coro[Value]:
+        """Evaluate an expression that needs the environment."""
+        state = self.state
+        if not scalar.prepared.uses_session:
+            return scalar.compute((*params, state.environment()))
+
+        def attempt() -> Coro[Value]:
+            yield from ()
+            return scalar.compute((*params, state.environment()))
+
+        value = yield from SessionCalls(self.schema, state, scalar.prepared).run(attempt)
+        self._use(state.catalog.newest or self.schema)
+        return value
+
+    def evaluate(self, sql: Sql, target: TypeInfo | None = None) -> Coro[tuple[Value, TypeInfo]]:
+        """Return the value of an expression and its type, which is `target` if that is given."""
+        site = self._cached(sql) or (yield from self._site(sql))
+        if (scalar := site.scalar) is not None:
+            params, kind = [self.values[each] for each in site.slots], scalar.type
+            value = scalar.compute(params) if scalar.is_pure else (yield from self._compute(scalar, params))
+        else:
+            output = yield from self.run(sql, 2)
+            if len(output.types) != 1:
+                raise SqlError("42601", f"query returned {len(output.types)} columns")
+            if output.row_count > 1:
+                raise SqlError("21000", "query returned more than one row")
+            value, kind = output.rows[0][0] if output.row_count else None, info_of(output.types[0])
+        if target is None or target == kind:
+            return value, kind
+        return (yield from self.convert(value, kind, target)), target
+
+    def convert(self, value: Value, kind: TypeInfo, target: TypeInfo) -> Coro[Value]:
+        """Convert a value as an assignment does."""
+        if kind == target:
+            return value
+        if (scalar := cast(Scalar | None, self._cache.get((kind, target)))) is None:
+            context = PlanContext({}, (given := info_of(kind),), {}, plan_query)
+            result = assigned(
+                Parameter(0, given.type, True, declared=given.declared), target, context.site("assignment", -1)
+            )
+            prepared = plan.PreparedPlan(plan.NO_ROWS, (), (), context.extra_params, uses_session=context.uses_session)
+            scalar = self._cache[kind, target] = Scalar(
+                compile_scalar(result), target, not context.extra_params, prepared
+            )
+        return scalar.compute((value,)) if scalar.is_pure else (yield from self._compute(scalar, [value]))
+
+    # -- Statements --------------------------------------------------------------------------------------------------
+
+    def run(self, source: Sql | Dynamic, limit: int | None) -> Coro[Output]:
+        """Execute a statement like `execute_inside`. The text of an EXECUTE may have several."""
+        if isinstance(source, Dynamic):
+            return (yield from self._run_dynamic(source, limit))
+        site = self._cached(source) or (yield from self._site(source))
+        if site.scalar is not None:
+            value, kind = yield from self.evaluate(source)
+            return Output(site.scalar.prepared.columns, (kind,), [(value,)], 1)
+        return (yield from self._execute(site.parsed, tuple([self.values[each] for each in site.slots]), limit))
+
+    def _execute(self, parsed: CachedStatement, values: Row, limit: int | None) -> Coro[Output]:
+        state, statement = self.state, parsed.statement
+        if isinstance(statement, ast.Set | ast.Reset) and statement.name:
+            value, is_local = (statement.value, statement.local) if isinstance(statement, ast.Set) else (None, False)
+            state.session.set_config(statement.name, value, is_local, state)
+            output = Output((), (), [], 0)
+        else:
+            output = yield from execute_inside(parsed, values, limit, self.engine, state, self._is_volatile)
+        self._use(state.catalog.newest or self.schema)
+        return output
+
+    def _run_dynamic(self, source: Dynamic, limit: int | None) -> Coro[Output]:
+        (text, _), arguments = (yield from self.evaluate(source.text, TEXT)), []
+        if text is None:
+            raise SqlError("22004", "query string argument of EXECUTE is null")
+        if len(text) > BODY_CHARS_MAX:
+            raise SqlError("54000", f"the text of an EXECUTE can have at most {BODY_CHARS_MAX} characters")
+        for each in source.using:
+            arguments.append((yield from self.evaluate(each)))
+        output, script = Output((), (), [], 0), parse_script(text)
+        for one in script:
+            if one.parameter_count > len(arguments):
+                raise SqlError("42P02", f"there is no parameter ${one.parameter_count}")
+            yield from self.state.workspace.pace(len(one.text))
+            parsed = _parsed(one.text, one.statement, [kind for _, kind in arguments], Dynamic)
+            output = yield from self._execute(
+                parsed, tuple(value for value, _ in arguments), limit if one is script[-1] else 0
+            )
+        return output
+
+    def reload(self) -> Coro[None]:
+        """Return to the schema that the transaction has after a rollback of part of the run."""
+        self._use((yield from self.state.current_schema()))
+
+    # -- Assignments -------------------------------------------------------------------------------------------------
+
+    def store(self, target: Target, value: Value, kind: TypeInfo) -> Coro[None]:
+        """Convert a value to the type of a variable or a field, and assign it. Raises 22004, 42703 or 55000."""
+        slot = target.slot
+        if target.field:
+            if (row := composite_of(self.types[slot])) is None or self.types[slot].type is not RECORD:
+                raise SqlError("55000", f'the field "{target.field}" belongs to a record that is not assigned yet')
+            at = next((at for at, each in enumerate(row.members) if each.name == target.field), None)
+            if at is None:
+                raise SqlError("42703", f'the record has no field "{target.field}"')
+            fields, (_, storage, declared) = list(self.values[slot] or (None,) * len(row.members)), row.members[at]
+            is_same = storage is kind.type and declared == kind.declared
+            fields[at] = value if is_same else (yield from self.convert(value, kind, TypeInfo(storage, True, declared)))
+            value = RowValue(fields)
+        elif slot in self.records:
+            self.types[slot] = kind
+        elif kind != self.types[slot]:
+            value = yield from self.convert(value, kind, self.types[slot])
+        if value is None and slot in self.required:
+            raise SqlError(
+                "22004", f'null value cannot be assigned to variable "{self.required[slot]}" declared NOT NULL'
+            )
+        self.values[slot] = value
+
+    def row_storer(self, targets: Sequence[Target], output: Output) -> Callable[[Row | None], Coro[None]]:
+        """Return the function that assigns a row to a record, or its columns to variables. What is missing is NULL."""
+        first, types = targets[0], list(map(info_of, output.types))
+        if (
+            len(targets) == 1
+            and not first.field
+            and (first.slot in self.records or self.types[first.slot].type is RECORD)
+        ):
+            kind = record_type(zip(output.columns, types, strict=True)).info
+            return lambda row: self.store(first, RowValue(row or (None,) * len(types)), kind)
+        return partial(self._store_columns, targets, types)
+
+    def _store_columns(self, targets: Sequence[Target], types: Sequence[TypeInfo], row: Row | None) -> Coro[None]:
+        for at, each in enumerate(targets):
+            yield from self.store(each, *((row[at], types[at]) if row and at < len(row) else (None, UNASSIGNED)))

@@ -1,0 +1,135 @@
+"""A statement that runs inside another one.
+
+Under READ COMMITTED, it takes a snapshot of its own, and the outer statement gets its snapshot back afterwards.
+"""
+
+from collections.abc import Callable
+from typing import NamedTuple, TypeVar
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row
+from argosy.sql.base.system.qualified import bare_name
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.routines.frames import require_commit
+from argosy.sql.executor.spill.spool import CACHED_BLOCKS, SpillFile, Spool
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import CachedStatement
+from argosy.sql.parser.statement import Definition
+from argosy.sql.parser.utility.postgres_ast import Listen, Notify, Refused
+from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_planned
+from argosy.sql.session.resources import EngineResources
+from argosy.sql.session.result import Result, translate_errors
+from argosy.sql.session.statement_runs import run_statement
+from argosy.sql.session.utility import execute_utility
+from argosy.sql.storage.unpublished.transaction import published
+from argosy.txn.client.revalidation import next_snapshot
+from argosy.txn.protocol.errors import LockTimeout
+
+T = TypeVar("T")
+_UTILITIES = ast.Explain | ast.SetConstraints | ast.LockTables | Listen | Notify
+
+
+class Output(NamedTuple):
+    """The result of a statement. `row_count` counts the rows that it has written, or else those read of it."""
+
+    columns: tuple[str, ...]
+    types: tuple[TypeInfo, ...]
+    rows: list[Row] | Spool
+    row_count: int
+    is_write: bool = False
+
+
+def new_spool(state: TransactionState) -> Spool:
+    """Return an empty sequence of rows that can spill."""
+    workspace = state.workspace
+    return Spool(SpillFile(workspace), workspace.reserve(), workspace.allowance // CACHED_BLOCKS)
+
+
+def inside(body: Callable[[TransactionState], Coro[T]], state: TransactionState, is_volatile: bool = True) -> Coro[T]:
+    """Run `body` like a statement. Unless the code `is_volatile`, it keeps the outer statement's snapshot."""
+    if not is_volatile:
+        return (yield from body(state))
+    transaction = published(state.transaction)
+    attempt, kept_reads, outer_ts = transaction.state, state.kept_reads, transaction.start_ts
+    if attempt.is_read_committed:
+        next_snapshot(transaction, kept_reads)
+    try:
+        return (yield from run_statement(body, state))
+    except LockTimeout as error:  # A handler can catch this one.
+        return (yield from translate_errors(_raising(error)))
+    finally:
+        state.kept_reads = kept_reads
+        if attempt.is_read_committed and not attempt.finished:
+            if attempt.locks is not None:
+                attempt.locks.has_gone_back = True
+            next_snapshot(transaction)
+            attempt.move_snapshot(outer_ts)
+
+
+def _raising(error: Exception) -> Coro[T]:
+    yield from ()
+    raise error
+
+
+def execute_inside(
+    parsed: CachedStatement,
+    values: Row,
+    limit: int | None,
+    engine: EngineResources,
+    state: TransactionState,
+    is_volatile: bool = True,
+) -> Coro[Output]:
+    """Execute a statement, and return at least `limit` of its rows, or all for None. With 0, they are dropped."""
+    statement = parsed.statement
+    if isinstance(statement, Refused):
+        raise statement.error.with_traceback(None)
+    if not isinstance(statement, PLANNED_STATEMENTS | Definition | _UTILITIES):
+        raise SqlError(
+            "0A000", f"{' '.join(parsed.text.split()[:1]).upper()} is not supported in a function or a DO block"
+        )
+    is_definition = isinstance(statement, Definition)
+    if is_definition or isinstance(statement, ast.Write | ast.WithWrites):
+        if not is_volatile:
+            raise SqlError("0A000", "a function that is not VOLATILE cannot change the database")
+        state.require_writable()
+        require_commit(state, is_definition)
+
+    def body(state: TransactionState) -> Coro[Output]:
+        if isinstance(statement, PLANNED_STATEMENTS):
+            result = yield from execute_planned(parsed, values, engine, state)
+        else:
+            result = yield from state.atomically(_utility(parsed, values, engine, state))
+        return (yield from _read(result, limit, state))
+
+    return (yield from inside(body, state, is_volatile or bool(getattr(statement, "locks", ()))))
+
+
+def _utility(parsed: CachedStatement, values: Row, engine: EngineResources, state: TransactionState) -> Coro[Result]:
+    """Execute a statement without a plan. Raises 55006 if it changes a table that an outer statement is using."""
+    result = yield from execute_utility(parsed, values, engine, state)
+    schema = yield from state.current_schema()
+    for frame in (each for each in state.frames if each.schema is not schema):
+        engine.schemas.retire(frame.schema)
+        for table in frame.tables:
+            if (yield from schema.table(state.transaction, table.name)) != table:
+                message = f'cannot change "{bare_name(table.name)}" because it is being used by active queries'
+                raise SqlError("55006", message)
+    return result
+
+
+def _read(result: Result, limit: int | None, state: TransactionState) -> Coro[Output]:
+    rows: list[Row] | Spool = []
+    count = 0
+    while not (result.exhausted or (limit and count >= limit)) and (batch := (yield from result.read())) is not None:
+        count += len(batch)
+        if isinstance(rows, Spool):
+            rows.append(batch)
+        elif limit is None and rows:
+            first, rows = rows, new_spool(state)
+            rows.append(first + batch)
+        elif limit != 0:
+            rows += batch
+        yield from state.workspace.pace(len(batch))
+    return Output(result.columns, result.column_types, rows, max(count, result.count), result.count >= 0)

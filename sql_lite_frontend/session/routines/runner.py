@@ -1,0 +1,178 @@
+"""The entry points for DO blocks, functions and triggers. The interpreter is loaded on first use."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
+from itertools import chain
+from typing import TYPE_CHECKING, NamedTuple
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.pg_types import named_type
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
+from argosy.sql.base.system.qualified import bare_name, schema_of
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.generation.session_functions import SessionCalls
+from argosy.sql.executor.routines.frames import Firing
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.parser.parameters import CachedStatement
+from argosy.sql.parser.utility.block_ast import Program
+from argosy.sql.planner.routines.functions import VOID, Function, condition_of, load_functions
+from argosy.sql.session.resources import EngineResources
+from argosy.sql.session.result import Result
+from argosy.sql.session.routines.nesting import execute_inside, new_spool
+from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.routines import INPUT_MODES, Routine, Trigger
+
+if TYPE_CHECKING:
+    from argosy.sql.session.routines.interpreter import Interpreter
+
+DEPTH_MAX = 24
+CONTEXT_LINES_MAX = 8
+_TRIGGER_TYPES = [
+    named_type(each).info for each in ("text", "name", "text", "text", "oid", "name", "name", "name", "int4", "text[]")
+]
+
+
+class _Prepared(NamedTuple):
+    """A trigger for one event. `types` has those of `TRIGGER_VARIABLES`, and `values` all but NEW and OLD."""
+
+    function: Function
+    condition: Program | None
+    values: list[Value]
+    types: list[TypeInfo]
+    uses_tables: bool
+
+
+def _deeper(work: Coro[Value], state: TransactionState, place: object) -> Coro[Value]:
+    """Run stored code one level down, and add its place to the context of an error. Raises 54001."""
+    state.depth += 1
+    try:
+        if state.depth > DEPTH_MAX:
+            raise RecursionError
+        return (yield from work)
+    except RecursionError:
+        message = f"stack depth limit exceeded: functions and triggers can be nested at most {DEPTH_MAX} deep"
+        raise SqlError("54001", message, hint="look for a trigger that fires itself") from None
+    except SqlError as error:
+        lines = [
+            *error.fields.get("context", "").splitlines(),
+            f"function {place}" if isinstance(place, Function) else str(place),
+        ]
+        error.offset, error.fields["context"] = None, "\n".join(lines[:CONTEXT_LINES_MAX])
+        raise
+    finally:
+        state.depth -= 1
+
+
+@contextmanager
+def _settings_of(routine: Routine, state: TransactionState) -> Iterator[None]:
+    """Apply the SET clauses of a function."""
+    before = state.modes.settings
+    try:
+        for name, value in routine.settings:
+            state.session.set_config(name, value, True, state)
+        yield
+    finally:
+        own = {name for name, _ in routine.settings}
+        kept = {name: value for name, value in state.modes.settings.items() if name not in own}
+        state.modes = replace(state.modes, settings=kept | {name: before[name] for name in own if name in before})
+
+
+class Runner:
+    """The runner of stored code for the sessions of one engine."""
+
+    def __init__(self, engine: EngineResources) -> None:
+        self._engine = engine
+
+    def _interpreter(
+        self, program: Program, schema: Schema, state: TransactionState, is_volatile: bool = True
+    ) -> "Interpreter":
+        from argosy.sql.session.routines.interpreter import Interpreter
+
+        return Interpreter(program, self._engine, schema, state, is_volatile)
+
+    def execute(self, statement: CachedStatement, values: Row, state: TransactionState) -> Coro[object]:
+        """Execute the action of a foreign key."""
+        return _deeper(execute_inside(statement, values, 0, self._engine, state), state, statement.text)
+
+    def do(self, program: Program, state: TransactionState) -> Coro[Result]:
+        """Execute a DO block."""
+        schema = yield from state.current_schema()
+        yield from SessionCalls(schema, state).run(
+            lambda: _deeper(self._interpreter(program, schema, state).start(), state, "DO block")
+        )
+        return Result(())
+
+    def _run(self, run: "Interpreter", function: Function, needs_return: bool) -> Coro[None]:
+        routine, state = function.routine, run.state
+        yield from state.workspace.pace(1)
+        if routine.settings:
+            with _settings_of(routine, state):
+                yield from run.reload()
+                leaving = yield from _deeper(run.start(), state, function)
+        else:
+            leaving = yield from _deeper(run.start(), state, function)
+        if leaving is None and needs_return:
+            raise SqlError("2F005", f"control reached end of function {function} without RETURN")
+
+    def call(self, function: Function, values: Row, schema: Schema, state: TransactionState) -> Coro[Value]:
+        """Return the result of a function, or the rows of one that returns a set."""
+        routine, is_sql = function.routine, function.routine.language == "sql"
+        if routine.strict and any(each is None for each in values):
+            return () if routine.returns_set else None
+        run, given, slot = (
+            self._interpreter(function.program, schema, state, routine.volatility == "volatile"),
+            iter(values),
+            0,
+        )
+        for own, kind in zip(routine.parameters, function.types, strict=True):
+            if own.mode in INPUT_MODES or not is_sql:
+                run.values[slot], run.types[slot] = next(given) if own.mode in INPUT_MODES else None, kind
+                slot += 1
+        run.result_type, run.outputs = function.result, () if is_sql else routine.outputs
+        run.rows, is_void = new_spool(state) if routine.returns_set else None, routine.result_oid == VOID.oid
+        yield from self._run(run, function, not (is_void or routine.returns_set or run.outputs))
+        if run.rows is not None:
+            return chain.from_iterable(run.rows.batches())
+        return run.output_value() if run.outputs else "" if is_void and not is_sql else run.result
+
+    def prepare_trigger(
+        self, table: Table, trigger: Trigger, event: str, schema: Schema, state: TransactionState
+    ) -> Coro[tuple[Firing, bool]]:
+        """Return the function that fires a trigger, and whether that may use tables."""
+        prepared: _Prepared | None = schema.plans.get(key := ("", (trigger.id, event)))
+        if prepared is None:
+            functions = yield from load_functions(schema, state.transaction)
+            function, row, name = functions.by_id[trigger.routine_id], table.row_type.info, bare_name(table.name)
+            condition = condition_of(trigger) if trigger.condition else None
+            timing, level = "BEFORE" if trigger.is_before else "AFTER", "ROW" if trigger.for_each_row else "STATEMENT"
+            arguments = Array(trigger.arguments, ((0, len(trigger.arguments)),)) if trigger.arguments else None
+            about = event, trigger.name, timing, level, FIRST_OBJECT_OID + table.id, name, name, schema_of(table.name)
+            values, types = [*about, len(trigger.arguments), arguments], [row, row, *_TRIGGER_TYPES]
+            uses_tables = any(map(functions.uses_tables, filter(None, (function.program, condition))))
+            prepared = schema.cache_plan(key, _Prepared(function, condition, values, types, uses_tables))
+        return partial(self._fire, prepared, schema, state), prepared.uses_tables
+
+    def _fire(
+        self, trigger: _Prepared, schema: Schema, state: TransactionState, old: Row | None, new: Row | None
+    ) -> Coro[Row | None]:
+        function, condition, values, types, _ = trigger
+        if condition is not None:
+            run = self._interpreter(condition, schema, state)
+            run.values[:2], run.types[:2], run.result_type = (new, old), types[:2], named_type("bool").info
+            yield from run.start()
+            if not run.result:
+                return new or old
+        run = self._interpreter(function.program, schema, state, function.routine.volatility == "volatile")
+        run.values[: len(types)], run.types[: len(types)], run.result_type = (new, old, *values), types, types[0]
+        state.trigger_depth += 1
+        try:
+            yield from self._run(run, function, needs_return=True)
+        finally:
+            state.trigger_depth -= 1
+        result: Row | None = run.result
+        return result

@@ -18,6 +18,7 @@ write_buffer.py  buffering of a statement's changes, uniqueness checks and index
 locks.py         the locks of rows and tables
 upsert.py        ON CONFLICT
 references/      foreign keys
+routines/        the statements that call stored functions or fire triggers
 generation/      generated keys, and the functions of sequences
 system/          PostgreSQL's system tables and functions
 transaction_state.py  the state of a session and its transaction, and savepoints

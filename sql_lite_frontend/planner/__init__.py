@@ -17,5 +17,6 @@ uniform_values.py      the columns of a long VALUES list that one expression con
 columns.py             the rules for writing to columns
 check_constraints.py   CHECK constraints
 stored/                the SQL text in the catalog: defaults, index expressions and views
+routines/              stored functions and their variables
 system/                PostgreSQL's system tables and functions
 """

@@ -5,6 +5,7 @@ alter/       ALTER TABLE, ALTER VIEW and ALTER INDEX
 schema/      views, comments, DROP, TRUNCATE, and what all schema changes share
 namespaces/  schemas and the search path
 types/       enum types and extensions
+routines/    functions and triggers
 reflection/  descriptions of the schema, as SQL and as JSON
 table.py     the purge of dropped data
 index.py     CREATE INDEX and the online index backfill

@@ -1,6 +1,7 @@
 """The mapping of tables, indexes and the catalog to keys and values.
 
 descriptors.py          the descriptors of tables, views and sequences
+routines.py             those of functions and triggers
 descriptor_encoding.py  their stored form
 versions.py             which descriptors need a later cluster version
 catalog.py              reads of the catalog, the catalog version and the schema cache

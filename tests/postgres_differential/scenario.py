@@ -7,6 +7,7 @@ from random import Random
 from tests.postgres_differential.expressions import NUMBERS, PARTIAL, UNCHECKED, ZONES, Expressions
 from tests.postgres_differential.idioms import Idioms
 from tests.postgres_differential.queries import Queries
+from tests.postgres_differential.routines import use_routines
 from tests.postgres_differential.schemas import use_schemas
 from tests.postgres_differential.user_types import use_types
 from tests.postgres_differential.values import KINDS, ORDERED, Statement, fill, quote
@@ -43,6 +44,7 @@ class Scenario:
             self.send(f"SELECT * FROM {name}")
         Idioms(self.rng, self.execute).run()
         use_types(self.rng, self.execute)
+        use_routines(self.rng, self.execute)
         use_schemas(self.rng, self.execute)
 
     def send(self, pattern, style="literal", **options):

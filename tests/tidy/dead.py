@@ -19,6 +19,7 @@ OUTSIDE = {
     **dict.fromkeys(SESSION_FUNCTIONS, "the executor finds the method by the name in the function's entry"),
     "pytest_*": "pytest calls its hooks by their names",
     "types_boto3_s3": "only a quoted annotation names it",
+    "CodeRunner": "only a quoted annotation names it",
     "list_commands": "click calls it",
     "format_commands": "click calls it",
     "serializable": "etcd's clients may send this field, and it changes nothing",

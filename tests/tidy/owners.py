@@ -114,7 +114,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         SHELL,
         "bench/*",
     ),
-    "queue": ("sql_lite_frontend/base/stacks.py", 
+    "queue": (
+        "sql_lite_frontend/base/stacks.py",
         "node/storage/log/store.py",
         "node/transport/resolver.py",
         "node/drivers/*",

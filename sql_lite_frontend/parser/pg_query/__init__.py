@@ -12,6 +12,6 @@ grouping.py      GROUP BY
 output_names.py  the names of result columns
 dml.py           INSERT, UPDATE and DELETE
 schema/          schema changes
-blocks.py        DO blocks
+routines/        DO blocks and the bodies of functions
 session.py       transaction control, settings, cursors, PREPARE, EXPLAIN, COPY and maintenance
 """

@@ -1,8 +1,6 @@
 """The statements that a session executes itself, and the hand-over of all others to the engine.
 
 handlers.py         the handler of each kind of statement
-blocks.py           DO blocks
-block_variables.py  the variables of a DO block, and the SQL that uses them
 databases.py        CREATE DATABASE and DROP DATABASE
 explain.py          the result of EXPLAIN, as text or as JSON
 """

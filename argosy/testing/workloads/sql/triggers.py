@@ -14,7 +14,7 @@ from argosy.testing.workloads.base import Workload
 from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.client.database import KvDatabase
 
-ACCOUNTS, BALANCE = 4, 10
+ACCOUNTS, BALANCE = 12, 10  # With fewer accounts, deadlocks take up most of a run.
 SCHEMA = f"""
 CREATE TABLE IF NOT EXISTS accounts (id int PRIMARY KEY, balance int, changes int, transfer int);
 CREATE TABLE IF NOT EXISTS ledger (transfer int, account int, amount int, PRIMARY KEY (transfer, account));

@@ -34,7 +34,7 @@ def test_the_other_dialect_fires_triggers(pg, run, monkeypatch):
     run.wait(run.session.execute_many("INSERT INTO t VALUES (?, ?)", [(3, "c"), (4, "d")]))
     run.wait(run.session.execute_many("UPDATE t SET s = s || ? WHERE id = ?", [("x", 1), ("y", 1)]))
     assert pg("SELECT s FROM t ORDER BY id") == [("AXY",), ("NONE",), ("C",), ("D",)]
-    with pytest.raises(SqlError, match="0A000.*REPLACE"):
+    with pytest.raises(SqlError, match=r"0A000.*REPLACE"):
         run("INSERT OR REPLACE INTO t VALUES (1, 'b')")
     limits = run.session.engine.load_limits
     monkeypatch.setattr(run.session.engine, "load_limits", type(limits)(delete_keys=1))
@@ -68,7 +68,9 @@ def test_a_scan_of_many_pages_does_not_see_the_rows_that_its_function_adds(eithe
 
 def test_each_raise_reaches_the_client_once(pg):
     pg("CREATE SEQUENCE s")
-    pg("CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN RAISE INFO 'hi' USING HINT = 'h'; RETURN 1; END $$")
+    pg(
+        "CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN RAISE INFO 'hi' USING HINT = 'h'; RETURN 1; END $$"
+    )
     pg("SELECT f(), nextval('s') FROM generate_series(1, 2)")
     assert [(each.severity, each.message, each.hint) for each in pg.session.notices] == [("INFO", "hi", "h")] * 2
 

@@ -68,9 +68,7 @@ def test_a_scan_of_many_pages_does_not_see_the_rows_that_its_function_adds(eithe
 
 def test_each_raise_reaches_the_client_once(pg):
     pg("CREATE SEQUENCE s")
-    pg(
-        "CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN RAISE INFO 'hi' USING HINT = 'h'; RETURN 1; END $$"
-    )
+    pg("CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN RAISE INFO 'hi' USING HINT='h'; RETURN 1; END $$")
     pg("SELECT f(), nextval('s') FROM generate_series(1, 2)")
     assert [(each.severity, each.message, each.hint) for each in pg.session.notices] == [("INFO", "hi", "h")] * 2
 

@@ -21,7 +21,6 @@ from argosy.sql.parser.schema.enums_and_extensions import CreateType
 from argosy.sql.planner.domains import bind_domain_check
 from argosy.sql.planner.stored.moments import with_offsets
 from argosy.sql.statements.definition.columns import with_default
-from argosy.sql.statements.namespaces.creation import new_name
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.types.enums import put_type, require_unused_type
 from argosy.sql.storage.catalog import Column
@@ -31,7 +30,7 @@ from argosy.sql.storage.key_encoding import user_type_key
 
 def create_type(context: SchemaContext, statement: CreateType) -> Coro[None]:
     """Create a composite type or a domain. Raises 42710, 42701, 42P16, 54011 and the errors of its expressions."""
-    name, fields = (yield from new_name(context, statement.name)), statement.fields
+    name, fields = statement.name, statement.fields
     if statement.if_not_exists and (yield from context.transaction.get(user_type_key(name))):
         return
     yield from require_unused_type(context, name)

@@ -9,7 +9,7 @@ from datetime import UTC
 
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.pg_types import text_decoder
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.lexical import quote_text
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.names import parse_name, quote_name
@@ -240,6 +240,8 @@ class ExpressionPrinter:
     # -- Functions and constructs that look like them ----------------------------------------------------------------
 
     def _call(self, node: ast.Call) -> Fragment:
+        if node.name in self._style.routines or SEPARATOR in node.name:  # The types of its parameters are not known.
+            raise UnprintableError
         name, values = node.name, [self._as_text(self._node(each)) for each in node.arguments]
         written = self._source[node.location :].lower() if node.location >= 0 else ""
         keyword = next((each for each in (name, *KEYWORDS) if each in KEYWORDS and written.startswith(each)), None)

@@ -140,3 +140,13 @@ def test_a_stack_passes_on_results_and_unwinds_when_it_is_closed(kind):
     assert events == ["slept"]
     coroutine.close()
     assert events == ["slept", "unwound"]
+
+
+def test_texts_name_their_functions_with_the_schema_for_pg_dump(pg):
+    pg(f"{AUDITED} CREATE TABLE u (s text DEFAULT shout('a')); CREATE VIEW v AS SELECT shout(s) FROM u")
+    pg("CREATE TRIGGER x AFTER INSERT ON u FOR EACH ROW WHEN (shout(NEW.s) > '') EXECUTE FUNCTION note()")
+    pg("SET search_path = ''; CREATE TYPE public.pair AS (a int)")
+    assert pg.value("SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef") == "(public.shout('a'))"
+    assert pg.value("SELECT pg_get_viewdef('public.v')") == " SELECT public.shout(s) FROM public.u;"
+    trigger = pg.value("SELECT pg_get_triggerdef(oid) FROM pg_trigger WHERE tgname = 'x'")
+    assert trigger.endswith("WHEN (public.shout(NEW.s) > '') EXECUTE FUNCTION public.note()")

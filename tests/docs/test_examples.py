@@ -21,6 +21,7 @@ import pytest
 
 import argosy
 from argosy import dbapi
+from argosy.testing.workloads import WORKLOADS
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = {
@@ -115,3 +116,8 @@ def test_the_make_targets_exist():
     for page, words in command_lines("make"):
         unknown = {word for word in words if re.fullmatch(r"[a-z][a-z-]*", word)} - set(targets)
         assert not unknown, f"{page}: unknown target {unknown}"
+
+
+def test_every_workload_is_described():
+    section = PAGES["docs/internals/testing.md"].split("### Workloads")[1].split("\n#")[0]
+    assert set(re.findall(r"^\| `([\w-]+)` \|", section, re.MULTILINE)) == set(WORKLOADS)

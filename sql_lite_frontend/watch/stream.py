@@ -8,7 +8,7 @@ from argosy.node.base.coroutine import Coro, Signal, Sleep, Wait
 from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.storage.catalog import Table, decode_table
 from argosy.sql.storage.key_encoding import prefix_end, table_key
-from argosy.sql.watch.changes import RowFormat, TableBatch, decode_changes
+from argosy.sql.watch.changes import RowChange, RowFormat, TableBatch, decode_changes
 from argosy.sql.watch.compare import Comparison, changes_unwritten_rows
 from argosy.sql.watch.lookup import sql_database, table_by_id, table_by_name
 from argosy.txn.client.database import KvDatabase
@@ -17,6 +17,7 @@ from argosy.txn.watch.buffer import Batch
 from argosy.txn.watch.client import KvWatch
 from argosy.txn.watch.limits import BUFFER_BYTES_MAX
 
+STEP_CHANGES = 4_096  # A larger transaction is decoded in several steps, between which other work runs.
 RETRY_SECONDS = 0.2  # the pause after a read that the cluster has not answered
 TURN_SECONDS = 0.01  # how often a consumer checks whether another one has finished its read
 COLLECTED_MESSAGE = (
@@ -58,6 +59,8 @@ class TableStream:
         self._catalog: KvWatch | None = None
         self._rows: KvWatch | None = None
         self._marks: list[int] = []  # the timestamps for which the consumer expects a batch
+        self._decoded: list[RowChange] = []  # from the first `_decoded_writes` of the next batch of `_rows`
+        self._decoded_writes = 0
         self._signal = Signal()
 
     @property
@@ -112,7 +115,7 @@ class TableStream:
                 was_woken = yield from Wait(self._signal, min(pause, remaining))
                 if not was_woken and remaining <= pause:
                     break
-            elif self._comparison is not None:
+            elif self._comparison is not None or self._decoded_writes:
                 yield Sleep(0.0)  # Local reads would otherwise keep the event loop.
                 if remaining <= 0:
                     break
@@ -128,7 +131,7 @@ class TableStream:
 
     def close(self) -> None:
         """End the watch, and wake its consumers. Closing it again does nothing."""
-        self.closed, self._comparison = True, None
+        self.closed, self._comparison, self._decoded = True, None, []
         self._stop_watches()
         self.batches.clear()
         self._signal.set()
@@ -212,7 +215,10 @@ class TableStream:
         """Decode the batches up to `known_ts` together, and deliver them."""
         row_format, batches = self._format, []
         assert row_format is not None, "only the rows of an existing table are watched"
-        while stored and stored[0].timestamp <= known_ts:
+        if len(stored[0].changes) > STEP_CHANGES:
+            self._decode_slice(stored, row_format)
+            return
+        while stored and stored[0].timestamp <= known_ts and len(stored[0].changes) <= STEP_CHANGES:
             timestamp, changes = stored.popleft()
             real = row_format.real_changes(changes)
             if real or not changes or self._progress:
@@ -222,6 +228,18 @@ class TableStream:
         self.batches.extend([TableBatch(ts, tuple(islice(decoded, len(real))), columns) for ts, real in batches])
         if batches and self._marks:
             self._marks = [each for each in self._marks if each > batches[-1][0]]
+
+    def _decode_slice(self, stored: deque[Batch], row_format: RowFormat) -> None:
+        """Decode the next writes of a large batch, and deliver it after the last."""
+        (timestamp, writes), first = stored[0], self._decoded_writes
+        real = row_format.real_changes(writes[first : first + STEP_CHANGES])
+        self._decoded += decode_changes(real, row_format, row_format)
+        self._decoded_writes += STEP_CHANGES
+        if self._decoded_writes >= len(writes):
+            stored.popleft()
+            changes, self._decoded, self._decoded_writes, self._position = tuple(self._decoded), [], 0, timestamp
+            if changes:
+                self._deliver(TableBatch(timestamp, changes, row_format.columns))
 
     def _change_schema(self, change: Batch, catalog: KvWatch, rows: KvWatch | None) -> Coro[None]:
         """Deliver the transaction that has written the descriptor, together with the rows that it has written."""

@@ -117,6 +117,15 @@ def test_large_batches_come_in_parts_that_do_not_move_the_cursor(db, sql):
         assert changes == [(kind, number) for number in range(1, 12001)]
 
 
+def test_a_large_transaction_is_decoded_in_steps_and_arrives_whole(db, sql, monkeypatch):
+    monkeypatch.setattr("argosy.sql.watch.stream.STEP_CHANGES", 2)
+    with db.watch_table("t") as watch:
+        sql("DELETE FROM t; INSERT INTO t SELECT n, n FROM generate_series(1, 5) AS n; UPDATE t SET v = v")
+        sql("UPDATE t SET v = min(v, 4); DELETE FROM t WHERE id = 1")
+        inserts = [(None, (n, n)) for n in range(1, 6)]
+        assert drain(watch) == [DELETES, inserts, [((5, 5), (5, 4))], [((1, 1), None)]]
+
+
 def test_schemas_databases_and_the_types_of_postgres(db, sql):
     def run(script):
         db.runner.run(query(Gateways().connect(db._core, {}), script))

@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo test test-long stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
+.PHONY: help demo docs test test-long stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
 .DEFAULT_GOAL := help
 
 help:
@@ -16,6 +16,7 @@ help:
 	@echo "make test-long      Run the long tests that make test leaves out: more seeds, and whole benchmarks."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
 	@echo "make fix            Format the code and apply automatic lint fixes."
+	@echo "make docs           Build the manual as a searchable site in build/site. Broken links fail the build."
 	@echo "make stress         Check answers, time and memory at a million rows and 100 connections (10 minutes)."
 	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
 	@echo "make fuzz           Feed damaged input to the decoders for 2 minutes. SEED= repeats a run."
@@ -39,6 +40,15 @@ $(READY): pyproject.toml
 
 demo: $(READY)
 	$(BIN)/python -m argosy.bench.demo
+
+# The generator is installed on first use, so that the other targets do not need it. The build itself uses no network.
+$(VENV)/.docs: $(READY)
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[docs]'
+	@touch $@
+
+docs: $(VENV)/.docs
+	$(BIN)/python -m sphinx --quiet --fresh-env --fail-on-warning --conf-dir docs . build/site
+	@echo "Open build/site/docs/index.html"
 
 # Three workers suit two cores, because some tests mostly wait for node processes while others are CPU-bound.
 test: $(READY)

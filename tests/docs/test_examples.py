@@ -7,6 +7,7 @@ Each page runs in its own temporary directory:
 - The `sql` blocks run in order, on one database. A `text` block directly after one is the result of its last statement.
 - The addresses of the documented local cluster are replaced with the address of a one-node cluster.
 - docs/postgres.md needs a gateway, so tests/live/postgres/test_frameworks.py runs it.
+- docs/tutorial.md needs three nodes, so tests/live/test_tutorial.py runs it.
 
 Use a `text` block for a fragment that cannot run.
 """
@@ -31,6 +32,7 @@ PAGES = {
 PYTHON_BLOCK = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 SQL_BLOCK = re.compile(r"^```sql\n(.*?)^```$(?:\n\n```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
 SHELL_BLOCK = re.compile(r"^ *```sh\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
+LIVE_PAGES = ("docs/postgres.md", "docs/tutorial.md")
 LOCAL_CLUSTER = re.compile(r"127\.0\.0\.1:448\d")
 
 
@@ -68,7 +70,7 @@ def test_the_examples_are_found():
     assert list(command_lines("make"))
 
 
-@pytest.mark.parametrize("page", [each for each in pages_with(PYTHON_BLOCK) if each != "docs/postgres.md"])
+@pytest.mark.parametrize("page", [each for each in pages_with(PYTHON_BLOCK) if each not in LIVE_PAGES])
 def test_python_examples(page, tmp_path, monkeypatch, argosy_cluster):
     monkeypatch.chdir(tmp_path)
     text = PAGES[page]
@@ -121,3 +123,8 @@ def test_the_make_targets_exist():
 def test_every_workload_is_described():
     section = PAGES["docs/internals/testing.md"].split("### Workloads")[1].split("\n#")[0]
     assert set(re.findall(r"^\| `([\w-]+)` \|", section, re.MULTILINE)) == set(WORKLOADS)
+
+
+def test_every_page_is_in_the_index():
+    listed = {f"docs/{each}" for each in re.findall(r"\]\(([^)]+)\)", PAGES["docs/index.md"])}
+    assert set(PAGES) - listed == {"README.md", "docs/index.md"}

@@ -9,6 +9,7 @@ from tests.tidy.sources import modules, parse
 REFERENCE = re.compile(r"(?<![\w/.-])((?:\w+/)+\w+\.py)(?::([A-Za-z_]\w*(?:\.\w+)*))?")
 UNFINISHED = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|XX" + r"X|HA" + r"CK)\b")
 LINK = re.compile(r"\]\((?!\w+:)([^)#]*)(?:#([^)]*))?\)")
+SYMBOL_LINK = re.compile(r"\[`([A-Za-z_][\w.]*)(?<!\.py)`\]\(([^)]+\.py)\)")  # [`Class.method`](file.py)
 HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 SLEEPERS = ("time.sleep", "trio.sleep", "asyncio.sleep")
 # real processes; simulated time
@@ -65,7 +66,7 @@ def unfinished_words(root: Path) -> list[str]:
 
 
 def broken_links(root: Path) -> list[str]:
-    """Find links between pages whose file or heading does not exist."""
+    """Find links in pages whose file, heading or Python name does not exist."""
     findings = []
     for name, path in _pages(root):
         for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
@@ -73,6 +74,9 @@ def broken_links(root: Path) -> list[str]:
                 target = path.parent / match[1] if match[1] else path
                 if not target.exists() or (match[2] and match[2] not in _anchors(target)):
                     findings.append(f"{name}:{number}: {match[0][2:-1]} does not exist")
+            for symbol, file in SYMBOL_LINK.findall(line):
+                if not _resolves(path.parent, file, symbol):
+                    findings.append(f"{name}:{number}: {symbol} does not exist in {file}")
     return findings
 
 

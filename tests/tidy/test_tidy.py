@@ -36,6 +36,7 @@ CASES = [
     (prose.broken_references, "docs/internals/a.md", "see node/absent.py\n", "node/absent.py does not exist"),
     (prose.broken_references, "txn/a.py", '"""See txn/a.py:Gone."""\n', "txn/a.py:Gone does not exist"),
     (prose.broken_links, "docs/a.md", "[b](b.md)\n", "b.md does not exist"),
+    (prose.broken_links, "docs/a.md", "[`Absent.run`](../node/__init__.py)\n", "Absent.run does not exist"),
     (prose.broken_links, "docs/a.md", "# Title\n[b](a.md#other)\n", "a.md#other does not exist"),
     (prose.broken_references, "txn/a.py", "class A:\n    x = 1\n# txn/a.py:A.y\n", "txn/a.py:A.y does not exist"),
     (prose.unfinished_words, "txn/a.py", "# TO" + "DO: later\n", "finish the work"),

@@ -1,0 +1,39 @@
+"""Follows docs/tutorial.md, with its Python blocks and commands in order, on real processes."""
+
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+
+from tests.docs.test_examples import PAGES
+from tests.live.test_dev import SECONDS, Dev
+
+BLOCK = re.compile(r"^```(python|sh)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+ADDRESSES = re.compile(r"127\.0\.0\.1:4480(,127\.0\.0\.1:448\d)*")
+
+
+def test_tutorial(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    namespace, dev, addresses, pids, output = {}, None, "", [], ""
+    try:
+        for language, block in BLOCK.findall(PAGES["docs/tutorial.md"]):
+            block = ADDRESSES.sub(addresses, block)
+            if language == "python":
+                exec(block, namespace)
+            elif block == "argosy dev\n":
+                dev = Dev(tmp_path / "dev")
+                addresses, pids = dev.ready()
+                monkeypatch.setenv("ARGOSY_ADDRESS", addresses)
+            elif block == "kill -9 PID\n":
+                os.kill(pids[0], signal.SIGKILL)
+            else:
+                for line in block.splitlines():
+                    command = [sys.executable, "-m", *shlex.split(line)]
+                    output += subprocess.check_output(command, text=True, timeout=SECONDS)
+        assert "free/A6" in output and "Ada" in output
+        dev.expect("Node 1 was killed by SIGKILL")
+    finally:
+        if dev:
+            dev.stop(signal.SIGINT)

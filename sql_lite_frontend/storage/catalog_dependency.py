@@ -71,6 +71,10 @@ class CatalogDependency(Revalidation):
         self._used[schema], self.newest = None, schema
         return schema
 
+    def is_changed(self, transaction: KvTransaction) -> bool:
+        """Return whether the transaction's own changes, or their rollback, have outdated `newest`."""
+        return self.newest is None or transaction.state.writes.get(self.key, self._version) != self.newest.version
+
     def pinned_schema(self, state: TxnState) -> tuple[Schema, int] | None:
         """Return the schema that the attempt's next snapshot has if that is not above the returned timestamp."""
         pin, schema = self._pinned.current, self._schemas.latest

@@ -36,6 +36,7 @@ from argosy.sql.session.planned import prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.routines.nesting import Output, execute_inside
 from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.unpublished.transaction import published
 
 TEXT, UNASSIGNED = TypeInfo(Type.TEXT, True), TypeInfo(Type.NULL, True)
 ENTRIES_MAX = 4_096  # for one program, whose records may take ever new types
@@ -57,6 +58,7 @@ class Site(NamedTuple):
     types: list[TypeInfo]
     parsed: CachedStatement
     scalar: Scalar | None
+    is_blind: bool  # as in `execute_inside`
 
 
 def info_of(typed: Typed) -> TypeInfo:
@@ -94,6 +96,7 @@ class Evaluator:
         self.values: list[Value] = [None] * program.slots
         self.types = [UNASSIGNED] * program.slots
         self.records, self.required = set[int](), dict[int, str]()
+        self._has_seen_changes = False
         self._use(schema)
 
     def _use(self, schema: Schema) -> None:
@@ -117,13 +120,29 @@ class Evaluator:
         types, scalar = [self.types[each] for each in slots], None
         parsed = _parsed(sql.text, statement, types, sql)
         if isinstance(statement, ast.Select) and statement.source is None and not find_nodes(statement, ast.Subquery):
-            prepared = yield from prepare_statement(
-                statement, parsed.param_spec, self.schema, self.state, parsed.param_types or ()
-            )
+            prepared = yield from self._prepare(parsed)
             if (value := _only_expression(prepared)) is not None:
                 scalar = Scalar(compile_scalar(value), info_of(value), not prepared.extra_params, prepared)
-        self._cache[sql] = site = Site(slots, types, parsed, scalar)
+        is_blind = False
+        if (
+            isinstance(statement, ast.Insert)
+            and statement.rows
+            and statement.conflict is None
+            and not self._has_seen_changes
+        ):
+            prepared = yield from self._prepare(parsed)
+            is_blind = not (prepared.init_plans or prepared.calls_routines)
+        self._cache[sql] = site = Site(slots, types, parsed, scalar, is_blind)
         return site
+
+    def _prepare(self, parsed: CachedStatement) -> Coro[plan.PreparedPlan]:
+        """Plan a statement. It needs the schema of the snapshot at which descriptors are now read."""
+        schema = yield from self.state.current_schema()
+        return (
+            yield from prepare_statement(
+                parsed.statement, parsed.param_spec, schema, self.state, parsed.param_types or ()
+            )
+        )
 
     def _cached(self, sql: Sql) -> Site | None:
         site = cast(Site | None, self._cache.get(sql))
@@ -140,7 +159,7 @@ class Evaluator:
             return scalar.compute((*params, state.environment()))
 
         value = yield from SessionCalls(self.schema, state, scalar.prepared).run(attempt)
-        self._use(state.catalog.newest or self.schema)
+        yield from self.reload()
         return value
 
     def evaluate(self, sql: Sql, target: TypeInfo | None = None) -> Coro[tuple[Value, TypeInfo]]:
@@ -185,17 +204,23 @@ class Evaluator:
         if site.scalar is not None:
             value, kind = yield from self.evaluate(source)
             return Output(site.scalar.prepared.columns, (kind,), [(value,)], 1)
-        return (yield from self._execute(site.parsed, tuple([self.values[each] for each in site.slots]), limit))
+        return (
+            yield from self._execute(
+                site.parsed, tuple([self.values[each] for each in site.slots]), limit, site.is_blind
+            )
+        )
 
-    def _execute(self, parsed: CachedStatement, values: Row, limit: int | None) -> Coro[Output]:
+    def _execute(self, parsed: CachedStatement, values: Row, limit: int | None, is_blind: bool = False) -> Coro[Output]:
         state, statement = self.state, parsed.statement
         if isinstance(statement, ast.Set | ast.Reset) and statement.name:
             value, is_local = (statement.value, statement.local) if isinstance(statement, ast.Set) else (None, False)
             state.session.set_config(statement.name, value, is_local, state)
             output = Output((), (), [], 0)
         else:
-            output = yield from execute_inside(parsed, values, limit, self.engine, state, self._is_volatile)
-        self._use(state.catalog.newest or self.schema)
+            output = yield from execute_inside(
+                parsed, values, limit, self.engine, state, self._is_volatile, is_blind and not self._has_seen_changes
+            )
+        yield from self.reload()
         return output
 
     def _run_dynamic(self, source: Dynamic, limit: int | None) -> Coro[Output]:
@@ -218,8 +243,12 @@ class Evaluator:
         return output
 
     def reload(self) -> Coro[None]:
-        """Return to the schema that the transaction has after a rollback of part of the run."""
-        self._use((yield from self.state.current_schema()))
+        """Follow any change of the schema or of the search path. Call this after each statement and each rollback."""
+        state, schema = self.state, self.schema
+        if state.catalog.newest is not schema or state.catalog.is_changed(published(state.transaction)):
+            # A statement may have seen a later version than the snapshot at which descriptors are now read.
+            self._has_seen_changes, schema = True, (yield from state.current_schema())
+        self._use(schema)
 
     # -- Assignments -------------------------------------------------------------------------------------------------
 

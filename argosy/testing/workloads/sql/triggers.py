@@ -15,6 +15,7 @@ from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.client.database import KvDatabase
 
 ACCOUNTS, BALANCE = 12, 10  # With fewer accounts, deadlocks take up most of a run.
+# With `id + 0`, the UPDATE reads its row before anything locks it.
 SCHEMA = f"""
 CREATE TABLE IF NOT EXISTS accounts (id int PRIMARY KEY, balance int, changes int, transfer int);
 CREATE TABLE IF NOT EXISTS ledger (transfer int, account int, amount int, PRIMARY KEY (transfer, account));
@@ -34,7 +35,7 @@ CREATE OR REPLACE FUNCTION locked(account int, amount int) RETURNS int LANGUAGE 
     RETURN amount;
 END $$;
 CREATE OR REPLACE FUNCTION move(number int, payer int, payee int, amount int) RETURNS void LANGUAGE plpgsql AS $$ BEGIN
-    UPDATE accounts SET balance = balance + locked(id, amount), transfer = number WHERE id = payee;
+    UPDATE accounts SET balance = balance + locked(id, amount), transfer = number WHERE id + 0 = payee;
     UPDATE accounts SET balance = balance - amount, transfer = number WHERE id = payer;
 EXCEPTION WHEN check_violation THEN
     INSERT INTO refused VALUES (number);

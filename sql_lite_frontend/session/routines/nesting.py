@@ -64,8 +64,6 @@ def inside(body: Callable[[TransactionState], Coro[T]], state: TransactionState,
     finally:
         state.kept_reads = kept_reads
         if attempt.is_read_committed and not attempt.finished:
-            if attempt.locks is not None:
-                attempt.locks.has_gone_back = True
             next_snapshot(transaction)
             attempt.move_snapshot(outer_ts)
 

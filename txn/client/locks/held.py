@@ -62,7 +62,6 @@ class HeldLocks:
     4. `latest_ts` is at or above every write of a key before it was locked.
     5. `escalated` maps each prefix whose lock stands in for locks of keys to the prefix of the reads that it protects.
        `key_counts` holds how many locks were granted in each scope.
-    6. The attempt `has_gone_back` if a statement has returned to its snapshot after another one had run inside it.
     """
 
     def __init__(self, locker: Locker, state: TxnState) -> None:
@@ -70,7 +69,7 @@ class HeldLocks:
         self.latest_ts = 0
         self.escalated: dict[bytes, bytes] = {}
         self.key_counts: dict[bytes, int] = {}
-        self.is_committing = self.has_gone_back = False
+        self.is_committing = False
         self.is_firm = locker.is_firm  # whether the locks keep other writers out
         self._locker, self._state, self._router = locker, state, locker.database.router
         self.owner_id = locker.owner_id(locker.next_number())
@@ -94,7 +93,7 @@ class HeldLocks:
             yield from state.ensure_start_ts()
         modes, result, missing = with_weaker(mode), Acquired(), list[bytes]()
         for key in dict.fromkeys(keys):
-            if self._held.get(key, 0) & modes == modes and not self._is_from_later(key):
+            if self._held.get(key, 0) & modes == modes:
                 self._want(key, modes, result)
                 if self._held[key] == KEY_SHARE:  # That mode is held only on a key that exists.
                     result.exists[key] = True
@@ -102,10 +101,6 @@ class HeldLocks:
                 missing.append(key)
         yield from self._request(missing, modes, scope, 0, wait, result)
         return result
-
-    def _is_from_later(self, key: bytes) -> bool:
-        """Return whether a locked key is known to be unchanged only since a later snapshot than the present one."""
-        return self.has_gone_back and 0 < self._state.start_ts < self._valid_from.get(key, 0)
 
     def acquire_early(self, key: bytes, mode: int, scope: bytes) -> Coro[None]:
         """Lock and read a key in one request, which gives a READ COMMITTED statement its snapshot.

@@ -69,6 +69,11 @@ class Composite(UserType):
         return TypeInfo(RECORD, True, self)
 
     @cached_property
+    def positions(self) -> dict[str, int]:
+        """The position of the first field with each name."""
+        return {each.name: at for at, each in reversed(list(enumerate(self.members)))}
+
+    @cached_property
     def is_zoned(self) -> bool:
         """Whether the text format depends on the session's time zone."""
         return any(map(depends_on_zone, self.members))
@@ -176,8 +181,9 @@ def record_type(fields: Iterable[tuple[str, Typed]], type_id: int = 0, name: str
 
 def composite_of(typed: Typed) -> Composite | None:
     """Return the composite type of a value or of an array's elements, or None."""
-    declared = base_type(typed).declared
-    return declared if isinstance(declared, Composite) else None
+    declared = typed.declared
+    declared = declared.base_declared() if type(declared) is Domain else declared
+    return declared if type(declared) is Composite else None
 
 
 def depends_on_zone(typed: Typed) -> bool:

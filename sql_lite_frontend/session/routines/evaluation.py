@@ -258,8 +258,7 @@ class Evaluator:
         if target.field:
             if (row := composite_of(self.types[slot])) is None or self.types[slot].type is not RECORD:
                 raise SqlError("55000", f'the field "{target.field}" belongs to a record that is not assigned yet')
-            at = next((at for at, each in enumerate(row.members) if each.name == target.field), None)
-            if at is None:
+            if (at := row.positions.get(target.field)) is None:
                 raise SqlError("42703", f'the record has no field "{target.field}"')
             fields, (_, storage, declared) = list(self.values[slot] or (None,) * len(row.members)), row.members[at]
             is_same = storage is kind.type and declared == kind.declared

@@ -42,6 +42,7 @@ class Interpreter(Evaluator):
     def start(self) -> Coro[Leaving]:
         """Run the program."""
         self.values[self.program.found], self.types[self.program.found] = False, BOOL
+        self._row_count = 0
         return self._block(self.program.block)
 
     def output_value(self) -> Value:

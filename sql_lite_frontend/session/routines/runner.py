@@ -155,24 +155,28 @@ class Runner:
             values, types = [*about, len(trigger.arguments), arguments], [row, row, *_TRIGGER_TYPES]
             uses_tables = any(map(functions.uses_tables, filter(None, (function.program, condition))))
             prepared = schema.cache_plan(key, _Prepared(function, condition, values, types, uses_tables))
-        return partial(self._fire, prepared, schema, state), prepared.uses_tables
+        function, condition = prepared.function, prepared.condition
+        run = self._interpreter(function.program, schema, state, function.routine.volatility == "volatile")
+        test = None if condition is None else self._interpreter(condition, schema, state)
+        run.types[: len(prepared.types)], run.result_type = prepared.types, prepared.types[0]
+        if test is not None:
+            test.types[:2], test.result_type = prepared.types[:2], named_type("bool").info
+        return partial(self._fire, prepared, run, test), prepared.uses_tables
 
     def _fire(
-        self, trigger: _Prepared, schema: Schema, state: TransactionState, old: Row | None, new: Row | None
+        self, trigger: _Prepared, run: "Interpreter", test: "Interpreter | None", old: Row | None, new: Row | None
     ) -> Coro[Row | None]:
-        function, condition, values, types, _ = trigger
-        if condition is not None:
-            run = self._interpreter(condition, schema, state)
-            run.values[:2], run.types[:2], run.result_type = (new, old), types[:2], named_type("bool").info
-            yield from run.start()
-            if not run.result:
+        """Fire a trigger. The rows of one statement share the interpreters of its function and of its condition."""
+        if test is not None:
+            test.values[:2] = new, old
+            yield from test.start()
+            if not test.result:
                 return new or old
-        run = self._interpreter(function.program, schema, state, function.routine.volatility == "volatile")
-        run.values[: len(types)], run.types[: len(types)], run.result_type = (new, old, *values), types, types[0]
-        state.trigger_depth += 1
+        run.values[: len(trigger.types)] = new, old, *trigger.values
+        run.state.trigger_depth += 1
         try:
-            yield from self._run(run, function, needs_return=True)
+            yield from self._run(run, trigger.function, needs_return=True)
         finally:
-            state.trigger_depth -= 1
+            run.state.trigger_depth -= 1
         result: Row | None = run.result
         return result

@@ -77,5 +77,5 @@ def test_memory_does_not_grow_with_a_burst(events):
 
 
 def test_event_names_are_the_documented_ones():
-    text = (Path(__file__).parents[3] / "docs" / "cluster.md").read_text()
+    text = (Path(__file__).parents[3] / "docs" / "reference" / "log-events.md").read_text()
     assert [each.value for each in Event if f"`{each.value}`" not in text] == []

@@ -10,7 +10,8 @@ import pytest
 from argosy.gateway.http.metrics import ALERT_RULES, COUNTERS, GAUGES
 
 RULE_TESTS = Path(__file__).with_name("alerts_test.yml")
-GUIDE = (Path(__file__).parents[3] / "docs/operations.md").read_text()
+DOCS = Path(__file__).parents[3] / "docs"
+GUIDE = (DOCS / "operations.md").read_text() + (DOCS / "reference/metrics.md").read_text()
 
 
 def promtool(*arguments, stdin=""):

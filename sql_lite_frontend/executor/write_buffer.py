@@ -133,12 +133,16 @@ class WriteBuffer:
         self._clear(self.changes is not None)
         return earlier
 
-    def add_log(self, later: "WriteBuffer") -> None:
-        """Take over what another flushed buffer has logged. Neither may have spilled."""
+    def add_log(self, later: "WriteBuffer", transaction: KvTransaction) -> None:
+        """Take over what another flushed buffer has logged. Neither may have spilled, but this one may do so now."""
         if self.changes is not None:
             self.changes += later.changes or ()
         for index, values in later.unchecked.items():
             self.unchecked.setdefault(index, []).extend(values)
+        limits = transaction.database.limits
+        if max(map(len, (self.changes or (), *self.unchecked.values()))) > limits.keys:
+            self._spilled = SpilledChanges(RunFile(limits.open_file))
+            self._spill(self._spilled)
 
     def change_parts(self) -> Iterable[list[RowChanges]]:
         """Return the logged rows of a flushed buffer, in parts of bounded size."""

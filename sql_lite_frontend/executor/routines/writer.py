@@ -166,7 +166,7 @@ class InterleavedWriter(WriteExecutor):
         part = buffer.detach()
         if part.changes is not None or self._checks_later:
             if flushed and not (part.has_spilled or flushed[-1].has_spilled):
-                flushed[-1].add_log(part)
+                flushed[-1].add_log(part, execution.transaction)
             else:
                 flushed.append(part)
 

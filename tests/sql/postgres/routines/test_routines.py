@@ -12,6 +12,7 @@ from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.dump.outline import outline_dump
 from argosy.sql.statements.reflection.objects import read_catalog
 from argosy.sql.storage.descriptor_encoding import TUPLE_FORMAT, encode_table
+from argosy.txn.client.context import MemoryLimits
 
 AUDITED = """
 CREATE TABLE t (id int PRIMARY KEY, s text NOT NULL);
@@ -150,3 +151,12 @@ def test_texts_name_their_functions_with_the_schema_for_pg_dump(pg):
     assert pg.value("SELECT pg_get_viewdef('public.v')") == " SELECT public.shout(s) FROM public.u;"
     trigger = pg.value("SELECT pg_get_triggerdef(oid) FROM pg_trigger WHERE tgname = 'x'")
     assert trigger.endswith("WHEN (public.shout(NEW.s) > '') EXECUTE FUNCTION public.note()")
+
+
+def test_after_triggers_get_every_row_of_a_statement_that_spills(either, monkeypatch):
+    either(f"{AUDITED} CREATE TRIGGER later AFTER INSERT OR DELETE ON t FOR EACH ROW EXECUTE FUNCTION note()")
+    monkeypatch.setattr(either.engine.database, "limits", MemoryLimits(keys=16))
+    either("INSERT INTO t SELECT generate_series(1, 50)")
+    either("DROP TRIGGER each_row ON t")
+    either("DELETE FROM t WHERE id > 0")
+    assert either(COUNTS) == [("ROW DELETE", 50), ("ROW INSERT", 100), ("STATEMENT INSERT", 1)]

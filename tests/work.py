@@ -1,5 +1,6 @@
 """A measure of cost that does not depend on the machine's speed: the number of Python lines executed."""
 
+import gc
 import sys
 from collections.abc import Callable
 
@@ -13,10 +14,13 @@ def lines_of(act: Callable[[], object]) -> int:
         count += event == "line"
         return line
 
-    before = sys.gettrace()
+    before, collects = sys.gettrace(), gc.isenabled()
+    gc.disable()  # The finalizers of other tests' garbage would count too.
     sys.settrace(line)  # type: ignore[arg-type]
     try:
         act()
     finally:
         sys.settrace(before)
+        if collects:
+            gc.enable()
     return count

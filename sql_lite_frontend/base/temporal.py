@@ -8,6 +8,7 @@ import re
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.interval import DAY_MICROS, SECOND_MICROS
 
 MONTH_NAMES = (
@@ -64,7 +65,7 @@ def micros_to_time(micros: int) -> time:
 def to_timestamp(value: date) -> datetime:
     """Convert a date or a timestamp to a TIMESTAMP in UTC. Raises 22003 if that is out of range."""
     if not isinstance(value, datetime):
-        return datetime(value.year, value.month, value.day)
+        return value if isinstance(value, Infinity) else datetime(value.year, value.month, value.day)
     try:
         return datetime.combine(value.date(), value.time()) - (value.utcoffset() or timedelta())
     except OverflowError:

@@ -14,6 +14,7 @@ from argosy.sql.base.datatypes.columns import ColumnReader
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import INFINITIES
 from argosy.sql.base.limits import RECORD_CHARS_MAX
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.temporal import read_timestamp
@@ -253,7 +254,7 @@ def _parse_blob(text: str) -> bytes:
 def _parse_moment(sql_type: Type, text: str) -> Value:
     """Convert a date or a timestamp. A time zone is converted to UTC."""
     # Python alone would read digits without hyphens, such as epoch seconds, as a date.
-    if not _STARTS_WITH_YEAR.match(text):
+    if not _STARTS_WITH_YEAR.match(text) and text not in INFINITIES:
         raise SqlError("22P02", f"{text[:40]!r} is not a valid {sql_type} value", hint="use .import for other forms")
     value: Value = text
     if sql_type is Type.TIMESTAMP:

@@ -12,6 +12,7 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.locks import escalate, is_lockable, lock_current, locks_writes
@@ -25,6 +26,7 @@ from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, columns_of, format_stored_key, is_key_too_long, tuple_getter
 from argosy.sql.storage.key_encoding import encode_keys, encode_tuple
 from argosy.sql.storage.unpublished.transaction import as_loading, published
+from argosy.sql.storage.versions import require_infinite_times
 from argosy.txn.client.commit.large import require_large_transactions
 from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction
@@ -60,6 +62,7 @@ class WriteBuffer:
 
     def __init__(self, table: Table, log_changes: bool = False) -> None:
         self.last_inserted: tuple[Any, ...] | None = None
+        self.has_infinite_time = False
         self._table = table
         self._spilled: SpilledChanges | None = None
         self._clear(log_changes)
@@ -196,6 +199,8 @@ class WriteBuffer:
         """Check uniqueness and pass all changes to the transaction, or none. Raises 23505 or StaleSnapshot."""
         for each in state.frames:
             each.before_write(self._table, self)
+        if self.has_infinite_time:
+            yield from require_infinite_times(transaction)
         if self._spilled is not None:
             yield from state.atomically(self._flush_spilled(self._spilled, transaction, state))
             return
@@ -358,6 +363,11 @@ class RowWriter:
 
     def _put_rows(self, buffer: WriteBuffer, rows: Rows, must_be_absent: bool) -> None:
         """Buffer complete rows, without their index entries."""
+        infinities = Infinity.times_stored
+        self._encode_rows(buffer, rows, must_be_absent)
+        buffer.has_infinite_time |= infinities != Infinity.times_stored
+
+    def _encode_rows(self, buffer: WriteBuffer, rows: Rows, must_be_absent: bool) -> None:
         if len(rows) >= COLUMN_ROWS_MIN:
             columns = columns_of(rows)
             keys = encode_keys(self._prefix, self._key_values(tuple(columns)))

@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.temporal import read_timestamp, to_timestamp
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import EPOCH, MICROSECOND, date_to_days, days_to_date
@@ -94,8 +95,8 @@ def date_part(name: str, value: date) -> int:
 
 def date_trunc(name: str, value: date) -> datetime:
     """Truncate `value` to the start of the unit `name`, such as a year or a month."""
-    truncated: datetime = lookup(_TRUNCATORS, name.lower(), "date_trunc unit")(to_timestamp(value))
-    return truncated
+    truncate = lookup(_TRUNCATORS, name.lower(), "date_trunc unit")
+    return value if isinstance(value, Infinity) else truncate(to_timestamp(value))
 
 
 def strftime(pattern: str, value: date) -> str:
@@ -108,6 +109,8 @@ def strftime(pattern: str, value: date) -> str:
 
 def add_days(value: date, days: int) -> date:
     """Evaluate DATE + INTEGER. Raises 22003 if the result is out of range."""
+    if isinstance(value, Infinity):
+        return value
     try:
         return days_to_date(date_to_days(value) + days)
     except (ValueError, OverflowError):

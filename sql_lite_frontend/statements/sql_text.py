@@ -13,6 +13,7 @@ from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING, enum_of
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES, TEXT_FORM_TYPES, to_text
 from argosy.sql.base.errors import SEPARATOR
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX
@@ -29,7 +30,7 @@ def format_literal(value: Value) -> str:
         return format_literal(value[1])
     if isinstance(value, float) and not isfinite(value):
         return f"non_finite('{value}')"
-    if isinstance(value, Array):
+    if isinstance(value, Array | Infinity):
         return _text_literal(to_text(value))
     match sql_type := Type.TIMESTAMPTZ if getattr(value, "tzinfo", None) else SQL_TYPES[type(value)]:
         case Type.TEXT:

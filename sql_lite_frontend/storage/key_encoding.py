@@ -54,6 +54,7 @@ from argosy.sql.base.datatypes.keys import (
 )
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
 from argosy.sql.base.floats import NotANumber
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 
@@ -76,6 +77,7 @@ def _encode_record(row: RowValue) -> bytes:
 
 ENCODERS: dict[type, Sender] = {
     **{each: PLAIN_TYPES[kind].key for each, kind in SQL_TYPES.items() if each is not RowValue},
+    Infinity: lambda value: encode_integer(value.stored(64)),
     NotANumber: encode_real,
     tuple: PLAIN_TYPES[Type.ANY].key,
     Array: _encode_array,

@@ -1,15 +1,20 @@
-"""The descriptors that need cluster version 2, because the previous release would misread them."""
+"""The descriptors that need a later cluster version, because an earlier release would misread them."""
 
 from collections.abc import Iterator
 from dataclasses import fields, is_dataclass
 
+from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import FINALIZE_ADVICE, ROUTINES_VERSION
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.registry import postgres_spelling
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser.stored import postgres_source
 from argosy.sql.storage.descriptors import Column, Sequence
+from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.transaction import KvTransaction
 
 POSTGRES_VERSION = 2
 _NEW_FIELDS = ("deferral", "nulls_not_distinct", "method", "triggers_disabled")
@@ -24,6 +29,13 @@ def needs_postgres_version(node: object) -> bool:
 def has_application_type(column: Column) -> bool:
     """Return whether a column has a type that needs cluster version 8."""
     return column.domain is not None or RECORD in (column.type, column.type.element)
+
+
+def require_infinite_times(transaction: KvTransaction) -> Coro[None]:
+    """Raise 0A000 unless the cluster version allows a stored date or timestamp to be infinite."""
+    if not (yield from has_cluster_version(transaction.database, ROUTINES_VERSION, 0.0)):
+        message = f"storing an infinite date or timestamp needs cluster version {ROUTINES_VERSION}"
+        raise SqlError("0A000", message, hint=FINALIZE_ADVICE)
 
 
 def _is_postgres(field: str, value: object) -> bool:

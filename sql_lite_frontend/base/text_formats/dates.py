@@ -3,9 +3,11 @@
 import re
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import lru_cache
+from typing import cast
 
 from argosy.sql.base import temporal
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import INFINITIES, Infinity
 from argosy.sql.base.interval import Interval, parse_interval
 from argosy.sql.base.text_formats.numbers import SPACE, invalid_input
 from argosy.sql.base.text_formats.zones import find_abbreviation
@@ -116,12 +118,12 @@ def _read_clock(match: re.Match[str], text: str) -> timedelta:
 
 
 def _read_parts(type_name: str, text: str) -> tuple[datetime, timedelta, tzinfo | None]:
-    """Return the midnight of the date in `text`, its time of day and its zone. Raises 22007, 22008 or 0A000."""
+    """Return the midnight of the date in `text`, its time of day and its zone. Raises 22007 or 22008."""
     stripped = temporal.with_year_before_time(text.strip(SPACE))
     if stripped.lower() == "epoch":
         return datetime(1970, 1, 1), timedelta(), UTC
-    if stripped.lower().lstrip("+-") == "infinity":
-        raise SqlError("0A000", f"infinity is not supported for type {type_name}", hint="use NULL or the year 9999")
+    if infinity := INFINITIES.get(stripped.lower()):
+        return cast(datetime, infinity), timedelta(), UTC
     patterns = _TIMESTAMPS if len(stripped) <= temporal.TEXT_CHARS_MAX else ()
     match = next(filter(None, (each.fullmatch(stripped) for each in patterns)), None)
     if match is None or not (match["month"].isdigit() or match["month"].lower() in temporal.MONTH_NUMBERS):
@@ -201,7 +203,8 @@ def write_time(value: time) -> str:
 
 def write_timestamp(value: datetime, separator: str = " ") -> str:
     """Write a timestamp without time zone."""
-    return value.isoformat(separator).rstrip("0") if value.microsecond else value.isoformat(separator)
+    text = value.isoformat(separator)
+    return text.rstrip("0") if "." in text else text
 
 
 def write_offset(offset: timedelta, with_minutes: bool = False) -> str:
@@ -215,6 +218,8 @@ def write_offset(offset: timedelta, with_minutes: bool = False) -> str:
 
 def write_timestamptz(zone: tzinfo, value: datetime, is_json: bool = False) -> str:
     """Write a timestamp with time zone as the clocks of `zone` show it, or in UTC if they show the year 0 or 10000."""
+    if isinstance(value, Infinity):
+        return value.isoformat()
     if zone is UTC and not is_json:
         return write_timestamp(value.replace(tzinfo=None)) + "+00"
     try:

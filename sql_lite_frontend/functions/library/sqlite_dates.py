@@ -6,6 +6,7 @@ from datetime import date, datetime, timedelta
 from argosy.sql.base import temporal
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.interval import DAY_MICROS, parse_interval
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import micros_to_timestamp, timestamp_to_micros
@@ -31,6 +32,8 @@ def moment(value: date | float | str, *modifiers: str) -> datetime:
     if isinstance(value, str):
         is_number = words[:1] in (["unixepoch"], ["julianday"], ["auto"]) and ":" not in value and "-" not in value[1:]
         value = CASTS[Type.REAL](value) if is_number else _read(value)
+    if isinstance(value, Infinity):
+        raise SqlError("22P02", f"{value} is not a finite time")
     if isinstance(value, date):
         result = temporal.to_timestamp(value)
     else:

@@ -10,6 +10,7 @@ from functools import partial
 
 from argosy.sql.base import interval, temporal
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.interval import DAY_MICROS, HOUR_MICROS, MINUTE_MICROS, MONTH_DAYS, Interval, truncating_divmod
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import micros_to_timestamp, normalize_numeric
@@ -37,7 +38,7 @@ def in_range(function: Callable[..., Value]) -> Callable[..., Value]:
 def _add(value: datetime, amount: Interval) -> datetime:
     """Add an interval. Adding months keeps the day of the month, or uses the last day of a shorter month."""
     months, days, micros = amount.parts
-    if months:
+    if months and not isinstance(value, Infinity):
         year, month = divmod(value.year * 12 + value.month - 1 + months, 12)
         if not date.min.year <= year <= date.max.year:
             raise OverflowError
@@ -52,6 +53,10 @@ def negate(value: Interval) -> Interval:
 
 def _add_to_time(value: time, amount: Interval) -> time:
     return temporal.micros_to_time(temporal.time_to_micros(value) + amount.parts[2])
+
+
+def _at_time(day: date, clock: time) -> datetime:
+    return day if isinstance(day, Infinity) else datetime.combine(day, clock)
 
 
 def _divide(value: Interval, divisor: Decimal | float) -> Interval:
@@ -160,7 +165,7 @@ def _operators() -> Iterator[Function]:
     for each in (
         plus("date int8", "date", date_time.add_days),
         *shifts,
-        plus("date time", "timestamp", datetime.combine),
+        plus("date time", "timestamp", _at_time),
     ):
         yield from _commuted(each)
     yield minus("date int8", "date", date_time.subtract_days)

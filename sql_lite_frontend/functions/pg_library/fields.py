@@ -7,6 +7,7 @@ from functools import partial
 
 from argosy.sql.base import interval
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.interval import DAY_MICROS, HOUR_MICROS, MINUTE_MICROS, SECOND_MICROS, Interval, truncating_divmod
 from argosy.sql.base.rows import Value
 from argosy.sql.base.temporal import time_to_micros, to_timestamp
@@ -111,6 +112,8 @@ def _truncate(word: str, value: datetime) -> datetime:
     unit = _unit(word)
     if unit not in interval.UNITS:
         raise SqlError("22023", f'unit "{unit}" not recognized for type timestamp')
+    if isinstance(value, Infinity):
+        return value
     if unit == "millennium":
         return datetime((value.year - 1) // 1000 * 1000 + 1, 1, 1)
     if unit == "decade" and value.year < 10:
@@ -122,7 +125,8 @@ def _truncate_in(zone: tzinfo, word: str, value: datetime) -> datetime:
     """Truncate the local time. A unit below a day keeps the offset, which matters in an hour that is repeated."""
     local = to_local(zone, value)
     truncated = _truncate(word, local)
-    return value - (local - truncated) if interval.UNITS[_unit(word)][2] else from_local(zone, truncated)
+    keeps_offset = interval.UNITS[_unit(word)][2] and not isinstance(value, Infinity)
+    return value - (local - truncated) if keeps_offset else from_local(zone, truncated)
 
 
 def _truncate_interval(word: str, value: Interval) -> Interval:

@@ -7,8 +7,10 @@ from functools import partial
 from operator import mul, truediv
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.interval import MONTH_DAYS, SECOND_MICROS, Interval
 from argosy.sql.base.rows import Value
+from argosy.sql.base.temporal import to_timestamp
 from argosy.sql.base.text_formats.dates import find_zone, from_local, out_of_range, read_interval, to_local
 from argosy.sql.functions.library import templates, times
 from argosy.sql.functions.library.time_input import read_time
@@ -61,7 +63,7 @@ def _add_in(zone: tzinfo, value: datetime, amount: Interval) -> Value:
 
 
 def _add_to_date(day: Value, amount: Interval) -> Value:
-    return _add(datetime(day.year, day.month, day.day), amount)
+    return _add(to_timestamp(day), amount)
 
 
 def _finite(function: Callable[..., Value], *arguments: Value) -> Value:
@@ -97,6 +99,8 @@ def _bin(stride: Interval, value: datetime, origin: datetime) -> Value:
         raise SqlError("0A000", "timestamps cannot be binned into intervals containing months or years")
     if stride <= timedelta():
         raise SqlError(OVERFLOW, "stride must be greater than zero")
+    if isinstance(value, Infinity):
+        return value
     try:
         return value - (value - origin) % stride
     except OverflowError:
@@ -144,7 +148,9 @@ def _families() -> Iterator[Function]:
         yield in_postgres("date_bin", f"interval {kind} {kind}", kind, _bin)
     for kind in ("timestamp", "timestamptz", "time"):
         yield in_postgres("overlaps", " ".join((kind,) * 4), "bool", _overlaps, nullable=True, strict=False)
-    yield in_postgres("isfinite", "date/timestamp/timestamptz/interval", "bool", lambda _: True)
+    yield in_postgres(
+        "isfinite", "date/timestamp/timestamptz/interval", "bool", lambda each: not isinstance(each, Infinity)
+    )
     for name in ("justify_days", "justify_hours", "justify_interval"):
         yield share(name, "interval", "interval", OVERFLOW)
     for name, fields, result in (

@@ -13,6 +13,7 @@ from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, named_type
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import ilike, like
@@ -85,6 +86,8 @@ def _is_exact_text(value: Expression) -> bool:
 
 
 def _widen(kind: Type, margin: timedelta, value: date) -> Value:
+    if isinstance(value, Infinity):
+        return value
     moment = CASTS[Type.TIMESTAMP](value)
     moment = min(max(moment, datetime.min + _ZONE_MARGIN), datetime.max - _ZONE_MARGIN) + margin
     return moment.replace(tzinfo=UTC) if kind is Type.TIMESTAMPTZ else CASTS[kind](moment)

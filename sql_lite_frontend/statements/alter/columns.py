@@ -19,6 +19,7 @@ from argosy.sql.statements.alter.shape import find_column, has_column, require_n
 from argosy.sql.statements.definition.columns import (
     build_column,
     check_generated_columns,
+    encode_default,
     with_default,
     with_domain_default,
     with_sequence,
@@ -29,7 +30,6 @@ from argosy.sql.statements.schema.source_text import column_names
 from argosy.sql.statements.schema.views import drop_view, keep_meanings, meanings, views_using
 from argosy.sql.statements.types.uses import require_type_unnamed
 from argosy.sql.storage.catalog import Column, Schema, Table
-from argosy.sql.storage.row_decoder import encode_constant
 
 
 def add_column(context: SchemaContext, table: Table, definition: ast.ColumnDef) -> Coro[Table]:
@@ -68,9 +68,8 @@ def _value_in_old_rows(context: SchemaContext, column: Column) -> Coro[bytes | N
         return None
 
     def evaluate() -> Coro[bytes]:
-        yield from ()
         params = (context.state.environment(),) if planning.extra_params else ()
-        return encode_constant(column.type, compile_scalar(default)(params))
+        return (yield from encode_default(column, compile_scalar(default)(params), context.state))
 
     calls = SessionCalls(Schema(), context.state)  # These serve a default such as current_user.
     return (yield from (calls.run(evaluate) if planning.uses_session else evaluate()))

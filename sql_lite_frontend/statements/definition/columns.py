@@ -7,6 +7,8 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.user_types import Domain, base_type, domain_of, is_pseudo_type
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
@@ -30,6 +32,7 @@ from argosy.sql.statements.definition.sequences import create_owned_sequence
 from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.sql.storage.catalog_writes import Rng
 from argosy.sql.storage.row_decoder import encode_constant
+from argosy.sql.storage.versions import require_infinite_times
 
 # The primary key of a table that declares none. Its name appears only in messages.
 ROW_ID_COLUMN = Column("row id", Type.INTEGER, True, hidden=True)
@@ -84,10 +87,19 @@ def with_default(
         text = fixed
         value, is_constant = _bind_default(column, parse_stored_expression(text), text, location, routines)
     if is_constant and not (column.domain and compile_scalar(value)(()) is None):  # NULL overrides a domain's default.
-        constant = encode_constant(column.type, compile_scalar(value)(()))
+        constant = yield from encode_default(column, compile_scalar(value)(()), state)
         source = text if constant and postgres_source(text) and not enum_of(column) else ""
         return replace(column, default=constant, default_text="", default_source=source, inherits_default=False)
     return replace(column, default=b"", default_text=text, default_source="", inherits_default=False)
+
+
+def encode_default(column: Column, value: Value, state: TransactionState) -> Coro[bytes]:
+    """Encode a value for a column's descriptor. Raises 0A000 if the cluster version does not allow it."""
+    infinities = Infinity.times_stored
+    constant = encode_constant(column.type, value)
+    if infinities != Infinity.times_stored:
+        yield from require_infinite_times(state.transaction)
+    return constant
 
 
 def _bind_default(

@@ -14,6 +14,7 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Writer
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import canonical_float
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import STORAGE_TYPES, Type
 
@@ -110,7 +111,7 @@ class RecordType(DataType):
             return "", tuple(map(self._to_plain, value.items)), value.shape
         if isinstance(value, float):
             return Type.REAL.value, pack("<d", value)
-        if isinstance(value, datetime):
+        if isinstance(value, datetime | Infinity):
             storage = Type.TIMESTAMP if value.tzinfo is None else Type.TIMESTAMPTZ
         else:
             storage = RECORD if isinstance(value, tuple) else self._classes[type(value)]

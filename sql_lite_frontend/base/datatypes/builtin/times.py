@@ -1,12 +1,14 @@
 """DATE, TIME, TIMESTAMP, TIMESTAMPTZ and INTERVAL.
 
-Their values are `date`, a naive `time`, a naive `datetime`, a `datetime` in UTC, and `Interval`.
+Their values are `date`, a naive `time`, a naive `datetime`, a `datetime` in UTC, and `Interval`. A date or a
+timestamp can also be an `Infinity`.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from functools import partial
+from operator import methodcaller
 from struct import Struct
 
 from argosy.sql.base import temporal
@@ -25,6 +27,7 @@ from argosy.sql.base.datatypes.definition import (
 )
 from argosy.sql.base.datatypes.keys import encode_integer
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import INFINITE_DAYS, INFINITE_MICROS, INFINITIES, Infinity
 from argosy.sql.base.interval import (
     DAY_MICROS,
     Interval,
@@ -41,11 +44,11 @@ from argosy.sql.base.text_formats.encodings import Encoding
 from argosy.sql.base.types import TEMPORAL_TYPES, Type
 from argosy.sql.base.values import (
     EPOCH,
+    EPOCH_ORDINAL,
     EPOCH_UTC,
     MICROSECOND,
     date_to_days,
     days_to_date,
-    micros_to_timestamp,
     timestamp_to_micros,
 )
 
@@ -67,6 +70,47 @@ INTERVAL_MASKS = {
 _KEYWORD_LITERAL = "{type} '{text}'"
 
 
+def _encode_date(value: date | Infinity) -> int:
+    return value.stored(32) if isinstance(value, Infinity) else value.toordinal() - EPOCH_ORDINAL
+
+
+def _decode_date(origin: int, days: int) -> date | Infinity:
+    try:
+        return date.fromordinal(origin + days)
+    except (OverflowError, ValueError):
+        if days not in INFINITE_DAYS:
+            raise OverflowError from None
+        return INFINITE_DAYS[days]
+
+
+def _encode_timestamp(value: datetime | Infinity) -> int:
+    if isinstance(value, Infinity):
+        return value.stored(64)
+    return (value - (EPOCH if value.tzinfo is None else EPOCH_UTC)) // MICROSECOND
+
+
+def _decode_timestamp(origin: datetime, micros: int) -> datetime | Infinity:
+    try:
+        return origin + micros * MICROSECOND
+    except OverflowError:
+        if micros not in INFINITE_MICROS:
+            raise
+        return INFINITE_MICROS[micros]
+
+
+def _send_date(value: date | Infinity) -> bytes:
+    return _INT32.pack(value.number(32) if isinstance(value, Infinity) else value.toordinal() - _EPOCH_ORDINAL)
+
+
+def _send_timestamp(origin: datetime, value: datetime | Infinity) -> bytes:
+    return _INT64.pack(value.number(64) if isinstance(value, Infinity) else (value - origin) // MICROSECOND)
+
+
+def _parser(read: Reader) -> Reader:
+    """Return the cast from text in Argosy's dialect."""
+    return lambda text: INFINITIES.get(text) or read(text.strip())
+
+
 class _Date(DataType):
     storage = Type.DATE
     catalog = CatalogEntry(1082, "date", 1182, 4, "Dip")
@@ -75,15 +119,15 @@ class _Date(DataType):
     casts_to = TEMPORAL_TYPES
     accepts, literal = "literal", _KEYWORD_LITERAL
     format_hint = "use the format 2024-02-29"
-    encode = staticmethod(date_to_days)
-    decode = staticmethod(days_to_date)
+    encode = staticmethod(_encode_date)
+    decode = staticmethod(partial(_decode_date, EPOCH_ORDINAL))
     key = staticmethod(lambda value: encode_integer(date_to_days(value)))
-    parse = staticmethod(lambda text: temporal.read_date(text.strip()))
+    parse = staticmethod(_parser(temporal.read_date))
     convert = staticmethod(lambda value: value.date() if isinstance(value, datetime) else value)
     read = staticmethod(dates.read_date)
-    show = write = staticmethod(date.isoformat)
-    send = staticmethod(lambda value: _INT32.pack(value.toordinal() - _EPOCH_ORDINAL))
-    receive = staticmethod(lambda data: _EPOCH.date() + timedelta(_INT32.unpack(data)[0]))
+    show = write = staticmethod(methodcaller("isoformat"))
+    send = staticmethod(_send_date)
+    receive = staticmethod(lambda data: _decode_date(_EPOCH_ORDINAL, *_INT32.unpack(data)))
 
     def conversions(self) -> Conversions:
         return {
@@ -93,7 +137,7 @@ class _Date(DataType):
 
 
 def _midnight(zone: tzinfo, day: date) -> datetime:
-    return dates.from_local(zone, datetime.combine(day, time()))
+    return dates.from_local(zone, temporal.to_timestamp(day))
 
 
 @dataclass(frozen=True)
@@ -172,15 +216,15 @@ class _Timestamp(WithSeconds):
     value_class, filler = datetime, EPOCH
     casts_to = (*TEMPORAL_TYPES, Type.TIME)
     format_hint = "use the format 2024-02-29 12:30:00, in UTC and without a time zone, or cast to TIMESTAMPTZ"
-    encode = staticmethod(timestamp_to_micros)
-    decode = staticmethod(micros_to_timestamp)
+    encode = staticmethod(_encode_timestamp)
+    decode = staticmethod(partial(_decode_timestamp, EPOCH))
     key = staticmethod(lambda value: encode_integer(timestamp_to_micros(value)))
-    parse = staticmethod(lambda text: temporal.read_naive_timestamp(text.strip()))
+    parse = staticmethod(_parser(temporal.read_naive_timestamp))
     convert = staticmethod(temporal.to_timestamp)
     read = staticmethod(dates.read_timestamp)
     write = staticmethod(dates.write_timestamp)
-    send = staticmethod(lambda value: _INT64.pack((value - _EPOCH) // MICROSECOND))
-    receive = staticmethod(lambda data: _EPOCH + _INT64.unpack(data)[0] * MICROSECOND)
+    send = staticmethod(partial(_send_timestamp, _EPOCH))
+    receive = staticmethod(lambda data: _decode_timestamp(_EPOCH, *_INT64.unpack(data)))
 
     def show(self, value: datetime) -> str:
         if value.tzinfo is None:
@@ -197,8 +241,8 @@ class _Timestamp(WithSeconds):
         local = dates.to_local
         return {
             ("timestamp", "timestamptz"): Conversion(Mode.IMPLICIT, dates.from_local, True),
-            ("timestamp", "date"): Conversion(Mode.ASSIGNMENT, datetime.date),
-            ("timestamp", "time"): Conversion(Mode.ASSIGNMENT, datetime.time),
+            ("timestamp", "date"): Conversion(Mode.ASSIGNMENT, methodcaller("date")),
+            ("timestamp", "time"): Conversion(Mode.ASSIGNMENT, methodcaller("time")),
             ("timestamptz", "timestamp"): Conversion(Mode.ASSIGNMENT, local, True),
             ("timestamptz", "date"): Conversion(Mode.ASSIGNMENT, lambda zone, value: local(zone, value).date(), True),
             ("timestamptz", "time"): Conversion(Mode.ASSIGNMENT, lambda zone, value: local(zone, value).time(), True),
@@ -206,6 +250,8 @@ class _Timestamp(WithSeconds):
 
 
 def _round_half_up(places: int, value: datetime) -> datetime:
+    if isinstance(value, Infinity):
+        return value
     try:
         return value + (round_micros(value.microsecond, places) - value.microsecond) * MICROSECOND
     except OverflowError:
@@ -214,6 +260,8 @@ def _round_half_up(places: int, value: datetime) -> datetime:
 
 def _round_from_2000(unit: int, value: datetime) -> datetime:
     """Round to `unit` microseconds. A tie goes away from the year 2000, from which PostgreSQL counts."""
+    if isinstance(value, Infinity):
+        return value
     excess = value.microsecond % unit
     rounds_up = 2 * excess > unit or (2 * excess == unit and value.year >= 2000)
     try:
@@ -228,11 +276,11 @@ class _TimestampTz(_Timestamp):
     names = "TIMESTAMPTZ, TIMESTAMP WITH TIME ZONE"
     value_class, filler = temporal.ZonedParameter, EPOCH_UTC  # Only a parameter has this class, until it is bound.
     format_hint = "use the format 2024-02-29 12:30:00+01:00"
-    decode = staticmethod(lambda micros: EPOCH_UTC + micros * MICROSECOND)
-    parse = staticmethod(lambda text: temporal.to_timestamptz(temporal.read_timestamp(text.strip())))
+    decode = staticmethod(partial(_decode_timestamp, EPOCH_UTC))
+    parse = staticmethod(_parser(lambda text: temporal.to_timestamptz(temporal.read_timestamp(text))))
     convert = staticmethod(temporal.to_timestamptz)
-    send = staticmethod(lambda value: _INT64.pack((value - _EPOCH_UTC) // MICROSECOND))
-    receive = staticmethod(lambda data: _EPOCH_UTC + _INT64.unpack(data)[0] * MICROSECOND)
+    send = staticmethod(partial(_send_timestamp, _EPOCH_UTC))
+    receive = staticmethod(lambda data: _decode_timestamp(_EPOCH_UTC, *_INT64.unpack(data)))
 
     def reader(self, zone: tzinfo = UTC) -> Reader:
         return self.fitted(partial(dates.read_timestamptz, zone))

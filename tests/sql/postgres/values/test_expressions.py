@@ -70,7 +70,7 @@ def test_the_other_dialect_reads_dates_alike(run):
 
 
 def test_values_that_the_engine_lacks_are_refused(pg):
-    for value in ("'NaN'::numeric", "'inf'::float8::numeric", "'infinity'::date", "'24:00'::time", "'1'::money"):
+    for value in ("'NaN'::numeric", "'inf'::float8::numeric", "'infinity'::interval", "'24:00'::time", "'1'::money"):
         assert pg.error(f"SELECT {value}").state == "0A000", value
     assert pg.error("SELECT '0001-01-01 BC'::date").state == "22008"
 

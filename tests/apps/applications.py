@@ -28,6 +28,8 @@ PIPELINES = Environment(
     ),
 )
 PROCRASTINATE = Environment("procrastinate", ("psycopg[binary,pool]==3.3.11", "procrastinate==3.10.0"))
+JUPYTERHUB = Environment("jupyterhub", (*PSYCOPG, "sqlalchemy==2.1.10", "jupyterhub==6.1.1"))
+GITEA = Environment("gitea", ("gitea=1.25.5", "python=3.12"), installer="micromamba")
 KUBERNETES = Environment("kubernetes", ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3"), installer="micromamba")
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubeadm")
 SEAWEEDFS = Environment("seaweedfs", ("seaweedfs=4.18",), installer="micromamba")
@@ -75,6 +77,8 @@ APPLICATIONS = (
     Application("procrastinate", "procrastinate_jobs.py", PROCRASTINATE),
     Application("sysbench", "sysbench_load.py", LIBRARIES, ("sysbench",)),
     Application("dbt", "dbt_build.py", DBT),
+    Application("gitea", "gitea_issues.py", GITEA),
+    Application("jupyterhub", "jupyterhub_users.py", JUPYTERHUB),
     Application("seaweedfs", "", SEAWEEDFS, ("unshare", "ip"), ("weed",)),
     Application("airflow", "airflow_setup.py", AIRFLOW),
     Application(

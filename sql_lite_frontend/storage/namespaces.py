@@ -30,7 +30,6 @@ from argosy.sql.storage.key_encoding import (
     USER_TYPES_PREFIX,
     VIEWS_PREFIX,
     encode_value,
-    enum_key,
     namespace_key,
     prefix_end,
     user_type_key,
@@ -99,11 +98,14 @@ def _remember(schema: Schema, key: tuple[object, ...], names: tuple[str, ...]) -
 
 
 def require_no_type(transaction: KvTransaction, name: str, location: int) -> Coro[None]:
-    """Raise 42710 if a type has the stored name of a new table or view, or 42P07 if it is a composite type."""
-    enum, other = yield from transaction.get_many((enum_key(name), user_type_key(name)))
+    """Raise 42710 if a domain has the stored name of a new table or view, or 42P07 if a composite type has it.
+
+    An enum type may have it, because release 0.2.0 allows that.
+    """
+    other = yield from transaction.get(user_type_key(name))
     if other and isinstance(decode_descriptor(TypeDescriptor, other).declared, Composite):
         raise SqlError("42P07", f'relation "{name}" already exists', location)
-    if enum or other:
+    if other:
         hint = "a table or a view has a row type of its own name, so choose another"
         raise SqlError("42710", f'type "{name}" already exists', location, hint)
 

@@ -44,7 +44,7 @@ def use_types(rng: Random, execute: Callable[[Statement], bool], steps: int = 30
     ):
         execute(Statement(text))
     for pattern in rng.choices(_PATTERNS + _REFUSED, k=steps):
-        names = {"field": rng.choice("abc"), "type": rng.choice(["part", "grade", "small"])}
+        names = {"field": rng.choice("abc"), "type": rng.choice(["part", "small"])}
         values = {"id": rng.randrange(12), "n": rng.randrange(9), "row": row(), "other": row()}
         text = pattern.format(**names, **values, operator=rng.choice(["<", "<=", ">", "=", "<>"]))
         execute(Statement(text, several_faults=True, ill_typed=pattern in _REFUSED))

@@ -71,7 +71,7 @@ class SchemaContext:
         return SqlError("42P01", f"{kind} {name.name} does not exist", name.location, hint)
 
     def require_unused(self, name: str, location: int) -> Coro[None]:
-        """Raise 42P07 if a table, a view or a sequence has this name, or 42710 if a type has it."""
+        """Raise 42P07 if a table, a view or a sequence has this name, or 42710 if a domain has it."""
         if kind := (yield from self.schema.kind_of(self.transaction, name)):
             raise SqlError("42P07", f"{kind} {name} already exists", location)
         yield from require_no_type(self.transaction, name, location)

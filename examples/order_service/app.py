@@ -24,7 +24,7 @@ router = APIRouter()
 
 
 class NewOrder(BaseModel):
-    """What a customer orders."""
+    """The body of a request for a new order."""
 
     item: str = Field(max_length=200)
     quantity: int = Field(gt=0, le=1000)

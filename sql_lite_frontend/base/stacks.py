@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 
 class Outcome(NamedTuple):
-    """What passes between the two sides: an instruction, its result, or the result of the coroutine if it `is_last`."""
+    """A message between two stacks: an instruction, its result, or the coroutine's result if it `is_last`."""
 
     value: object
     error: BaseException | None = None

@@ -60,7 +60,7 @@ class GatedWriterClient(WriterClient):
 
 
 class GatedStateStore(StateStore):
-    """A `StateStore` that commits only on request, never because real time has passed."""
+    """A `StateStore` that commits only on request, never because of real time or of its size."""
 
     def __init__(self, path: Path, initial_disk: SimDisk) -> None:
         """Open the store. A new directory is initialized with the contents of `initial_disk`."""
@@ -74,6 +74,9 @@ class GatedStateStore(StateStore):
         assert isinstance(self._writer, GatedWriterClient), "the store must use the given writer class"
         self._gate = self._writer
         self._gate.gate_closed = True
+
+    def _is_worth_flushing(self) -> bool:
+        return False  # The simulated store would not know of a flush that the size of the memtable has caused.
 
     def _on_response(self, response: tuple[Any, ...], events: list[Any]) -> None:
         if response[0] == WriterResponse.DIGEST:

@@ -5,6 +5,7 @@ A wait that never ends fails the run, because no session has a `lock_timeout`.
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from random import Random
 
@@ -15,7 +16,7 @@ from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers import sql_indexes
 from argosy.testing.checkers.history import Violation
-from argosy.testing.workloads.recipes.base import RecipeWorkload
+from argosy.testing.workloads.recipes.base import EXPECTED_ERRORS, RecipeWorkload
 from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, SimulatedSession, query
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Aborted
@@ -98,7 +99,8 @@ class RowLockWorkload(RecipeWorkload):
         session = self._gateways.connect(database, settings, not is_serializable or self.rng.random() < 0.5)
         transactions = (self._transfer, self._number, self._take_ticket, self._run_job, self._change_family)
         works: list[Work] = [partial(self._transact, each) for each in transactions]
-        (work,) = self.rng.choices([*works, self._alter, self._check_rules], (5, 3, 2, 3, 6, 1, 1))
+        works += [partial(self._race_for_parent, database), self._alter, self._check_rules]
+        (work,) = self.rng.choices(works, (5, 3, 2, 3, 6, 1, 1, 1))
         if self.rng.random() < self.cancel_probability:
             yield from self.cancel_soon(work(session), session.close)
         else:
@@ -181,6 +183,31 @@ class RowLockWorkload(RecipeWorkload):
         for template in self.rng.choices(FAMILY_WRITES, k=self.rng.randint(1, 2)):
             parent, tag = self.rng.randrange(PARENTS), self.rng.randrange(TAGS)
             yield from self._execute(session, template.format(parent=parent, tag=tag, child=self.next_unique_id()))
+
+    def _race_for_parent(self, database: KvDatabase, session: SimulatedSession) -> Coro[None]:
+        """Delete a parent in one session and give it a child in another, after the first of them has lost its locks.
+
+        Only the checks at the commit then prevent an orphan (rule N7). Random writes rarely meet in this way.
+        """
+        parent = -1 - self.next_unique_id()  # No other write uses a negative id or tag.
+        writes = (f"DELETE FROM parents WHERE id = {parent}", f"INSERT INTO children VALUES ({parent}, {parent})")
+        first, second = self.rng.sample(writes, 2)
+
+        def overtake() -> Coro[None]:
+            rival = self._gateways.connect(database, {}, has_defaults=True)
+            with suppress(*EXPECTED_ERRORS):
+                yield from query(rival, second, self.expected_states)
+            yield from rival.close()
+
+        def write(_: SimulatedSession) -> Coro[None]:
+            yield from self._execute(session, first)
+            if self.loss_probability and (yield from session.lose_locks()):
+                self.count("lost locks")
+            yield Spawn(overtake())
+            yield Sleep(LOSS_SECONDS)
+
+        yield from self._execute(session, f"INSERT INTO parents VALUES ({parent}, {parent})")
+        yield from self._transact(write, session)
 
     def _alter(self, session: SimulatedSession) -> Coro[None]:
         yield from self._execute(session, self.rng.choice(self.schema_changes))

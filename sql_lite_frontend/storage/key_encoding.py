@@ -30,6 +30,7 @@ collide with keys of the key-value API.
     0, 45, name                                the descriptor of a composite type or a domain
     0, 50, …                                   the tombstones that carry notifications (notifications.py)
     0, 51                                      present and empty if the database was created with LC_CTYPE 'C'
+    0, 55, name                                the descriptor of the functions of that name (routines.py)
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
 leading columns form one span.

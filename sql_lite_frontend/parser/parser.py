@@ -185,7 +185,7 @@ def _refuse_stored_code(tokens: list[Token]) -> None:
     """Raise 0A000 for a trigger or a function, whose body would otherwise be reported as further statements."""
     words = [word for word in map(_syntax_text, tokens[:4]) if word not in ("OR", "REPLACE", "TEMP", "TEMPORARY")]
     if words[:1] == ["CREATE"] and words[1:2] and words[1] in STORED_CODE:
-        hint = "Argosy runs no stored code; to load the rest of a script, run it with --keep-going"
+        hint = "create functions and triggers on a PostgreSQL connection, or skip them in a script with --keep-going"
         raise SqlError("0A000", f"CREATE {words[1]} is not supported", tokens[1].start, hint)
 
 

@@ -37,6 +37,12 @@ def test_real_files_agree_with_the_simulated_disk(seed, workload, record_totals)
     record_totals(totals)
 
 
+@pytest.mark.long
+def test_large_values_are_flushed_when_the_simulation_decides():
+    totals = Simulation(1002, "blobs", 3.0, faults=(), files=True).run().totals()
+    assert totals["commits"] > 0
+
+
 def with_crashes(simulation):
     """Schedule one kill and restart of every node, after the clients have started."""
 

@@ -1,6 +1,7 @@
 """Apply each mutant to a copy of the source, run seeds until one fails, and print a table of results."""
 
 import argparse
+import compileall
 import json
 import os
 import subprocess
@@ -14,7 +15,7 @@ from rich.progress import Progress
 from rich.table import Table
 
 from argosy.testing.workloads import WORKLOADS
-from tests.mutants.mutant import LISTS, Mutant, listed, plant
+from tests.mutants.mutant import LISTS, PACKAGES, ROOT, Mutant, listed, plant
 
 SECONDS = 300.0  # CPU time per mutant
 CONTROL_SECONDS = 60.0  # CPU time for which the unmodified source must pass
@@ -61,6 +62,8 @@ def main(arguments: list[str]) -> int:
     selected = [each for part in options.part or LISTS for each in listed(part)]
     if options.only:
         selected = [each for part in LISTS for each in listed(part) if each.name in options.only]
+    for package in PACKAGES:  # Otherwise, every mutant would compile the whole source.
+        compileall.compile_dir(ROOT / package, quiet=1)
     for files in sorted({each.files for each in selected}):
         control = run_mutant(None, CONTROL_SECONDS, files)
         if control["found"]:

@@ -78,8 +78,9 @@ def _parse(part: str, lines: list[str]) -> Mutant:
 def plant(mutant: Mutant | None, directory: Path) -> None:
     """Copy the packages that the simulator needs to `directory`, and apply the mutant there."""
     for package in PACKAGES:
+        # The bytecode stays valid, because the copies keep their modification times.
         shutil.copytree(
-            ROOT / package, directory / package, symlinks=True, ignore=shutil.ignore_patterns("__pycache__")
+            ROOT / package, directory / package, symlinks=True, ignore=shutil.ignore_patterns("*pytest*.pyc")
         )
     if mutant is not None:
         (directory / mutant.path).write_text(mutant.mutated())

@@ -119,7 +119,7 @@ def get_command(
         return
     if any(listing.values()):
         raise InvalidArgument("--limit, --reverse and --keys-only apply to a list of keys; add --prefix")
-    with target.open_database() as db:
+    with target.open_database(collect=False) as db:
         value, version = db.get_versioned(key_bytes) if show_version else (db.get(key_bytes), 0)
     if value is None:
         raise click.ClickException(f"key not found: {notation.format_key(key_bytes)}; `argosy scan` lists the keys")
@@ -266,7 +266,7 @@ def outcome_command(target: Target, ticket: str, as_json: bool) -> None:
         unpack_ticket(ticket_bytes)
     except ValueError as error:
         raise InvalidArgument("TICKET is damaged or incomplete; copy all of it from the error message") from error
-    with target.open_database() as db:
+    with target.open_database(collect=False) as db:
         version = db.outcome(ticket_bytes) or 0
     if as_json:
         _print_lines([notation.format_json(applied=version > 0, version=version)])
@@ -379,7 +379,7 @@ def _list_rows(
             return notation.format_json(key=key) if keys_only else notation.format_json(key=key, value=value)
         return notation.format_key(key) if keys_only else f"{notation.format_key(key)}\t{format_value(value)}"
 
-    with target.open_database() as db:
+    with target.open_database(collect=False) as db:
         _print_lines(map(format_row, db.scan(start, end, prefix=prefix, **scan)))
 
 

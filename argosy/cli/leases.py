@@ -28,7 +28,7 @@ def leases_command(target: Target, lease_id: int | None, revoke: bool, as_json: 
     """
     if revoke and lease_id is None:
         raise click.UsageError("--revoke needs the id of a lease, as in `argosy leases 42 --revoke`")
-    with target.open_database() as db:
+    with target.open_database(collect=False) as db:
         if lease_id is None:
             _print_leases(db.leases(), as_json)
         elif revoke:

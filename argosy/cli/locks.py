@@ -150,7 +150,7 @@ def _parse_value(value: str) -> bytes:
 
 
 def _show_leader(target: Target, name: str, observe: bool, as_json: bool) -> None:
-    with target.open_database() as db:
+    with target.open_database(collect=observe) as db:
         for leader in db.election(name).observe():
             if leader is None and not observe:
                 raise click.ClickException(f"election {name!r} has no leader")

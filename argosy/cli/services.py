@@ -24,7 +24,7 @@ def services_command(target: Target, name: str | None, passing: bool, watch: boo
 
     With --json, each list is one line.
     """
-    with target.open_database() as db:
+    with target.open_database(collect=watch) as db:
         for instances in db.watch_services(name, passing=passing):
             _print_instances(instances, as_json)
             if not watch:

@@ -37,7 +37,8 @@ class Target:
     def open_database(self, create: bool = False, collect: bool = True) -> Iterator[Database]:
         """Yield the database. A data directory that holds none is an error, unless `create` is set.
 
-        Without `collect`, a node that this opens removes no old versions.
+        Without `collect`, a node that this opens removes no old versions, which the directory's usual retention period
+        may still cover. A command that runs for long must collect, because other processes can write through its node.
         """
         if self.data is None:
             # Unlike `argosy.connect`, a command does not wait for a node to start.

@@ -5,10 +5,11 @@ import pytest
 from argosy.node.protocol.messages import Busy
 from argosy.node.protocol.state_machine import Request
 from argosy.runtime.monitoring.meter import SAMPLE_STRIDE, RequestMeter
-from argosy.txn.protocol.commit_request import CommitRequest
+from argosy.txn.protocol.commit_request import CommitRequest, ExactCommitRequest
 from argosy.txn.protocol.replies import Committed, ReadConflict, TxnAborted
+from argosy.txn.requests.etcd import EtcdWrite
 from argosy.txn.requests.put import Put
-from argosy.txn.requests.write import Prewrite
+from argosy.txn.requests.write import ExactCommit, Prewrite
 
 
 def request(message_class, arrived_at=0.0):
@@ -24,6 +25,15 @@ def test_abort_is_counted_once_although_its_prewrite_fails_too():
         ("internal", "aborted", 1), ("commit", "aborted", 2), ("commit", "ok", 2), ("commit", "retry", 1),
     }  # fmt: skip
     assert meter.aborts() == {"read_conflict": 1, "write_conflict": 1, "too_old": 0, "disk_full": 0}
+
+
+def test_writes_of_etcd_clients_count_as_puts_and_commits():
+    meter = RequestMeter(float)
+    meter.on_reply(request(EtcdWrite), Committed(1))
+    meter.on_reply(request(ExactCommit), ReadConflict(b"k"))
+    meter.on_reply(request(ExactCommitRequest), ReadConflict(b"k"))
+    assert {row for row in meter.requests() if row[2]} == {("put", "ok", 1), ("commit", "aborted", 2)}
+    assert meter.aborts()["read_conflict"] == 2
 
 
 @pytest.mark.parametrize(("per_second", "timed"), [(100, 1_000), (10_000, 2 + 998 // SAMPLE_STRIDE)])

@@ -1,5 +1,6 @@
 """Command-line options and process settings that all test suites share."""
 
+import gc
 import os
 import signal
 import sys
@@ -23,6 +24,9 @@ if sys.dont_write_bytecode:
     sys.dont_write_bytecode = False
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
+# With the default of 700, the collector takes a quarter of the time of collecting the tests.
+gc.set_threshold(20_000)
+
 
 def pytest_configure(config: pytest.Config) -> None:
     # The xdist controller does not load the conftest files of subdirectories.
@@ -32,6 +36,12 @@ def pytest_configure(config: pytest.Config) -> None:
 
         network = world.SimNetwork
         world.SimNetwork = lambda rng, owner: network(Random(rng.random() + redraw), owner)
+
+
+def pytest_collection_finish() -> None:
+    # Every full collection would visit all modules and test items again.
+    gc.collect()
+    gc.freeze()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

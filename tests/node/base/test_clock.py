@@ -46,6 +46,7 @@ def tuner() -> Iterator[GcTuner]:
 
 
 def test_gc_tuner_freezes_objects_and_counts_pauses(tuner: GcTuner) -> None:
+    gc.unfreeze()
     before = gc.get_threshold()
     tuner.install()
     assert gc.get_freeze_count() > 0

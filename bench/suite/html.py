@@ -122,9 +122,9 @@ def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> s
     cells: list[list[Any]] = []
     for section in sections:
         for row in _section_rows(section, rows):
-            if "ratio" not in row:
-                continue
             name = "per_cpu_second" if "per_cpu_second" in row else "per_second"
+            if "ratio" not in row or name not in row:
+                continue
             shape = row["shape"]
             load = ""
             if "inflight" in shape and "ranges" in shape:

@@ -1,8 +1,12 @@
 """Sections on an embedded database."""
 
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.scenarios.local import embedded, sql
+from argosy.bench.scenarios.local import embedded, sql, sql_size
+from argosy.bench.scenarios.local.tpch import scenario as tpch
 from argosy.bench.suite.section import ID_COLUMNS, RUNS, THROUGHPUT_COLUMNS, RowBatches, Section
+
+LARGE_TABLE_ROWS = 1_000_000
+TPCH_SCALE = 0.01
 
 
 def _run_embedded(seed: int, progress: ProgressFn) -> RowBatches:
@@ -11,6 +15,11 @@ def _run_embedded(seed: int, progress: ProgressFn) -> RowBatches:
 
 def _run_sql(seed: int, progress: ProgressFn) -> RowBatches:
     yield from sql.run(0.5, RUNS, seed, progress)
+
+
+def _run_analytics(seed: int, progress: ProgressFn) -> RowBatches:
+    yield list(sql_size.run(LARGE_TABLE_ROWS, RUNS, 0, progress))
+    yield list(tpch.run(TPCH_SCALE, RUNS, seed, progress))
 
 
 SECTIONS = (
@@ -48,5 +57,23 @@ SECTIONS = (
         30.0,
         _run_sql,
         "embedded",
+    ),
+    Section(
+        "analytics",
+        "Large tables and analytic queries, compared with SQLite",
+        (
+            f"An embedded database and SQLite take turns. Each counts {LARGE_TABLE_ROWS:,} rows, sums those that pass "
+            f"a filter, and builds an index. Each then runs 22 queries that are modelled on TPC-H, at scale "
+            f"{TPCH_SCALE}. The table gives CPU times, without that of Argosy's process that writes to LMDB.",
+        ),
+        {
+            "operation": "operation",
+            "argosy_cpu_ms": "Argosy, ms",
+            "sqlite3_cpu_ms": "SQLite, ms",
+            "cpu_ratio": "ratio",
+        },
+        120.0,
+        _run_analytics,
+        full_only=True,
     ),
 )

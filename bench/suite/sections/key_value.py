@@ -26,6 +26,7 @@ from argosy.bench.suite.section import (
 KvLoads = tuple[tuple[tuple[str, int, int, int], ...], ...]
 KV_LOADS: KvLoads = ((("put", 64, 1, 1), ("put", 64, 1, 100)), (("get", 64, 1, 1),))
 PIPELINED_LOADS: KvLoads = ((("put", 8, 32, 1), ("put", 128, 2, 100)),)
+FULL_LOADS: KvLoads = (*KV_LOADS, (("get", 64, 1, 100),), (("put", 1, 1, 1),), *PIPELINED_LOADS)
 IDLE_RANGES = 300
 
 
@@ -85,7 +86,7 @@ SECTIONS = (
         80.0,
         partial(_run_kv, KV_LOADS),
         "beside",
-        full_run=partial(_run_kv, KV_LOADS + PIPELINED_LOADS),
+        full_run=partial(_run_kv, FULL_LOADS),
         baselines=("etcd",),
     ),
     Section(

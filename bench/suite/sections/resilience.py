@@ -1,16 +1,38 @@
 """Sections on faults and cluster changes."""
 
+from functools import partial
+
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.scenarios.resilience import events, failover
+from argosy.bench.scenarios.local import takeover
+from argosy.bench.scenarios.resilience import events, failover, overload
 from argosy.bench.suite.section import LATENCY_COLUMNS, RUNS, RowBatches, Section
+
+FULL_TRIALS = 10
+OVERLOAD_SECONDS = 4.0
+OUTAGE_COLUMNS = {
+    "operation": "operation",
+    "trials": "trials",
+    "seconds_median": "seconds, median",
+    "seconds_min": "min",
+    "seconds_max": "max",
+}
 
 
 def _run_events(seed: int, progress: ProgressFn) -> RowBatches:
     yield events.run(events.EventsParams(seed=seed), progress)
 
 
-def _run_failover(seed: int, progress: ProgressFn) -> RowBatches:
-    yield failover.run(RUNS, progress)
+def _run_failover(trials: int, seed: int, progress: ProgressFn) -> RowBatches:
+    yield failover.run(trials, progress)
+
+
+def _run_overload(seed: int, progress: ProgressFn) -> RowBatches:
+    for operation in ("put", "get"):
+        yield overload.run(3, operation, OVERLOAD_SECONDS, RUNS, progress)
+
+
+def _run_takeover(seed: int, progress: ProgressFn) -> RowBatches:
+    yield takeover.run(FULL_TRIALS, progress)
 
 
 SECTIONS = (
@@ -45,14 +67,39 @@ SECTIONS = (
             "measures the time until the next acknowledged write. The node is restarted before the next "
             "trial.",
         ),
+        OUTAGE_COLUMNS,
+        25.0,
+        partial(_run_failover, RUNS),
+        full_run=partial(_run_failover, FULL_TRIALS),
+    ),
+    Section(
+        "overload",
+        "Goodput under overload",
+        (
+            "Three nodes get 1, 2 and 10 times the load that they can sustain, in an open loop. Goodput counts the "
+            "requests that succeed within one second of being due. The peak is the best goodput of the same round.",
+        ),
         {
             "operation": "operation",
-            "trials": "trials",
-            "seconds_median": "seconds, median",
-            "seconds_min": "min",
-            "seconds_max": "max",
+            "multiple": "times the sustainable load",
+            "per_second": "goodput per second",
+            "share_of_peak": "share of the peak",
+            "p99_us": "p99 µs",
         },
-        25.0,
-        _run_failover,
+        150.0,
+        _run_overload,
+        full_only=True,
+    ),
+    Section(
+        "takeover",
+        "Takeover of a shared directory",
+        (
+            "Two processes share a nearly empty data directory, and the one that owns it is killed with SIGKILL. A "
+            "trial measures the time until the other's next write is acknowledged.",
+        ),
+        OUTAGE_COLUMNS,
+        20.0,
+        _run_takeover,
+        full_only=True,
     ),
 )

@@ -19,8 +19,8 @@ def _run_contention(seed: int, progress: ProgressFn) -> RowBatches:
 
 
 def _run_bulk(seed: int, progress: ProgressFn) -> RowBatches:
-    yield bulk.run("load", bulk.BulkParams(ROWS, 400, "random"), 1, None, progress)
-    yield bulk.run("repair", bulk.BulkParams(ROWS, 400), 1, None, progress)
+    yield bulk.run("load", bulk.BulkParams(ROWS, 400, "random"), RUNS, None, progress)
+    yield bulk.run("repair", bulk.BulkParams(ROWS, 400), RUNS, None, progress)
     yield scan.run(scan.ScanParams(ROWS, 100, 16, False), RUNS, None, progress)
 
 
@@ -67,7 +67,7 @@ SECTIONS = (
             "mib_per_second": "MiB per second",
             "cpu_us_per_request_all": "CPU µs per row, all processes",
         },
-        180.0,
+        360.0,
         _run_bulk,
         full_only=True,
     ),

@@ -327,7 +327,7 @@ class SetOperation:
     """A `union`, `intersect` or `except` of two inputs.
 
     Without `all`, each row appears once. With `all`, its count is the sum, the minimum or the difference of its counts
-    in the two inputs.
+    in the two inputs. If there is a `key`, a left row matches the right rows for which it returns the same.
     """
 
     operator: str
@@ -335,6 +335,7 @@ class SetOperation:
     left: "Node"
     right: "Node"
     fields: tuple[Field, ...]
+    key: Callable[[Row], Row] | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,7 @@ from argosy.sql.planner.binding.coercion import replace_with_fields
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.aggregates import AggregateBinder
+from argosy.sql.planner.query.equal_values import by_equality
 from argosy.sql.planner.query.from_clause import FromPlanner
 from argosy.sql.planner.query.generators import plan_recursive
 from argosy.sql.planner.query.grouping_sets import GroupingSets, with_nullable_keys
@@ -228,7 +229,10 @@ class SelectPlanner:
             (*self._group_keys.values(), *self._aggregates.values()),
         )
         sets = [[keys[i] for i in each] for each in self._select.grouping_sets]
-        source = self._sets.expand(groups, sets or [groups.keys]) if sets or self._sets.calls else groups
+        if sets or self._sets.calls:
+            source = self._sets.expand(groups, sets or [groups.keys], self._rules)
+        else:
+            source = by_equality(groups, self._rules)
         return self._group_binder.attach_applies(source)
 
     def _after_groups(self, source: plan.Node, having: Expression | None) -> plan.Node:

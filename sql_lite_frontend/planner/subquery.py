@@ -252,8 +252,7 @@ def _coerce_in_operands(
     """Coerce the left operands of IN or ANY and the subquery's columns to comparable types."""
     rules, pairs = rules_of(node.dialect), zip(tests, root.fields, strict=True)
     coerced, cells = zip(*(rules.comparable(test, cell, site) for test, cell in pairs), strict=True)
-    if node.kind == "any" and cells[0].type is Type.JSONB:  # It does not compare as its text.
-        coerced, cells = (tuple(map(rules.in_sort_order, each)) for each in (coerced, cells))
+    coerced, cells = (tuple(map(rules.equality_key, each)) for each in (coerced, cells))
     if cells != root.fields:
         fields = (Field(each.name, cell.type, cell.nullable) for each, cell in zip(root.fields, cells, strict=True))
         root = plan.Project(root, cells, tuple(fields))

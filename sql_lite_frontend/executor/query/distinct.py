@@ -90,7 +90,7 @@ class HashSetOp:
         if self._rest is None and rows is not None:
             self.exhausted = self._left.exhausted and self._overflow is None
             if self._overflow is not None:
-                rows = _divert_unknown(rows, self._counts, self._overflow[0])
+                rows = self._divert_unknown(rows, self._counts, self._overflow[0])
             return self._match(rows, self._counts)
         if self._overflow is not None:
             execution, node, level = self._execution, self._node, self._level + 1
@@ -115,14 +115,14 @@ class HashSetOp:
         return rows
 
     def _match(self, rows: Rows, counts: Counter[Row]) -> Rows:
-        intersect = self._node.operator == "intersect"
+        intersect, pairs = self._node.operator == "intersect", zip(rows, self._keys(rows), strict=True)
         if not self._node.all:
-            return [row for row in rows if (row in counts) is intersect]
+            return [row for row, key in pairs if (key in counts) is intersect]
         output: Rows = []
-        for row in rows:
-            present = counts.get(row, 0) > 0
+        for row, key in pairs:
+            present = counts.get(key, 0) > 0
             if present:
-                counts[row] -= 1
+                counts[key] -= 1
             if present is intersect:
                 output.append(row)
         return output
@@ -136,17 +136,21 @@ class HashSetOp:
                     execution.partitions(self._level),
                     execution.partitions(self._level),
                 )
-                rows = _divert_unknown(rows, counts, self._overflow[1])
-            memory.add([row for row in dict.fromkeys(rows) if row not in counts])
-            counts.update(rows)
+                rows = self._divert_unknown(rows, counts, self._overflow[1])
+            keys = self._keys(rows)
+            memory.add([key for key in dict.fromkeys(keys) if key not in counts])
+            counts.update(keys)
         return counts
 
+    def _keys(self, rows: Rows) -> Rows:
+        return rows if self._node.key is None else list(map(self._node.key, rows))
 
-def _divert_unknown(rows: Rows, counts: Counter[Row], partitions: Partitions) -> Rows:
-    """Return the rows that are in `counts`, and add the others to `partitions`."""
-    unknown = [row for row in rows if row not in counts]
-    partitions.add(unknown, unknown)
-    return [row for row in rows if row in counts]
+    def _divert_unknown(self, rows: Rows, counts: Counter[Row], partitions: Partitions) -> Rows:
+        """Return the rows that are in `counts`, and add the others to `partitions`."""
+        pairs = list(zip(rows, self._keys(rows), strict=True))
+        unknown = [row for row, key in pairs if key not in counts]
+        partitions.add(self._keys(unknown), unknown)
+        return [row for row, key in pairs if key in counts]
 
 
 class FirstOfGroup:

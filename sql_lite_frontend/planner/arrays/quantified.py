@@ -14,6 +14,7 @@ from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.pg_rules.casts import coerce, is_untyped, type_of
 from argosy.sql.planner.pg_rules.operators import comparable
+from argosy.sql.planner.pg_rules.ordering import equality_key
 from argosy.sql.planner.pg_rules.resolution import bind_postgres_call
 
 # An array of up to this many known elements becomes an IN list, which nodes can evaluate and partial indexes can match.
@@ -52,7 +53,7 @@ def _membership(value: Expression, array: Expression, site: Site) -> Expression:
     if listed := _listed_elements(array):
         return bind_postgres_call("in", (value, *listed), site)
     element = element_of(array)
-    value, converted = comparable(value, element, site)
+    value, converted = map(equality_key, comparable(value, element, site))
     operands = value, computed_once(map_elements(array, element, converted))
     return Operation("= any", operands, Type.BOOLEAN, True, equals_any, strict=False)
 

@@ -100,6 +100,10 @@ class DialectRules(ABC):
         """Return an expression that sorts as the dialect sorts `value`."""
         return value
 
+    def equality_key(self, value: Expression) -> Expression:
+        """Return an expression that can be hashed in place of `value`. It is `value` if equal values are the same."""
+        return value
+
 
 @cache
 def rules_of(dialect: Dialect) -> DialectRules:

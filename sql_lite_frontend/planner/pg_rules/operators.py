@@ -25,7 +25,13 @@ from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.pg_rules.casts import BOOLEAN, bare, coerce, common_type, implicit, is_untyped, type_of, unify
 from argosy.sql.planner.pg_rules.casts import resolve_unknown as typed
-from argosy.sql.planner.pg_rules.ordering import from_sort_order, has_own_order, in_reversible_order, in_sort_order
+from argosy.sql.planner.pg_rules.ordering import (
+    equality_key,
+    from_sort_order,
+    has_own_order,
+    in_reversible_order,
+    in_sort_order,
+)
 from argosy.sql.planner.pg_rules.resolution import bind_overloaded, bind_postgres_call, undefined_call
 
 _TEXT, _BPCHAR, _OID, _FLOAT8 = map(named_type, ("text", "bpchar", "oid", "float8"))
@@ -75,8 +81,8 @@ def comparable(left: Expression, right: Expression, site: Site) -> tuple[Express
 
 def _compare(name: str, left: Expression, right: Expression) -> Operation:
     nullable = name != "distinct_from" and (left.nullable or right.nullable)
-    if left.type is Type.JSONB and (name != "=" or not any(map(_is_exact_text, (left, right)))):
-        left, right = in_sort_order(left), in_sort_order(right)
+    if name != "=" or not any(map(_is_exact_text, (left, right))):
+        left, right = equality_key(left), equality_key(right)
     return Operation(name, (left, right), Type.BOOLEAN, nullable)
 
 

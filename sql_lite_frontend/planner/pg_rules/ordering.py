@@ -20,6 +20,11 @@ def in_sort_order(value: Expression) -> Expression:
     return value if key is None else _apply(key, value)
 
 
+def equality_key(value: Expression) -> Expression:
+    """Return the sort key of a jsonb or of an array of them, in which 1 equals 1.0. Returns any other value itself."""
+    return in_sort_order(value) if Type.JSONB in (value.type, value.type.element) else value
+
+
 def _apply(key: SortKey, value: Expression) -> Expression:
     if isinstance(value, Constant):
         return Constant(None if value.value is None else key.function(value.value), key.storage)

@@ -38,7 +38,7 @@ from argosy.sql.planner.columns import coerce_to_column, enforce_not_null
 from argosy.sql.planner.pg_rules import connection, enums, forms, operators, resolution
 from argosy.sql.planner.pg_rules.aggregates import bind_aggregate
 from argosy.sql.planner.pg_rules.casts import coerce_to_declared, unify
-from argosy.sql.planner.pg_rules.ordering import in_sort_order
+from argosy.sql.planner.pg_rules.ordering import equality_key, in_sort_order
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.sets import functions as set_functions
 from argosy.sql.planner.sets import records
@@ -66,6 +66,7 @@ class PostgresRules(DialectRules):
     plan_table_function = staticmethod(plan_function_item)
     comparable = staticmethod(operators.comparable)
     in_sort_order = staticmethod(in_sort_order)
+    equality_key = staticmethod(equality_key)
 
     def bind_call(self, node: ast.Call, binder: Binder) -> Expression:
         if node.name == composites.ROW:
@@ -89,6 +90,8 @@ class PostgresRules(DialectRules):
         if any(isinstance(each, ast.Star) for each in node.arguments):
             return binder.bind_by_storage_type(node)
         args = tuple(map(rows.bind, node.arguments))
+        if node.name == "count" and node.distinct:
+            args = tuple(map(equality_key, args))
         return bind_aggregate(args, partial(binder.register, node), rows.site(node.name, node.location))
 
     def unify(self, values: Sequence[Expression], site: Site, part: Site | None = None) -> tuple[Expression, ...]:

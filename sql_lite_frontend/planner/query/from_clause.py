@@ -78,7 +78,8 @@ class FromPlanner:
         scope.output_aliases = self._scope.output_aliases
         binder, pairs = ClauseBinder(self._context, scope), common_columns(join, left, right)
         if join.condition is None:
-            condition = conjoin(*(bind_comparison("=", *pair, location) for pair in pairs))
+            key = rules_of(join.dialect).equality_key
+            condition = conjoin(*(bind_comparison("=", key(one), key(other), location) for one, other in pairs))
         else:
             condition = binder.bind_condition(join.condition)
         if lateral is not None and lateral.correlated:

@@ -9,7 +9,9 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
+from argosy.sql.planner.binding.rules import DialectRules
 from argosy.sql.planner.context import PlanContext
+from argosy.sql.planner.query.equal_values import by_equality
 from argosy.sql.planner.query.set_operations import balanced_union
 
 
@@ -35,11 +37,11 @@ class GroupingSets:
             raise SqlError("42803", "the arguments of GROUPING must be keys of GROUP BY", node.location)
         return self.calls.setdefault(arguments, Field("grouping", Type.INTEGER, False, declared=INT4))
 
-    def expand(self, full: plan.GroupBy, sets: Sequence[Sequence[Expression]]) -> plan.Node:
+    def expand(self, full: plan.GroupBy, sets: Sequence[Sequence[Expression]], rules: DialectRules) -> plan.Node:
         """Return the rows of all sets, with the fields of `full` and then those of the GROUPING calls."""
         fields = (*full.fields, *self.calls.values())
         if len(sets) == 1 or not plan.is_volatile(full):
-            union = balanced_union([self._aggregate(full, {}, each, fields) for each in sets])
+            union = balanced_union([self._aggregate(full, {}, each, fields, rules) for each in sets])
             return plan.Project(union, union.fields, fields)
         # All sets must see the same rows, so the input is computed once and kept.
         values = (*full.keys, *(each.argument for each in full.aggregates if each.argument is not None))
@@ -49,7 +51,7 @@ class GroupingSets:
         aggregates = tuple(replace(each, argument=each.argument and next(arguments)) for each in full.aggregates)
         kept = replace(full, source=plan.WorkTable(holder.name, position, inputs), aggregates=aggregates)
         key_inputs = dict(zip(full.keys, inputs, strict=False))
-        union = balanced_union([self._aggregate(kept, key_inputs, each, fields) for each in sets])
+        union = balanced_union([self._aggregate(kept, key_inputs, each, fields, rules) for each in sets])
         rows = plan.Apply(plan.Values((), ((),)), "rows", plan.Project(full.source, values, inputs), (), (), holder)
         return plan.Project(plan.Lateral(rows, union, (holder,), (position,), False), union.fields, fields)
 
@@ -59,6 +61,7 @@ class GroupingSets:
         inputs: Mapping[Expression, Field],
         keys: Sequence[Expression],
         fields: Sequence[Field],
+        rules: DialectRules,
     ) -> plan.Project:
         """Return the groups of one set, with NULL for each key that it omits. `inputs` has the precomputed keys."""
         own = {each: replace(self._keys[each]) for each in keys}
@@ -70,7 +73,7 @@ class GroupingSets:
             *results,
             *(Constant(each, Type.INTEGER) for each in masks),
         )
-        return plan.Project(groups, cells, tuple(replace(each) for each in fields))
+        return plan.Project(by_equality(groups, rules), cells, tuple(replace(each) for each in fields))
 
 
 def with_nullable_keys(expression: Expression) -> Expression:

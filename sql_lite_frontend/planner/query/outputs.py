@@ -21,7 +21,9 @@ from argosy.sql.planner.binding.coercion import (
     unknown_as_text,
 )
 from argosy.sql.planner.binding.composites import fields_of, is_expansion
+from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.planner.context import QueryPlan
+from argosy.sql.planner.query.equal_values import distinct_rows
 from argosy.sql.planner.subquery import ClauseBinder
 
 
@@ -134,7 +136,9 @@ def finish_query(
     order = list(map(sort_value, order, query.order_by))
     if locks or (not distinct and (order or query.limit is not None) and any(map(nodes.is_volatile, outputs))):
         return _project_last(source, outputs, names, order, query, clause, distinct_keys, locks)
-    node, fields, keys, unknowns = _project(source, outputs, names, order, query.order_by, distinct)
+    node, fields, keys, unknowns = _project(
+        source, outputs, names, order, query.order_by, distinct, rules_of(query.dialect)
+    )
     has_hidden = len(node.fields) > len(fields)
     if keys:
         node = plan.Sort(node, keys)
@@ -166,23 +170,28 @@ def _project(
     order: Sequence[Expression],
     items: Sequence[ast.OrderByItem],
     distinct: bool,
+    rules: DialectRules,
 ) -> tuple[plan.Node, tuple[Field, ...], tuple[plan.SortKey, ...], dict[int, Expression]]:
     """Compute the outputs and the other sort keys. Returns the plan, the outputs' fields, the keys and `unknowns`."""
     positions = [outputs.index(each) if each in outputs else -1 for each in order]
     extra = {number: each for number, each in enumerate(order) if positions[number] < 0}
     outputs, fields, unknowns = _typed_outputs(outputs, names)
     if distinct and extra:  # The extra sort keys are computed from the deduplicated rows.
-        source = plan.Distinct(plan.Project(source, tuple(outputs), tuple(fields)))
+        source = distinct_rows(plan.Project(source, tuple(outputs), tuple(fields)), rules)
+        fields = list(source.fields)
         mapping = dict(zip(outputs, fields, strict=True))
         extra = {i: _rebind_to_outputs(each, mapping, items[i].expression.location) for i, each in extra.items()}
         outputs, fields, distinct = fields, [output_field(each, each.name) for each in fields], False
     hidden = {number: output_field(each, "order") for number, each in extra.items()}
-    node = plan.Project(source, (*outputs, *extra.values()), (*fields, *hidden.values()))
+    node: plan.Node = plan.Project(source, (*outputs, *extra.values()), (*fields, *hidden.values()))
+    if distinct:
+        node = distinct_rows(node, rules)
+        fields = list(node.fields)
     keys = tuple(
         plan.SortKey(hidden.get(number) or fields[positions[number]], each.descending, each.nulls_first)
         for number, each in enumerate(items)
     )
-    return plan.Distinct(node) if distinct else node, tuple(fields), keys, unknowns
+    return node, tuple(fields), keys, unknowns
 
 
 def _typed_outputs(

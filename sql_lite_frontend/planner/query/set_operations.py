@@ -2,11 +2,13 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 
+from argosy.sql.base.datatypes.user_types import map_fields
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Expression, Field, Parameter, is_literal, substitute
+from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter, is_literal, substitute
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
@@ -14,6 +16,7 @@ from argosy.sql.planner.binding.coercion import cast, coerce_number, unify_types
 from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
+from argosy.sql.planner.query.equal_values import distinct_rows
 from argosy.sql.planner.query.outputs import finish_query, output_field, resolve_ordinal
 from argosy.sql.planner.subquery import ClauseBinder
 
@@ -65,12 +68,12 @@ def plan_set_operation(
 ) -> QueryPlan:
     """Plan a UNION, INTERSECT or EXCEPT, using `plan_operand` for each operand."""
     parts = [plan_operand(each) for each in query.operands]
-    names = parts[0].columns
-    operands = unify_operands(parts, rules_of(query.dialect), context.site(query.operator.upper(), query.location))
+    names, rules = parts[0].columns, rules_of(query.dialect)
+    operands = unify_operands(parts, rules, context.site(query.operator.upper(), query.location))
     if query.operator != "union":
-        node = _left_deep_tree(operands, query)
+        node = _left_deep_tree(operands, query, rules)
     else:
-        node = balanced_union(operands) if query.all else plan.Distinct(balanced_union(operands))
+        node = balanced_union(operands) if query.all else distinct_rows(balanced_union(operands), rules)
     return apply_order_and_limit(context, node, names, query)
 
 
@@ -145,11 +148,13 @@ def balanced_union(operands: Sequence[plan.Node]) -> plan.Node:
     return _set_operation_node("union", True, balanced_union(operands[:half]), balanced_union(operands[half:]))
 
 
-def _left_deep_tree(operands: Sequence[plan.Node], query: ast.SetOperation) -> plan.Node:
+def _left_deep_tree(operands: Sequence[plan.Node], query: ast.SetOperation, rules: DialectRules) -> plan.Node:
     node = operands[0]
+    keys = [each.function if isinstance(each, Operation) else None for each in map(rules.equality_key, node.fields)]
+    key = partial(map_fields, keys) if any(keys) else None
     for side in operands[1:]:
-        node = _set_operation_node(query.operator, query.all, node, side)
-    return node
+        node = replace(_set_operation_node(query.operator, query.all, node, side), key=key)
+    return node if key is None or query.all else distinct_rows(node, rules)
 
 
 def apply_order_and_limit(

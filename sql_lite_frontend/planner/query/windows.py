@@ -64,7 +64,8 @@ class WindowPlanner:
             return None
         self.allowed = False
         window = self._resolve(node.window)
-        partition = tuple(self._input(self._bind_value(each)) for each in window.partition_by)
+        equality_key = rules_of(node.call.dialect).equality_key
+        partition = tuple(self._input(equality_key(self._bind_value(each))) for each in window.partition_by)
         keys = [sort_value(self._bind_value(each.expression), each) for each in window.order_by]
         order = tuple(
             plan.SortKey(self._input(key), each.descending, each.nulls_first)

@@ -4,13 +4,14 @@ The last line is written only after the last row. The splitter fails a script th
 interrupted or cut short cannot be loaded unnoticed.
 """
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from argosy.sql.base.errors import shown
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.rows import Row
-from argosy.sql.base.system.qualified import TEMPORARY_PREFIX, is_temporary
+from argosy.sql.base.system.qualified import TEMPORARY_PREFIX, bare_name, is_temporary
 from argosy.sql.session.result import translate_errors
 from argosy.sql.session.session import Session
 from argosy.sql.shell.console.arguments import find_table, parse_name_list
@@ -22,9 +23,10 @@ from argosy.sql.shell.dump.statements import dumped_columns, insert_statements, 
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.statements.reflection.definitions import schema_statement
 from argosy.sql.statements.reflection.objects import read_catalog
-from argosy.sql.storage.catalog import Table, all_enums
+from argosy.sql.storage.catalog import Table, all_enums, all_routines
 from argosy.sql.storage.descriptors import Namespace
 from argosy.sql.storage.namespaces import all_namespaces
+from argosy.sql.storage.routines import Routine
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import ArgosyError
 
@@ -44,7 +46,8 @@ def dump_tables(context: TransferContext, argument: str) -> None:
         outline.first[:0] = _schema_statements(
             context.run(translate_errors(all_namespaces(transaction))), outline, not names
         )
-        for warning in outline.warnings:
+        routines = context.run(translate_errors(all_routines(transaction)))
+        for warning in (*outline.warnings, *_function_warnings(routines, outline, not names)):
             screen.warn(shown(warning))
         count = 0
 
@@ -57,9 +60,25 @@ def dump_tables(context: TransferContext, argument: str) -> None:
         screen.show_script(_script(context, outline, staging_table_name(catalog.names), on_rows))
 
 
+def _definitions(outline: Outline) -> str:
+    return "\n".join(
+        (*outline.first, *(each for _, statements in outline.tables for each in statements), *outline.last)
+    )
+
+
+def _function_warnings(routines: list[Routine], outline: Outline, is_whole: bool) -> list[str]:
+    """Return a warning for each stored function, or for those that a partial dump calls. A script cannot create one."""
+    text = _definitions(outline)
+    return [
+        f"function {name} is not in the dump, and what calls it cannot be loaded without it; use pg_dump or a backup"
+        for name in dict.fromkeys(each.name for each in routines if not is_temporary(each.name))
+        if is_whole or re.search(rf'(?<!\w){re.escape(bare_name(name))}"?\s*\(', text, re.IGNORECASE)
+    ]
+
+
 def _schema_statements(namespaces: list[Namespace], outline: Outline, is_whole: bool) -> list[str]:
     """Return the statements that create all schemas, or those that the definitions of a partial dump mention."""
-    text = "".join((*outline.first, *(each for _, statements in outline.tables for each in statements), *outline.last))
+    text = _definitions(outline)
     lasting = (each for each in namespaces if not each.name.startswith(TEMPORARY_PREFIX))
     return [schema_statement(each) for each in lasting if is_whole or f"{quote_identifier(each.name)}." in text]
 

@@ -1,18 +1,27 @@
 """Functions and triggers where PostgreSQL has no counterpart, or where a recorded answer cannot show the result."""
 
+import io
+import re
+
 import pytest
 
+import argosy
 from argosy.gateway.postgres.preemption import GreenletStack
 from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import CoroutineRunner, Sleep
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.stacks import ThreadStack
+from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.session import versions
+from argosy.sql.session.session import SqlEngine
 from argosy.sql.shell.console.errors import ShellError
+from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.dump.outline import outline_dump
 from argosy.sql.statements.reflection.objects import read_catalog
 from argosy.sql.storage.descriptor_encoding import TUPLE_FORMAT, encode_table
 from argosy.txn.client.context import MemoryLimits
+from tests.sql.shell.conftest import ShellHarness
+from tests.sql.support.postgres_client import PostgresClient
 
 AUDITED = """
 CREATE TABLE t (id int PRIMARY KEY, s text NOT NULL);
@@ -160,3 +169,14 @@ def test_after_triggers_get_every_row_of_a_statement_that_spills(either, monkeyp
     either("DROP TRIGGER each_row ON t")
     either("DELETE FROM t WHERE id > 0")
     assert either(COUNTS) == [("ROW DELETE", 50), ("ROW INSERT", 100), ("STATEMENT INSERT", 1)]
+
+
+def test_the_shell_dump_warns_of_the_functions_that_it_leaves_out(tmp_path):
+    with argosy.open(tmp_path) as database:
+        engine = SqlEngine(database.router)
+        pg = PostgresClient(PostgresEngine(database.router), database.runner.run)
+        pg("CREATE FUNCTION one() RETURNS int RETURN 1; CREATE FUNCTION two() RETURNS int RETURN 2")
+        pg("CREATE VIEW v AS SELECT ONE() AS n")
+        for command, expected in ((".dump", ["one", "two"]), (".dump v", ["one"])):
+            shell = ShellHarness(engine, database.runner, Screen(io.StringIO(), io.StringIO(), interactive=False))
+            assert re.findall(r"function (\w+) is not in the dump", shell.run_command(command)) == expected

@@ -10,6 +10,7 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.datatypes.registry import SQL_TYPES, to_text
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.interval import from_timedelta
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import check_integer, check_real, normalize_numeric
@@ -49,6 +50,7 @@ PARAMETER_CHECKS: dict[type, Converter] = {
     time: _check_time,
     timedelta: from_timedelta,
     Array: to_text,  # Loaders pass arrays, whose Python class does not tell their SQL type.
+    Infinity: repr,  # The same holds for infinite dates and timestamps.
 }
 
 

@@ -114,3 +114,11 @@ def test_decoder_takes_pieces_that_end_anywhere():
         decoder = RowDecoder([Column(each, Type.TEXT, False) for each in "xy"], build_options({"format": "csv"}, True))
         rows = [row for start in range(0, len(text), size) for row in decoder.feed(text[start : start + size])]
         assert [*rows, *decoder.finish()] == [("a", 'b\r\n"c'), (None, ""), ("d", "e")]
+
+
+def test_infinite_times_are_copied(shell):
+    shell.rows("CREATE TABLE times (d DATE, t TIMESTAMP, z TIMESTAMPTZ)")
+    rows = "infinity\t-infinity\tinfinity\n2020-01-01\tinfinity\t\\N\n"
+    assert errors_of(shell, f"COPY times FROM stdin;\n{rows}\\.\n") == ""
+    found = shell.rows("SELECT CAST(d AS TEXT), CAST(t AS TEXT), CAST(z AS TEXT) FROM times ORDER BY d")
+    assert found == [("2020-01-01", "infinity", None), ("infinity", "-infinity", "infinity")]

@@ -49,12 +49,13 @@ class RenameLabel:
 
 @dataclass(frozen=True, slots=True)
 class AlterEnum:
-    """ALTER TYPE or COMMENT ON TYPE. At most one field besides `name` is set."""
+    """ALTER TYPE, ALTER DOMAIN or COMMENT ON TYPE. At most one of `action`, `new_name` and `comment` is set."""
 
     name: str
     action: AddLabel | RenameLabel | None = None
     new_name: str = ""
     comment: str | None = None
+    is_domain: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -108,6 +108,8 @@ def _changed(context: SchemaContext, old: NamedType, statement: AlterEnum) -> Co
 def alter_enum(context: SchemaContext, statement: AlterEnum) -> Coro[None]:
     """Execute ALTER TYPE or COMMENT ON TYPE. Raises 42704, 42710, 22023 and others."""
     old, action = (yield from _find(context, statement.name)), statement.action
+    if statement.is_domain and not isinstance(old.declared, Domain):
+        raise SqlError("42809", f'"{statement.name}" is not a domain')
     if (new := (yield from _changed(context, old, statement))) == old:
         return
     tables, views, types = yield from users_of(context, old)

@@ -2,14 +2,15 @@
 
 from collections.abc import Iterator
 
-from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID, PgType
+from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID, PgType, pg_type_of, type_modifier
+from argosy.sql.base.datatypes.user_types import Domain
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.qualified import bare_name, is_temporary, schema_of
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import SCHEMA_OWNER, Attribute, Constraint, Relation, identity_code
-from argosy.sql.system.printing.definitions import check_text, default_text, view_definition
+from argosy.sql.system.printing.definitions import check_text, default_text, source_of, view_definition
 from argosy.sql.system.rows import routines
 from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import constraint_columns, sequence_type
@@ -117,6 +118,33 @@ def _identity(context: SystemContext, attribute: Attribute) -> dict[str, Value]:
         identity_start=str(source.start), identity_increment=str(source.increment), identity_cycle=_yes(source.cycle),
         identity_maximum=str(source.maximum), identity_minimum=str(source.minimum),
     )  # fmt: skip
+
+
+def _domains(context: SystemContext) -> Iterator[Row]:
+    for each in context.objects.user_types.values():
+        if isinstance(domain := each.declared, Domain):
+            yield dict(
+                _named(context, "domain", bare_name(each.name), schema_of(each.name))
+                | _type_columns(context, pg_type_of(domain.base).oid, type_modifier(domain.base))
+                | _type_names(context, pg_type_of(domain.base, keeps_domain=True)),
+                domain_default=source_of(domain.default) if domain.default else None, dtd_identifier="1",
+            )  # fmt: skip
+
+
+def _attributes(context: SystemContext) -> Iterator[Row]:
+    """Yield the fields of composite types. The `udt` columns name the composite type, not the type of the field."""
+    for composite in context.objects.composites.values():
+        for each in composite.attributes:
+            names = _type_names(context, each.domain or type_names.find_type(each.type_oid))
+            declared = each.column.declared
+            modifier = type_modifier(declared.base) if isinstance(declared, Domain) else each.modifier
+            yield dict(
+                _type_columns(context, each.type_oid, modifier)
+                | _named(context, "udt", composite.name, composite.schema)
+                | {f"attribute_{key}" if key.startswith("udt") else key: value for key, value in names.items()},
+                attribute_name=each.column.name, ordinal_position=each.number, is_nullable="YES",
+                dtd_identifier=str(each.number), is_derived_reference_attribute="NO",
+            )  # fmt: skip
 
 
 def _element_types(context: SystemContext) -> Iterator[Row]:
@@ -291,6 +319,8 @@ ROW_SOURCES = (
     RowSource("collations", _collations, Lifetime.USER),
     RowSource("tables", _tables, Lifetime.USER),
     RowSource("columns column_udt_usage", _columns, Lifetime.USER),
+    RowSource("domains", _domains, Lifetime.USER),
+    RowSource("attributes", _attributes, Lifetime.USER),
     RowSource("element_types", _element_types, Lifetime.USER),
     RowSource("views", _views, Lifetime.USER),
     RowSource("view_table_usage", _view_tables, Lifetime.USER),

@@ -125,8 +125,9 @@ def rename(translator: Translator, node: Node) -> Tagged:
         return AlterFunction(signature(node["object"]), (("name", node["newname"]),)), tag
     if renamed == "trigger":
         return ChangeTrigger(node["subname"], relation(translator, node["relation"]), new_name=node["newname"]), tag
-    if renamed == "type":
-        return AlterEnum(type_name(translator, node["object"]), new_name=node["newname"]), tag
+    if renamed in ("type", "domain"):
+        name = type_name(translator, node["object"])
+        return AlterEnum(name, new_name=node["newname"], is_domain=renamed == "domain"), tag
     if kind not in ("table", "view", "index", "sequence"):
         raise unsupported(f"{tag} … RENAME")
     target = relation(translator, node["relation"])

@@ -34,6 +34,15 @@ _TYPES: dict[str, Any] = {
     "TIMESTAMPTZ": lambda places=None: types.TIMESTAMP(True) if places is None else postgresql.TIMESTAMP(True, places),
     "UUID": types.UUID,
     "VARCHAR": types.VARCHAR,
+    # Only PostgreSQL connections create the following types.
+    '"char"': lambda: types.CHAR(1),
+    "FLOAT4": types.REAL,
+    "FLOAT8": types.DOUBLE_PRECISION,
+    "INET": postgresql.INET,
+    "OID": postgresql.OID,
+    "PG_ENUM": lambda *_: types.TEXT(),  # The arguments are the digits in the type's name.
+    **dict.fromkeys(("BPCHAR", "NAME"), types.TEXT),
+    **dict.fromkeys(("INT4", "INT8", "XID"), types.INTEGER),
 }
 
 
@@ -189,7 +198,7 @@ def _column_type(column: Document) -> Any:
     sizes = [int(each) for each in re.findall(r"\d+", rest)]
     if name.startswith("INTERVAL "):
         return postgresql.INTERVAL(sizes[0] if sizes else None, name.removeprefix("INTERVAL "))
-    if name not in _TYPES:  # A view can have a column of NULLs, or of mixed JSON values.
+    if name not in _TYPES:  # It is a composite type, or a view's column of NULLs or of mixed JSON values.
         util.warn(f"column {column['name']!r} has the type {name}, which SQLAlchemy does not know")
         return types.NULLTYPE
     return _TYPES[name](*sizes)

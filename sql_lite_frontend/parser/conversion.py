@@ -78,6 +78,20 @@ def parse_schema(parsed: exp.Expr | None) -> str:
     return "" if name in SCHEMA_NAMES else name
 
 
+def schemas_by_alias(parsed: exp.Expr) -> dict[str, set[str]]:
+    """Return the schemas of the FROM items with each name, in the whole statement that `parsed` is part of."""
+    root = parsed.root()
+    if "schemas" not in root.meta:
+        found = root.meta["schemas"] = {}
+        for each in root.walk():
+            alias, schema = each.args.get("alias"), each.args.get("db")
+            name = alias.this if isinstance(alias, exp.TableAlias) else isinstance(each, exp.Table) and each.this
+            if isinstance(name, exp.Identifier):
+                found.setdefault(parse_identifier(name), set()).add(parse_identifier(schema) if schema else "")
+    schemas: dict[str, set[str]] = root.meta["schemas"]
+    return schemas
+
+
 def parse_table_name(parsed: exp.Expr) -> ast.TableName:
     """Convert a table reference with an optional alias."""
     if not isinstance(parsed, exp.Table):

@@ -19,6 +19,7 @@ from argosy.sql.parser.conversion import (
     parse_identifier,
     parse_schema,
     parse_table_name,
+    schemas_by_alias,
     unsupported,
 )
 from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
@@ -150,15 +151,15 @@ class ExpressionParser(ExpressionBudget):
 
     def _column(self, parsed: exp.Expr) -> ast.Expression:
         check_args(parsed, "a column name", "this", "table", "db")
-        if schema := parse_schema(parsed.args.get("db")):
+        table = parsed.args.get("table")
+        name = "" if table is None else parse_identifier(table)
+        if (schema := parse_schema(parsed.args.get("db"))) and schemas_by_alias(parsed).get(name) != {schema}:
             raise SqlError(
                 "0A000",
-                f"schema {schema} in front of a column is not supported",
+                f"{schema}.{name} in front of a column must be the only table named {name} in its statement",
                 location_of(parsed),
                 "give the table an alias",
             )
-        table = parsed.args.get("table")
-        name = "" if table is None else parse_identifier(table)
         if isinstance(parsed.this, exp.Star):
             check_args(parsed.this, "*")
             return ast.Star(name, location_of(parsed))

@@ -30,11 +30,12 @@ PRESENT = """
 
 # Each feature that the SQL reference documents as absent, with the requirements that need it.
 ABSENT = {
-    "Argosy has no schemas": "schemas schema_create_delete cross_schema_fk_reflection default_schema_name_switch",
-    "Argosy has no temporary tables": "temporary_tables temp_table_reflection temp_table_names has_temp_table "
-    "temporary_views temp_table_comment_reflection create_temp_table_as",
+    "the dialect reflects only the schema public": "schemas schema_create_delete cross_schema_fk_reflection "
+    "default_schema_name_switch",
+    "only PostgreSQL connections have temporary tables": "temporary_tables temp_table_reflection temp_table_names "
+    "has_temp_table temporary_views temp_table_comment_reflection create_temp_table_as",
     "Argosy has no materialized views": "materialized_views materialized_views_reflect_pk",
-    "Argosy has no arrays": "array_type",
+    "only PostgreSQL connections have array constructors and subscripts": "array_type",
     "Argosy has no TIME WITH TIME ZONE": "time_timezone",
     "REAL has no infinity": "infinity_floats",
     "a column has no collation but code point order": "column_collation_reflection",

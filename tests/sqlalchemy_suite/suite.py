@@ -16,6 +16,6 @@ class ServerSideCursorsTest(suite.ServerSideCursorsTest):
 class ComponentReflectionTestExtra(suite.ComponentReflectionTestExtra):
     @testing.fixture(params=[True, False])
     def use_schema_fixture(self, request):
-        """The suite's fixture uses a second schema without asking whether the database has schemas."""
+        """The suite's fixture uses a second schema without asking whether the dialect reflects schemas."""
         if request.param:
-            testing.config.skip_test("Argosy has no schemas")
+            testing.config.skip_test("the dialect reflects only the schema public")

@@ -91,4 +91,7 @@ def replace_table(text: str, name: str, replacement: str) -> str:
             following = tokens[parts[-1] + 1].word.strip('"`[]') if parts[-1] + 1 < len(tokens) else ""
             alias = "" if each.alias != bare or following in ("as", bare.lower()) else f" AS {quote_identifier(bare)}"
             edits.append((tokens[parts[0]].start, tokens[parts[-1]].end, replacement + alias))
+    if postgres_source(text) is None:  # The table may leave its schema, and `table.column` means the same here.
+        dots = (at for at in range(1, len(tokens) - 2) if tokens[at].word == tokens[at + 2].word == ".")
+        edits += ((tokens[at - 1].start, tokens[at].end, "") for at in dots)
     return _apply(text, edits)

@@ -5,6 +5,10 @@ from datetime import date
 import pytest
 import sqlalchemy as sa
 
+import argosy
+from argosy.sql.postgres.engine import PostgresEngine
+from tests.sql.support.postgres_client import PostgresClient
+
 SCHEMA = """
 CREATE TABLE parent (id INTEGER PRIMARY KEY, code CHAR(2) UNIQUE, price NUMERIC(6, 2) DEFAULT 1.5 CHECK (price > 0));
 CREATE TABLE "Child" (
@@ -83,3 +87,30 @@ def test_alembic_migrates_and_then_finds_no_difference():
         op.create_index("ix_t_size", "t", ["size"])
         assert compare_metadata(context, metadata) == []
     engine.dispose()
+
+
+def test_the_types_of_postgres_tables_are_reflected(tmp_path):
+    expected = {
+        "int4": "INTEGER", "int4[]": "ARRAY", "float4": "REAL", "float8": "DOUBLE_PRECISION", "varchar": "VARCHAR",
+        "bpchar": "TEXT", "name": "TEXT", '"char"': "CHAR", "inet": "INET", "oid": "OID", "xid": "INTEGER",
+        "hue": "TEXT", "hue[]": "ARRAY", "positive": "INTEGER",
+    }  # fmt: skip
+    columns = ", ".join(f"c{number} {name}" for number, name in enumerate(expected))
+    with argosy.open(tmp_path) as database:
+        pg = PostgresClient(PostgresEngine(database.router), database.runner.run)
+        pg(f"CREATE TYPE hue AS ENUM ('red'); CREATE DOMAIN positive AS int; CREATE TABLE t ({columns})")
+    engine = sa.create_engine(f"argosy:///{tmp_path}")
+    found = [each["type"] for each in sa.inspect(engine).get_columns("t")]
+    engine.dispose()
+    assert [type(each).__name__ for each in found] == list(expected.values())
+    assert isinstance(found[1].item_type, sa.INTEGER)
+
+
+def test_a_table_in_a_schema_can_be_used(engine):
+    table = sa.Table("z", sa.MetaData(), sa.Column("id", sa.Integer, primary_key=True), schema="q")
+    with engine.begin() as connection:
+        connection.execute(sa.schema.CreateSchema("q"))
+        table.create(connection)
+        assert connection.execute(table.insert()).inserted_primary_key == (1,)
+        connection.execute(table.update().where(table.c.id == 1).values(id=table.c.id + 1))
+        assert connection.execute(table.select()).all() == [(2,)]

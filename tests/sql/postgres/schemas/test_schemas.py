@@ -171,3 +171,20 @@ def test_a_restored_backup_loses_only_the_temporary_objects(tmp_path):
         sweep(pg)
         assert pg.value(TEMPORARY) == 0
         assert pg("SET search_path = a; SELECT * FROM t") == [(1,)]
+
+
+def test_the_other_dialect_takes_a_schema_in_front_of_a_column(pg, run):
+    run("CREATE SCHEMA q")
+    run("CREATE TABLE q.z (id INTEGER PRIMARY KEY, n INTEGER)")
+    run("CREATE TABLE z (id INTEGER PRIMARY KEY)")
+    assert run("INSERT INTO q.z VALUES (1, 1), (2, 2) RETURNING q.z.id") == [(1,), (2,)]
+    run("UPDATE q.z SET n = q.z.n + 1 WHERE q.z.id = 1")
+    run("DELETE FROM q.z WHERE q.z.id = 2")
+    assert run("SELECT q.z.id, q.z.* FROM q.z LEFT JOIN z AS other ON other.id = q.z.id") == [(1, 1, 2)]
+    for text in ("SELECT q.z.id FROM z", "SELECT 1 FROM q.z WHERE EXISTS (SELECT 1 FROM z WHERE z.id = q.z.id)"):
+        with pytest.raises(SqlError, match="give the table an alias"):
+            run(text)
+    run("CREATE VIEW v AS SELECT q.z.n FROM q.z")
+    for change in ("TABLE q.z RENAME TO y", "TABLE q.y RENAME n TO m", "SCHEMA q RENAME TO r"):
+        pg(f"ALTER {change}")
+        assert run("SELECT * FROM v") == [(2,)], change

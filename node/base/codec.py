@@ -15,7 +15,7 @@ in this module, where the fork and signal handlers recognize it (node/base/inter
 """
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cache, lru_cache
 from types import UnionType
 from typing import Annotated, Any, ClassVar, Literal, Self, Union, get_args, get_origin
@@ -31,6 +31,8 @@ LATER_FIELDS_MAX = 16  # The most fields that a request may have beyond those th
 UINT_MAX = (1 << 63) - 1
 UInt = Annotated[int, msgspec.Meta(ge=0, le=UINT_MAX)]
 RequestKind = Literal["command", "query", "nearby", "service"]
+_BYTE_STRING, _ARRAY = 0x40, 0x80  # CBOR's major types
+_UNCOPIED_BYTES_MIN = 1 << 20
 _message_classes: list[type["Message"]] = []
 
 
@@ -257,6 +259,22 @@ def max_length(count: int) -> msgspec.Meta:
 def encode_plain(value: object) -> bytes:
     """Encode tuples, integers, bytes, strings, booleans and None as CBOR."""
     return cbor2.dumps(value, default=_reject_object)
+
+
+def encode_plain_parts(fields: tuple[object, ...], blobs: Sequence[bytes]) -> list[bytes]:
+    """Return `encode_plain((*fields, blobs))` in parts. Large blobs are parts themselves, so that none is copied."""
+    if max(map(len, blobs), default=0) < _UNCOPIED_BYTES_MIN:
+        return [encode_plain((*fields, blobs))]
+    parts = [_plain_head(_ARRAY, len(fields) + 1), *map(encode_plain, fields), _plain_head(_ARRAY, len(blobs))]
+    for blob in blobs:
+        parts += _plain_head(_BYTE_STRING, len(blob)), blob
+    return parts
+
+
+def _plain_head(major_type: int, length: int) -> bytes:
+    """Return the head of a CBOR item, which is its length as an integer, with the major type in the first byte."""
+    head = encode_plain(length)
+    return bytes((head[0] | major_type,)) + head[1:]
 
 
 # cbor2 does not report where a value ends. The input is therefore decoded as the first element of a pair whose second

@@ -75,18 +75,22 @@ class MallocTuner:
 
     A large value is copied several times on its way. If each copy gets fresh pages from the system, the page faults
     cost several times as much as all other work.
+
+    If the environment fixes malloc's threshold, as it does under a tight memory budget, no block is reused. The tuner
+    then returns the free memory before a transfer too, because the transfer cannot use it.
     """
 
     def __init__(self) -> None:
-        self._reusing = False
+        self._is_transferring = False
+        self._may_reuse = _MMAP_THRESHOLD_VARIABLE not in os.environ
 
     def adapt(self, seconds_since_large_frame: float) -> None:
         """Switch malloc's thresholds if the traffic has changed."""
-        reusing = seconds_since_large_frame < BULK_SECONDS
-        if reusing == self._reusing:
+        is_transferring = seconds_since_large_frame < BULK_SECONDS
+        if is_transferring == self._is_transferring:
             return
-        self._reusing = reusing
-        if reusing:
+        self._is_transferring = is_transferring
+        if is_transferring and self._may_reuse:
             _set_thresholds(BULK_MMAP_THRESHOLD_BYTES, BULK_TRIM_THRESHOLD_BYTES)
         else:
             _reset_thresholds()
@@ -96,11 +100,6 @@ class MallocTuner:
 def keep_no_large_blocks() -> None:
     """Have this process and its later children return every large block to the system as soon as it is freed."""
     os.environ.setdefault(_MMAP_THRESHOLD_VARIABLE, str(TIGHT_MMAP_THRESHOLD_BYTES))
-
-
-def keeps_no_large_blocks() -> bool:
-    """Return whether the environment fixes malloc's threshold, which `MallocTuner` must then leave alone."""
-    return _MMAP_THRESHOLD_VARIABLE in os.environ
 
 
 def trim_heap() -> None:

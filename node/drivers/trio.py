@@ -6,7 +6,7 @@ There is no task per request or connection. The task waits on the transport's de
 import trio
 
 from argosy.node.drivers.event_loop import EventLoop
-from argosy.node.drivers.gc_tuning import MallocTuner, keeps_no_large_blocks
+from argosy.node.drivers.gc_tuning import MallocTuner
 
 TIME_SLICE_SECONDS = 0.05  # The loop yields to other tasks after running for this long.
 DIRECT_WAIT_SECONDS = 0.05  # An exclusive loop blocks for this long before it lets trio wait.
@@ -32,7 +32,7 @@ class TrioDriver:
         self._exclusive = loop.write_inline = exclusive
         self._disk_credit = DISK_CREDIT_SECONDS  # The time that the loop may still spend waiting for the disk.
         self._wait_until = 0.0
-        self._malloc_tuner, self._reuses_blocks = MallocTuner(), not keeps_no_large_blocks()
+        self._malloc_tuner = MallocTuner()
 
     async def run(self) -> None:
         """Run the loop until the node stops or the task is cancelled. `loop.stop_reason` says why the node stopped."""
@@ -45,8 +45,7 @@ class TrioDriver:
                 previous_start, slice_start = slice_start, now()
                 if self._exclusive:
                     loop.write_inline = self._may_write_inline(slice_start - previous_start)
-                    if self._reuses_blocks:
-                        self._malloc_tuner.adapt(slice_start - loop.transport.large_frame_at)
+                    self._malloc_tuner.adapt(slice_start - loop.transport.large_frame_at)
 
     def _may_write_inline(self, elapsed: float) -> bool:
         """Update the disk credit for the `elapsed` seconds since the last call, and return whether any is left."""

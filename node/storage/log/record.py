@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 from zlib import crc32
 
-from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.node.base.codec import decode_plain, encode_plain_parts
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError, Malformed
 from argosy.node.raft.messages import Entry
 
@@ -86,14 +86,17 @@ def encode_record(number: int, headers: Sequence[GroupHeader], runs: Sequence[En
         kinds += run_kinds
         bodies += run_bodies
     packed_headers = b"".join([_HEADER.pack(*header) for header in headers])
-    body = encode_plain((RECORD_FORMAT, number, packed_headers, b"".join(columns), mixed_terms, bytes(kinds), bodies))
-    return crc32(body).to_bytes(CHECKSUM_BYTES, "big") + body
+    fields = RECORD_FORMAT, number, packed_headers, b"".join(columns), mixed_terms, bytes(kinds)
+    parts, checksum = encode_plain_parts(fields, bodies), 0
+    for part in parts:
+        checksum = crc32(part, checksum)
+    return b"".join([checksum.to_bytes(CHECKSUM_BYTES, "big"), *parts])
 
 
 def decode_record(key: bytes, value: bytes) -> tuple[list[GroupHeader], list[EntryRun]]:
     """Return the headers and runs of a record. Raises `DiskError` if it is corrupt or has an unknown format."""
     number = int.from_bytes(key, "big")
-    body = value[CHECKSUM_BYTES:]
+    body = memoryview(value)[CHECKSUM_BYTES:]
     if not body or crc32(body) != int.from_bytes(value[:CHECKSUM_BYTES], "big"):
         raise DiskError(f"Raft log record {number} is corrupt: its checksum is wrong; {RECOVERY_ADVICE}")
     try:

@@ -274,6 +274,7 @@ class LogStore:
                 return
             if not keep_running:
                 break
+            writes.clear()  # They may be large, and the next ones may be a long time away.
         if self._last_number:  # A checkpoint is possible only after `recover`.
             # After a failure, the records stay in the WAL, where they are just as durable.
             with suppress(lmdb.Error, OSError, DiskError):
@@ -327,6 +328,7 @@ class LogStore:
         if not self._checkpoint_writes:
             batch, last = self._build_batch(self._pop_compactions(), writes)
             self._checkpoint_writes = self._index.plan_checkpoint(batch, self._checkpointed, last)
+            del batch  # It holds another copy of the entries.
         if not self._checkpoint_writes:
             return
         # An LMDB write transaction must begin and commit on the same thread.

@@ -204,10 +204,11 @@ class WriteAheadLog:
         Raises `OSError` for a full disk, after which the call can be retried. Any other failure, including every failed
         sync, is fatal and raises `DiskError`.
         """
-        body = b"".join([part for record in records for part in (_RECORD_LENGTH.pack(len(record)), record)])
-        size = _round_up_to_page(_BATCH_HEADER.size + len(body))
+        parts = [part for record in records for part in (_RECORD_LENGTH.pack(len(record)), record)]
+        size = _round_up_to_page(_BATCH_HEADER.size + sum(map(len, parts)))
         if self._write_offset + size > self.size:
             return False
+        body = b"".join(parts)
         header = _BATCH_HEADER.pack(self._store_id, first_number, len(records), len(body), crc32(body), 0)
         header = header[:-CHECKSUM_BYTES]
         try:

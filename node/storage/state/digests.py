@@ -291,10 +291,14 @@ class DigestingRowWriter:
 
     def _verified_segment(self, segment: DigestSegment) -> tuple[Sequence[bytes], Sequence[bytes]]:
         """Return the keys and the stored values of a segment, after checking them against its digest."""
-        # One more row shows that the segment ends there. The limit holds even if damaged pages form a cycle.
-        found = self._rows.set_range(segment.start)
-        pairs = list(islice(self._rows.iternext(), segment.digest.rows + 1)) if found else []
-        if pairs and pairs[-1][0] >= segment.end:
+        # The limit on the rows holds even if damaged pages form a cycle.
+        cursor, count = self._rows, segment.digest.rows
+        found = cursor.set_range(segment.start)
+        pairs = list(islice(cursor.iternext(), count)) if found else []
+        # One more key shows that the segment ends there. Its value may be large, and is not needed for that.
+        if len(pairs) == count and (cursor.next() if pairs else found) and cursor.key() < segment.end:
+            pairs.append((cursor.key(), cursor.value()))
+        elif pairs and pairs[-1][0] >= segment.end:
             pairs.pop()
         keys, rows = zip(*pairs, strict=True) if pairs else ((), ())
         check_rows(keys, rows, self._path)

@@ -21,6 +21,7 @@ LONG_KEYS_KEY = b"l"  # Present while a tree may have long keys (node/storage/st
 CHECKSUM_BYTES = 4  # A stored row is the length of its key suffix (one byte), the value, and this checksum.
 CRC_RESIDUE = 0x2144DF1C  # The CRC-32 of any bytes followed by their own little-endian checksum.
 _CRC_RESTART = b"\x81\xd5\x9d\x4c"  # These bytes take a CRC-32 from CRC_RESIDUE back to its initial value.
+JOINED_BYTES_MAX = 1 << 20  # `check_rows` copies no more than this.
 LMDB_READ_ERRORS = (lmdb.Error, IndexError)  # The errors that reading a corrupt page can raise.
 
 _LENGTHS = [bytes((length,)) for length in range(256)]
@@ -61,13 +62,14 @@ def check_rows(keys: Sequence[bytes], rows: Sequence[bytes], path: str | Path) -
     """Raise `CorruptionError` if any byte of the stored rows has changed.
 
     One CRC runs over all rows, and starts afresh after each intact one. It is linear, so the error of a damaged row
-    never cancels out among intact ones.
+    never cancels out among intact ones. That needs a copy of the rows, so large ones are checked one by one.
     """
     parts = [_CRC_RESTART] * (3 * len(keys))
     parts[::3], parts[1::3] = keys, rows
-    if crc32(b"".join(parts)):
+    if sum(map(len, rows)) > JOINED_BYTES_MAX or crc32(b"".join(parts)):
         for key, stored in zip(keys, rows, strict=True):
-            decode_row(key, stored, path)
+            if crc32(stored, crc32(key)) != CRC_RESIDUE:
+                raise checksum_error(path, key)
 
 
 def applied_index_key(group_id: int) -> bytes:

@@ -41,6 +41,8 @@ HEAD_CACHE_MAX: Final = 65_536
 LONG_KEYS_CACHED_MAX: Final = 1024  # A long key enters a cache only while that has fewer entries.
 ROWS_PER_MARKER: Final = 4  # In a bulk read, each marker of a long key counts as this many rows.
 CHUNK_ROWS_MAX: Final = 64  # rows that a bulk read takes before it checks its limit on bytes
+# In a store with this many bytes in large rows, a bulk read checks that limit after each row, which is slower.
+OVERFLOW_BYTES_MIN: Final = 16 << 20
 CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
 FULL_SPAN: Final = (b"", KEYS_END)
 # Prefixes are looked up by reading their whole span, in growing groups, while that has at most so many rows for each.
@@ -73,7 +75,7 @@ class StateReader(MemtableStack):
         self._failure = ""
         self._transaction: Any = None
         self._cursor: Any = None
-        self._has_long_keys = False  # as of the read transaction
+        self._has_long_keys = self._has_large_rows = False  # as of the read transaction
         self._data_fd = -1  # The descriptor of the LMDB data file.
         self._verified = SpanSet()
         self._all_verified = False
@@ -90,6 +92,8 @@ class StateReader(MemtableStack):
         assert self._trees is not None, "the state store must be open"
         self._transaction = self._trees.environment.begin(db=self._trees.rows)
         self._has_long_keys = self._transaction.get(LONG_KEYS_KEY, db=self._trees.metadata) is not None
+        stat = self._transaction.stat(self._trees.rows)
+        self._has_large_rows = stat["overflow_pages"] * stat["psize"] >= OVERFLOW_BYTES_MIN
         self._cursor = self._new_cursor()
         return self._cursor
 
@@ -343,6 +347,8 @@ class StateReader(MemtableStack):
             items: Iterator[tuple[bytes, bytes]] = iter(()) if self._seek(cursor, first) is None else cursor.iternext()
             if self._ensure_verified(first, first)[1] != KEYS_END:
                 items = self._verifying(items, first, last)
+            if self._has_large_rows:
+                items = _until_exceeded(items, bytes_max)
             size, chunk_rows, reached = 0, 2, last
             while chunk := list(islice(items, min(chunk_rows, limit + 1 - len(keys)))):
                 chunk_keys, chunk_values = zip(*chunk)  # noqa: B905 - all items are pairs, and the check costs time
@@ -484,6 +490,15 @@ class StateReader(MemtableStack):
                 yield prefix, reversed(rows)
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
+
+
+def _until_exceeded(items: Iterator[tuple[bytes, bytes]], bytes_left: int) -> Iterator[tuple[bytes, bytes]]:
+    """Yield rows through the one whose value exceeds a limit on their total size."""
+    for item in items:
+        yield item
+        bytes_left -= len(item[1])
+        if bytes_left < 0:
+            return
 
 
 def _heads_among(prefixes: list[bytes], keys: list[bytes], rows: list[bytes]) -> list[bytes]:

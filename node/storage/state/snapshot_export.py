@@ -155,6 +155,7 @@ def _write_file(file: IO[bytes], index: int, replica_state: bytes, chunks: Itera
     for chunk in chunks:
         file.write(chunk)
         sizes.append(len(chunk))
+        del chunk  # It may be large, and so may the next one.
     footer = encode_plain((index, replica_state, sizes))
     file.write(footer + len(footer).to_bytes(4, "big") + crc32(footer).to_bytes(4, "big"))
     file.flush()
@@ -192,6 +193,9 @@ def _encode_segments(segments: Iterable[tuple[Sequence[bytes], Sequence[bytes]]]
         keys += segment_keys
         rows += segment_rows
         size += added
+        if size > SNAPSHOT_CHUNK_BYTES:  # The next segment may be large too, so it is read only afterwards.
+            yield _encode_stored(keys, rows)
+            keys, rows, size = [], [], 0
     if keys:
         yield _encode_stored(keys, rows)
 

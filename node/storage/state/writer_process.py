@@ -364,8 +364,9 @@ def _serve(committer: StateCommitter, commands: int, responses: int) -> None:
     armed = False
     signal.signal(signal.SIGALRM, lambda *_: _send_responses(responses, [(WriterResponse.COMMIT_DUE,)]))
     while received := os.read(commands, READ_BYTES):
-        for command in decoder.feed(received):
-            _send_responses(responses, committer.handle(command))
+        pending = deque(decoder.feed(received))
+        while pending:  # A command's values are freed before the next command commits their encoded copies.
+            _send_responses(responses, committer.handle(pending.popleft()))
             if committer.has_uncommitted != armed:
                 armed = committer.has_uncommitted
                 signal.setitimer(signal.ITIMER_REAL, COMMIT_DUE_SECONDS if armed else 0)

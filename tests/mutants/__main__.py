@@ -32,7 +32,11 @@ def run_mutant(mutant: Mutant | None, seconds: float, files: bool) -> Result:
         disk = "files" if files else "simulated"
         command = [sys.executable, "-m", "tests.mutants.sweep", f"{seconds:g}", disk, *workloads]
         environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONHASHSEED": "0", "PYTHONPATH": directory}
-        process = subprocess.run(command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True, check=True)
+        process = subprocess.run(command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True)
+    if process.returncode and mutant is not None:  # The other mutants go on, and this one counts as a survivor.
+        print(f"{mutant.name}: the run failed with the error above; update the patch", file=sys.stderr)
+        return {"found": "", "seeds": 0, "seconds": 0.0}
+    process.check_returncode()
     result: Result = json.loads(process.stdout)
     return result
 

@@ -103,6 +103,8 @@ class SqlKeysWorkload(Workload):
                 raise ERRORS_BY_SQLSTATE[error.state](str(error)) from error
             if error.state != "23503":
                 self._errors.append(str(error))
+        finally:
+            session.rollback()  # A failed statement leaves its transaction open, which would keep renewing its locks.
 
     # -- Writes ------------------------------------------------------------------------------------------------------
 

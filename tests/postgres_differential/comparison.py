@@ -92,6 +92,8 @@ def documented_difference(statement: Statement, ours: Answer, theirs: Answer, ve
         return "order of evaluation"
     if theirs.state[:2] == "22" and ours.tag == "UPDATE 0":
         return "order of evaluation"
+    if theirs.state == "42P01" and "no schema has been selected" in ours.message and " VIEW " in str(statement):
+        return "order of evaluation"  # The view has no schema to go in, and reads a missing table too.
     return _documented_value(str(statement), ours, theirs, version) if statement.ill_typed else None
 
 

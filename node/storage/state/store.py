@@ -45,6 +45,7 @@ EARLY_FLUSH_BYTES = 4 << 20
 EARLY_FLUSH_ROW_BYTES = 2 << 10
 URGENT_FLUSH_LOAD = 0.25  # A small memtable can fill before the node's next flush is due.
 FRAME_ROWS = 1024  # The number of rows collected for one frame. A memtable's first rows are sent immediately.
+FRAME_BYTES = 1 << 20  # Values of this size end a frame earlier, because only frames count towards the load.
 RELEASE_ROWS = 2000  # The number of retired rows that one `pump` frees, in about 0.3 ms.
 CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # The files that node/storage/integrity/repair.py has replaced.
 
@@ -85,6 +86,7 @@ class StateStore(StateReader):
         self._indexes: list[int] = []
         self._replica_states: list[bytes | None] = []
         self._batched_rows = 0  # The number of rows in `_keys` that belong to finished batches.
+        self._value_bytes = 0  # The total size of `_values`.
         self._load = 0.0
         self._poll_count = 0
         # Whether the writer has rows of the active memtable. If so, its timer will request their commit.
@@ -125,12 +127,14 @@ class StateStore(StateReader):
         self._suffix_lengths.append(len(suffix))
         self._keys.append(self.write(prefix, suffix, value))
         self._values.append(value)
+        self._value_bytes += len(value)
 
     def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
         """Write one row with the same suffix for each of the distinct prefixes, like as many calls of `put`."""
         self._suffix_lengths += bytes((len(suffix),)) * len(prefixes)
         self._keys += self.write_many(prefixes, suffix, values)
         self._values += values
+        self._value_bytes += sum(map(len, values))
 
     def delete(self, prefix: bytes, suffix: bytes) -> None:
         """Delete one row if it exists, from inside `StateMachine.apply`."""
@@ -164,7 +168,7 @@ class StateStore(StateReader):
         trees = self._trees
         if trees is None:
             return LmdbUsage()
-        values = self._writer.unacked_bytes + sum([len(value) for value in self._values if value is not None])
+        values = self._writer.unacked_bytes + self._value_bytes
         committed = measure_usage(trees.environment, (trees.rows, trees.metadata, trees.digests))
         return LmdbUsage(*committed[:3], 2 * values + PAGE_BYTES * self.row_count())
 
@@ -207,7 +211,7 @@ class StateStore(StateReader):
         self._poll_count += 1
         return bool(
             self._poll_count & 7
-            and (not self._group_ids or (self._writer_has_rows and len(self._keys) < FRAME_ROWS))
+            and not self._is_frame_due()
             and not (
                 self._commit_requested
                 or self._exports
@@ -245,8 +249,13 @@ class StateStore(StateReader):
         self._sequence += 1
         return self._sequence
 
+    def _is_frame_due(self) -> bool:
+        return bool(self._group_ids) and (
+            len(self._keys) >= FRAME_ROWS or self._value_bytes >= FRAME_BYTES or not self._writer_has_rows
+        )
+
     def _send_rows(self) -> None:
-        if self._group_ids and (len(self._keys) >= FRAME_ROWS or not self._writer_has_rows):
+        if self._is_frame_due():
             self._push_rows_frame()
         if self.memtable_count() == 1 and (self._commit_requested or self._is_worth_flushing()):
             self._flush_active()
@@ -279,7 +288,7 @@ class StateStore(StateReader):
             self._suffix_lengths,
         ):
             column.clear()
-        self._batched_rows = 0
+        self._batched_rows = self._value_bytes = 0
         self._writer_has_rows = True
         self._update_load()
 

@@ -7,6 +7,7 @@ from contextlib import closing, contextmanager
 import pytest
 
 from argosy.node.base.codec import encode_plain, encode_plain_parts
+from argosy.node.base.config import MEMTABLE_BYTES_MAX
 from argosy.node.protocol.events import GroupRecord, LogSynced
 from argosy.node.raft.messages import Entry
 from argosy.node.storage.state import writer_process
@@ -76,3 +77,19 @@ def test_bulk_read_ends_at_the_first_large_row(tmp_path):
         with at_most(1):
             found, _, resume, is_full = state.stored_rows(*FULL_SPAN, 1_000, 1 << 20)
         assert (found, resume, is_full) == ([key + b"\1" for key in keys[:14]], keys[14], True)
+
+
+@pytest.mark.parametrize("is_bulk", [False, True])
+def test_large_value_counts_towards_the_load_at_once(tmp_path, is_bulk, monkeypatch):
+    with closing(StateStore(tmp_path, lambda _: None)) as state, monkeypatch.context() as patch:
+        patch.setattr(state._writer, "poll", lambda _: [])  # A commit would bring the load back to 0.
+        state.put(b"small", b"", b"value")
+        state.commit_batch(1, 1, b"m")
+        state.pump()
+        if is_bulk:
+            state.put_many([b"large"], b"", [bytes(SIZE)])
+        else:
+            state.put(b"large", b"", bytes(SIZE))
+        state.commit_batch(1, 2, None)
+        state.pump()
+        assert state.load() * MEMTABLE_BYTES_MAX >= SIZE

@@ -20,6 +20,7 @@ import click
 from rich.console import Console
 
 from argosy.bench.commands.options import StrictFloatRange
+from argosy.bench.harness.processes import cpu_seconds
 from argosy.testing.faults.schedule import FAULT_WEIGHTS, ZONE_INJECTORS
 from argosy.testing.runner.coverage import CompiledCodeError, CoverageProbe, measure_coverage
 from argosy.testing.runner.coverage_points import PROBES
@@ -32,7 +33,7 @@ FILES_EVERY = 25  # One run in this many uses real files.
 WILD_CLOCKS_EVERY = 10  # One run in this many lets clocks exceed their drift bound.
 NO_LEASES_EVERY = 20  # One run in this many has no leases.
 ZONES_EVERY = 7  # One run in this many has zones.
-HANG_SECONDS = 600.0  # A run that takes this much real time counts as hung.
+HANG_CPU_SECONDS, HANG_REAL_SECONDS = 600.0, 1_500.0  # A run that exceeds either counts as hung.
 POLL_SECONDS = 0.5
 SEED_LIMIT = 1 << 31
 SPAWN = get_context("spawn")
@@ -133,12 +134,20 @@ class Worker:
         self.process.start()
         child_pipe.close()
         self.run: RunConfig | None = None
-        self.started_at = 0.0
+        self.started_at = self.cpu_at_start = 0.0
+        self.is_hung = False
 
     def submit(self, run: RunConfig) -> None:
         """Start a run."""
-        self.run, self.started_at = run, time.monotonic()
+        self.run, self.started_at, self.cpu_at_start = run, time.monotonic(), cpu_seconds(self.process.pid)
         self.pipe.send(run)
+
+    def kill_if_hung(self) -> None:
+        """Kill the process if its run has taken too long. The closed pipe then reports the failure."""
+        cpu, real = cpu_seconds(self.process.pid) - self.cpu_at_start, time.monotonic() - self.started_at
+        if cpu > HANG_CPU_SECONDS or real > HANG_REAL_SECONDS:
+            self.is_hung = True
+            self.process.kill()
 
     def receive_result(self) -> SoakResult:
         """Return the run's result. If the process died, or was killed because it hung, the run counts as failed."""
@@ -146,8 +155,8 @@ class Worker:
         try:
             result: SoakResult = self.pipe.recv()
         except (EOFError, ConnectionError):
-            hung = time.monotonic() - self.started_at > HANG_SECONDS
-            kind = f"the run hung for {HANG_SECONDS:.0f} real seconds" if hung else "the worker exited without a result"
+            self.terminate()  # A large process closes its pipe well before it has exited.
+            kind = "the run hung" if self.is_hung else "the worker exited without a result"
             result = SoakResult(run, RunFailure(kind, "", 0.0), 1)
         return result
 
@@ -175,8 +184,8 @@ class Soak:
             for worker in self._workers:
                 if worker.run is None:
                     worker.submit(next(self._runs))
-                elif time.monotonic() - worker.started_at > HANG_SECONDS:
-                    worker.process.kill()  # The closed pipe then reports the failure.
+                else:
+                    worker.kill_if_hung()
             ready = connection.wait([worker.pipe for worker in self._workers], POLL_SECONDS)
             for index, worker in enumerate(self._workers):
                 if worker.pipe in ready:

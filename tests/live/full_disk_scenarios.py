@@ -67,8 +67,12 @@ def delete_many(db: argosy.Database, numbers: range) -> None:
 
 
 def wait_for_writes(db: argosy.Database, megabytes: int) -> None:
+    def write(number: int) -> int | None:
+        with suppress(argosy.OutcomeUnknown):  # An attempt may still be in flight when the put's timeout ends.
+            return db.put(f"new{number}", LARGE_VALUE)
+
     for number in range(20 * megabytes):
-        wait_for("a write after deletes", lambda: db.put(f"new{number}", LARGE_VALUE), RESUME_SECONDS)  # noqa: B023
+        wait_for("a write after deletes", partial(write, number), RESUME_SECONDS)
 
 
 def embedded(directory: Path) -> None:

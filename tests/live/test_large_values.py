@@ -24,7 +24,7 @@ def test_largest_values_are_replicated_watched_and_restored(tmp_path):
             with pytest.raises(argosy.BadInput, match="value too large"):
                 db.put("c", FIRST + b"!")
             db.backup(tmp_path / "backup")
-    with argosy.open(tmp_path / "restored") as db:
+    with argosy.open(tmp_path / "restored", timeout=60) as db:
         db.restore(tmp_path / "backup")
         assert list(db.scan()) == [(b"a", SECOND), (b"b", FIRST)]
 

@@ -85,8 +85,7 @@ class StateStore(StateReader):
         self._group_ids: list[int] = []
         self._indexes: list[int] = []
         self._replica_states: list[bytes | None] = []
-        self._batched_rows = 0  # The number of rows in `_keys` that belong to finished batches.
-        self._value_bytes = 0  # The total size of `_values`.
+        self._batched_rows = self._value_bytes = 0  # The rows of finished batches in `_keys`; the size of `_values`.
         self._load = 0.0
         self._poll_count = 0
         # Whether the writer has rows of the active memtable. If so, its timer will request their commit.

@@ -171,3 +171,12 @@ def test_worker_death_counts_as_a_failure_of_its_run():
     worker.terminate()
     assert result.run == RunConfig(5, "bank", 600.0)
     assert "without a result" in result.failure.kind
+
+
+def test_hung_run_is_reported_and_its_worker_has_exited(monkeypatch):
+    monkeypatch.setattr("tests.simulator.soak.HANG_CPU_SECONDS", -1.0)
+    worker = Worker()
+    worker.submit(RunConfig(1, "bank", 3_000.0))
+    worker.kill_if_hung()
+    assert worker.receive_result().failure.kind == "the run hung"
+    assert worker.pipe.closed and not worker.process.is_alive()

@@ -45,7 +45,7 @@ EARLY_FLUSH_BYTES = 4 << 20
 EARLY_FLUSH_ROW_BYTES = 2 << 10
 URGENT_FLUSH_LOAD = 0.25  # A small memtable can fill before the node's next flush is due.
 FRAME_ROWS = 1024  # The number of rows collected for one frame. A memtable's first rows are sent immediately.
-FRAME_BYTES = 1 << 20  # Values of this size end a frame earlier, because only frames count towards the load.
+FRAME_BYTES = 1 << 20  # A frame is sent once its values total this size. Unsent rows do not count towards the load.
 RELEASE_ROWS = 2000  # The number of retired rows that one `pump` frees, in about 0.3 ms.
 CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # The files that node/storage/integrity/repair.py has replaced.
 

@@ -47,6 +47,7 @@ URGENT_FLUSH_LOAD = 0.25  # A small memtable can fill before the node's next flu
 FRAME_ROWS = 1024  # The number of rows collected for one frame. A memtable's first rows are sent immediately.
 FRAME_BYTES = 1 << 20  # A frame is sent once its values total this size. Unsent rows do not count towards the load.
 RELEASE_ROWS = 2000  # The number of retired rows that one `pump` frees, in about 0.3 ms.
+CONTAINERS_PER_ROW = 4  # A row has an entry in at most this many containers of its memtable.
 CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # The files that node/storage/integrity/repair.py has replaced.
 
 
@@ -278,6 +279,8 @@ class StateStore(StateReader):
                 )
             ),
         )  # fmt: skip
+        # Bulk work can write more rows between two calls of `pump` than one of them frees.
+        self.free_retired(CONTAINERS_PER_ROW * len(self._keys))
         for column in (
             self._group_ids,
             self._indexes,

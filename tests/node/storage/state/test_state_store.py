@@ -390,3 +390,13 @@ def test_overlong_suffix_is_rejected_without_side_effects(state: StateStore) -> 
     apply_entry(state, 1)
     state.wait_flushed()
     assert scan_all(state) == expected_rows(1)
+
+
+def test_committed_rows_are_freed_as_fast_as_new_ones_are_written(state: StateStore) -> None:
+    rows = 5 * state_module.RELEASE_ROWS
+    for index in range(1, 9):
+        for number in range(rows):
+            state.put(b"%d/%d" % (index, number), b"\1", b"value")
+        state.commit_batch(1, index, b"state")
+        state.wait_flushed()
+        assert sum(map(len, state._retired)) <= state_module.CONTAINERS_PER_ROW * rows

@@ -14,7 +14,7 @@ from os import PathLike
 from pathlib import Path
 
 from argosy.node.base.clock import Clock, wall_time
-from argosy.node.base.config import INPUT_BYTES_MAX, LARGE_COMMAND_LOAD_MAX, NodeSettings
+from argosy.node.base.config import INPUT_BYTES_MAX, NodeSettings
 from argosy.node.base.errors import AddressError, CorruptionError, DirectoryError, NodeError
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
 from argosy.node.protocol.events import Hello, PeerRole
@@ -221,7 +221,8 @@ class LocalNode:
         store = self.store
 
         def is_busy() -> bool:
-            return store.admission.is_exhausted(store.now) or store.state.load() >= LARGE_COMMAND_LOAD_MAX
+            admission, now = store.admission, store.now
+            return admission.is_exhausted(now) or not admission.admit_large_command(store.state.load(), now)
 
         store.snapshots.new_chunk_list = self._state_store.new_chunk_list
         self.event_loop.transport.input_budget = InputBudget(int(INPUT_BYTES_MAX * scale), is_busy)

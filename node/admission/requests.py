@@ -7,9 +7,19 @@ requests that some node has admitted.
 """
 
 from collections.abc import Sequence
+from math import inf
 from typing import Final
 
-from argosy.node.base.config import ADMITTED_BYTES_MAX, PD_GROUP_ID, REQUEST_BYTES_COUNTED_MAX, REQUEST_COST_BYTES
+from argosy.node.base.config import (
+    ADMITTED_BYTES_MAX,
+    FLUSH_LOAD,
+    LARGE_COMMAND_BYTES,
+    LARGE_COMMAND_LOAD_MAX,
+    PD_GROUP_ID,
+    REQUEST_BYTES_COUNTED_MAX,
+    REQUEST_COST_BYTES,
+)
+from argosy.node.protocol.requests import CommandRequest
 from argosy.node.protocol.state_machine import Request
 
 EncodedRequest = tuple[int, int, int, bytes]  # The request id, group id, range version and body, as in a frame.
@@ -20,6 +30,9 @@ SERVICE_COST_BYTES: Final = 4 * REQUEST_COST_BYTES
 # periods of this length.
 PERIOD_SECONDS: Final = 1.5
 LIGHT_STEP_EVENTS: Final = 128
+CLEANUP_ROWS_MIN: Final = 256  # Cleanup of fewer rows is never paused, because other requests usually wait for it.
+CLEANUP_PAUSE_SECONDS: Final = 2.0  # Longer than a client waits before it repeats a rejected write.
+CLEANUP_RUN_SECONDS: Final = 1.0  # The time between two pauses.
 
 
 class RequestAdmission:
@@ -42,6 +55,7 @@ class RequestAdmission:
         self._current: dict[int, int] = {}
         self._previous: dict[int, int] = {}
         self._previous_start = 0.0
+        self._cleanup_resumes_at = -inf
 
     def _cost(self, group_id: int, size: int) -> int:
         counted = size if size < self._counted_max else self._counted_max
@@ -61,6 +75,22 @@ class RequestAdmission:
         self._current[conn_id] = self._current.get(conn_id, 0) + cost
         self.total += cost
         return count
+
+    def admit_command(self, command: CommandRequest, size: int, load: float, now: float) -> bool:
+        """Return whether the memtables, at this load, have room for a command of `size` bytes."""
+        is_paused = now < self._cleanup_resumes_at and command.allowed_when_disk_full
+        if is_paused and (command.row_count or 0) >= CLEANUP_ROWS_MIN:
+            return load < FLUSH_LOAD
+        return load < 1.0 if size < LARGE_COMMAND_BYTES else self.admit_large_command(load, now)
+
+    def admit_large_command(self, load: float, now: float) -> bool:
+        """Return whether there is room for a large command. If not, pause bulk cleanup until its next attempt.
+
+        The resolution of a large transaction would otherwise keep the memtables too full for as long as it lasts.
+        """
+        if load >= LARGE_COMMAND_LOAD_MAX and now >= self._cleanup_resumes_at + CLEANUP_RUN_SECONDS:
+            self._cleanup_resumes_at = now + CLEANUP_PAUSE_SECONDS
+        return load < LARGE_COMMAND_LOAD_MAX
 
     def is_full(self, conn_id: int, now: float) -> bool:
         """Return whether no request of this connection would be admitted."""

@@ -12,8 +12,6 @@ from typing import Any, Final
 from argosy.node.base.config import (
     ENTRY_BYTES_MAX,
     KEYS_SCANNED_PER_STEP,
-    LARGE_COMMAND_BYTES,
-    LARGE_COMMAND_LOAD_MAX,
     LEADER_WAIT_SECONDS,
     PARKED_REQUESTS_MAX,
     REQUEST_TIMEOUT_SECONDS,
@@ -229,7 +227,7 @@ class Replica:
         if stall_reason or len(request.body) > ENTRY_BYTES_MAX or not self.raft.accepts_proposals:
             store.reply(request, Busy(stall_reason))
             return
-        if store.state.load() >= (LARGE_COMMAND_LOAD_MAX if len(request.body) >= LARGE_COMMAND_BYTES else 1.0):
+        if not store.admission.admit_command(command, len(request.body), store.state.load(), store.now):
             store.reply(request, OVERLOADED)
             return
         outcome = machine.admit(request, store.now)

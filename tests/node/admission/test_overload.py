@@ -6,10 +6,11 @@ from typing import Any
 
 import pytest
 
-from argosy.node.admission.requests import PERIOD_SECONDS, RequestAdmission
+from argosy.node.admission.requests import CLEANUP_PAUSE_SECONDS, CLEANUP_ROWS_MIN, PERIOD_SECONDS, RequestAdmission
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.config import (
     ADMITTED_BYTES_MAX,
+    FLUSH_LOAD,
     LARGE_COMMAND_BYTES,
     LARGE_COMMAND_LOAD_MAX,
     REPLY_BYTES_HARD_MAX,
@@ -26,6 +27,7 @@ from argosy.node.transport import transport
 from argosy.node.transport.descriptor_limits import HANDSHAKES_MIN, DescriptorBudget
 from argosy.txn.protocol.replies import ReadResponse
 from argosy.txn.requests.put import Put
+from argosy.txn.requests.resolve import ResolveIntents
 from tests.node.raftstore.test_local_reads import COMMAND, GROUP, TIMED_READ, UNTIMED_READ, SingleNode
 from tests.node.support.loopback import LoopbackNetwork, client_hello, node_hello
 
@@ -116,6 +118,21 @@ def test_filling_memtable_rejects_large_writes_and_flushes_early(monkeypatch: py
     )
     assert replies(effects) == {"rejected": 1} and flushes
     assert replies(server.step(LogSynced(effects.record.sequence)), 2) == {"served": 1}
+
+
+def test_bulk_cleanup_pauses_for_the_next_attempt_of_a_rejected_large_write() -> None:
+    admission, load = RequestAdmission(), LARGE_COMMAND_LOAD_MAX
+
+    def resolves(rows: int, load: float, now: float) -> bool:
+        return admission.admit_command(ResolveIntents((b"k",) * rows, bytes(16 * rows), (2,) * rows, 1), 100, load, now)
+
+    assert resolves(CLEANUP_ROWS_MIN, load, 100.0)
+    assert not admission.admit_command(COMMAND, LARGE_COMMAND_BYTES, load, 100.0)
+    assert not resolves(CLEANUP_ROWS_MIN, FLUSH_LOAD, 101.0)
+    assert resolves(CLEANUP_ROWS_MIN, 0.0, 101.0) and resolves(1, load, 101.0)
+    for now in (101.0, 100.0 + CLEANUP_PAUSE_SECONDS):  # Further rejections do not prolong the pause.
+        assert not admission.admit_large_command(load, now)
+    assert resolves(CLEANUP_ROWS_MIN, load, 100.0 + CLEANUP_PAUSE_SECONDS)
 
 
 @pytest.mark.parametrize("read", [TIMED_READ, UNTIMED_READ], ids=["at a timestamp", "waiting for a timestamp"])

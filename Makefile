@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo docs test test-long stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
+.PHONY: help demo docs test test-long stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants clean
 .DEFAULT_GOAL := help
 
 help:
@@ -25,6 +25,7 @@ help:
 	@echo "make mutants        Check that the simulator finds injected bugs (about 45 minutes; PART=raft for less)."
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
 	@echo "make bench-full     Run the same benchmarks and the long ones (about an hour)."
+	@echo "make figures        Rewrite the tables and plots of the manual from the results of make bench-full."
 	@echo "make wheel          Build a faster, compiled Argosy as a wheel in dist/. Needs a C compiler."
 	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
@@ -122,6 +123,10 @@ bench: $(READY)
 
 bench-full: $(READY)
 	$(BIN)/python -m argosy.bench suite --full --minutes 90 $(if $(OUTPUT),--output $(OUTPUT))
+
+# Copies the results of `make bench-full` into the manual, and rewrites its tables and plots from them.
+figures: $(READY)
+	$(BIN)/python -m tests.docs.figures $(or $(OUTPUT),bench-report)
 
 # build/ is removed first, or stale files would be included. The environment already has the build's requirements.
 wheel: $(READY)

@@ -1,0 +1,241 @@
+"""Writes the measured figures of the manual from the results of one run of `make bench-full`.
+
+    python -m tests.docs.figures REPORT_DIRECTORY
+
+The results and two plots are copied into docs/. In each page, the text between `<!-- figures: NAME -->` and
+`<!-- end -->` is then replaced with the output of `TABLES[NAME]`.
+"""
+
+import re
+import shutil
+import sys
+import textwrap
+from pathlib import Path
+from statistics import median
+
+from argosy.bench.results.compare import read_results
+from argosy.bench.suite.sections import SECTION_NAMES
+from argosy.bench.suite.sections.scaling import SIZES
+from argosy.bench.suite.suite import RESULTS_FILE
+
+ROOT = Path(__file__).resolve().parents[2]
+RESULTS = ROOT / "docs/benchmarks.jsonl"
+PAGES = (ROOT / "README.md", ROOT / "docs/benchmarks.md")
+PLOTS = ("scaling.png", "elasticity.png")
+REGION = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
+ONE, HUNDRED = {"connections": 64, "ranges": 1}, {"connections": 64, "ranges": 100}
+READ_COMMITTED, SERIALIZABLE = {"isolation": "read committed"}, {"isolation": "serializable"}
+# Each comparison is (label, section, operation, further fields that select the row).
+COMPARISONS = {
+    "etcd": (
+        ("Puts on one range, 64 clients", "kv", "put", ONE),
+        ("Puts on 100 ranges, 64 clients", "kv", "put", HUNDRED),
+        ("Puts from one client", "kv", "put", {"connections": 1}),
+        ("Gets on one range, 64 clients", "kv", "get", ONE),
+        ("Gets on 100 ranges, 64 clients", "kv", "get", HUNDRED),
+        ("Transfers between two ranges, 64 clients", "bank", "transfer", {}),
+        ("Compare-and-set, 64 clients", "coordination", "compare-and-set", {}),
+        ("Hand-overs of a lock, 8 clients", "coordination", "lock", {}),
+        ("Events to 100 watchers", "coordination", "watch-events", {}),
+        ("Puts that each wait for their event", "coordination", "watch-latency", {}),
+        ("Puts through the etcd gateway", "etcd", "etcd-put", {}),
+        ("Gets through the etcd gateway", "etcd", "etcd-get", {}),
+    ),
+    "PostgreSQL": (
+        ("pgbench, select-only", "pgbench", "select-only", {"read_committed": True}),
+        ("pgbench, TPC-B-like", "pgbench", "tpcb-like", {"read_committed": True}),
+        ("Derived from TPC-C, READ COMMITTED", "tpcc", "tpcc", READ_COMMITTED),
+        ("Derived from TPC-C, SERIALIZABLE", "tpcc", "tpcc", SERIALIZABLE),
+        ("Rows of a COPY", "sql-bulk", "sql-bulk-copy", {}),
+        ("Rows of a CREATE INDEX", "sql-bulk", "sql-bulk-create-index", {}),
+        ("Rows of a `count(*)`", "sql-bulk", "sql-bulk-count", {}),
+        ("Rows of a table that loses a tenth to a DELETE", "sql-bulk", "sql-bulk-delete", {}),
+    ),
+    "SQLite": (
+        ("Embedded gets", "embedded", "embedded-get", {}),
+        ("Embedded puts", "embedded", "embedded-put", {}),
+        ("SELECT by primary key", "sql", "sql-select", {}),
+        ("UPDATE by primary key", "sql", "sql-update", {}),
+        ("Aggregates of 100,000 rows", "sql", "sql-aggregate", {}),
+    ),
+}
+HEADLINES = (
+    "Puts on one range, 64 clients",
+    "Puts on 100 ranges, 64 clients",
+    "Gets on 100 ranges, 64 clients",
+    "Puts through the etcd gateway",
+    "pgbench, select-only",
+    "Derived from TPC-C, READ COMMITTED",
+    "Embedded gets",
+    "Embedded puts",
+)
+
+
+def matching(rows, part, **fields):
+    """Return the rows of a section that have these values, at their top level or among their parameters."""
+    return [row for row in rows if row.get("part") == part and fields.items() <= (row | row.get("shape", {})).items()]
+
+
+def find(rows, part, **fields):
+    found = matching(rows, part, **fields)
+    if len(found) != 1:
+        raise SystemExit(f"the section {part} has {len(found)} rows with {fields}, expected one")
+    return found[0]
+
+
+def postgres_name(rows):
+    return next(row["peer"] for row in matching(rows, "pgbench") if row.get("peer", "").startswith("postgresql"))
+
+
+def number(value, digits=3):
+    """Round to significant digits, and write the result without an exponent."""
+    rounded = float(f"{value:.{digits}g}")
+    return f"{rounded:,.0f}" if rounded >= 10 ** (digits - 1) else f"{rounded:#.{digits}g}"
+
+
+def spread(middle, lowest, highest, unit=""):
+    return f"{number(middle, 2)}{unit} ({number(lowest, 2)} to {number(highest, 2)})"
+
+
+def ratio(row):
+    return spread(row["per_second"], row["per_second_min"], row["per_second_max"])
+
+
+def verdict(middle, lowest, highest):
+    factor = number(max(middle, 1 / middle), 2)
+    text = "as fast" if factor == "1.0" else f"{factor} times {'faster' if middle > 1 else 'slower'}"
+    return f"{text}, but runs disagree" if lowest < 1 < highest and factor != "1.0" else text
+
+
+def table(headings, lines):
+    rendered = ["| " + " | ".join(line) + " |\n" for line in (headings, *lines)]
+    return "".join([rendered[0], "|---" * len(headings) + "|\n", *rendered[1:]])
+
+
+def compared(rows):
+    """Yield the cells of each line of the summary."""
+    names = {"etcd": "etcd", "PostgreSQL": postgres_name(rows), "SQLite": "sqlite3"}
+    for peer, comparisons in COMPARISONS.items():
+        for label, part, operation, fields in comparisons:
+            row = find(rows, part, ratio=f"argosy/{names[peer]}", operation=operation, **fields)
+            ours = find(rows, part, peer="argosy", operation=operation, **fields)
+            # The median of the runs has one more digit than that of the row.
+            result = verdict(median(row["runs"]["per_second"]), row["per_second_min"], row["per_second_max"])
+            yield label, peer, number(ours["per_second"]), ratio(row), result
+    speed = 1 / find(rows, "analytics", operation="tpch-all")["cpu_ratio"]
+    yield "22 analytic queries", "SQLite", "", number(speed, 2), verdict(speed, speed, speed)
+
+
+def summary(rows):
+    return table(("Workload", "Peer", "Argosy, per second", "Ratio", "Argosy is"), compared(rows))
+
+
+def headlines(rows):
+    lines = [(label, peer, cell) for label, peer, _, cell, _ in compared(rows) if label in HEADLINES]
+    return table(("Workload", "Peer", "Argosy's rate divided by the peer's"), lines)
+
+
+def machine(rows):
+    about = rows[0]["about"]
+    versions, hardware = about["versions"], about["machine"]
+    postgres = postgres_name(rows).removeprefix("postgresql-")
+    text = (
+        f"All figures on this page come from one run of `make bench-full`, while nothing else ran on a virtual machine "
+        f"with {hardware['cores']} cores ({hardware['processor']}) and {hardware['memory_gib']:.0f} GiB of memory. It "
+        f"measured Argosy {versions['argosy']} under Python {versions['python']}, beside etcd {versions['etcd']}, "
+        f"PostgreSQL {postgres} and SQLite {versions['sqlite3']}. The build was {versions['build']}. "
+        f"`docs/{RESULTS.name}` holds the results, and `make figures` writes the tables and plots from them."
+    )
+    return textwrap.fill(text, 120) + "\n"
+
+
+def latency(rows):
+    def cells(row):
+        return [f"{number(row[name] / 1000, 2)} ms" for name in ("p50_us", "p99_us")]
+
+    lines = [
+        (label, *cells(find(rows, part, peer="argosy", **fields)), *cells(find(rows, part, peer="etcd", **fields)))
+        for label, part, fields in (
+            ("Put on 100 ranges", "kv", {"operation": "put", **HUNDRED}),
+            ("Get on 100 ranges", "kv", {"operation": "get", **HUNDRED}),
+            ("Put from one client", "kv", {"operation": "put", "connections": 1}),
+            ("From one client's put to a watcher's event", "coordination", {"operation": "watch-latency"}),
+            ("Transfer between two ranges", "bank", {}),
+        )
+    ]
+    return table(("Operation", "p50", "p99", "etcd's p50", "etcd's p99"), lines)
+
+
+def scaling(rows):
+    lines = []
+    labels = {"put": "Puts", "get": "Gets", "transfer": "Transfers", "ycsb-A": "YCSB A", "tpcc": "Derived from TPC-C"}
+    for operation, label in labels.items():
+        fields = {"operation": f"scaling-{operation}"}
+        rates = {row["shape"]["nodes"]: row["per_second"] for row in matching(rows, "scaling", peer="argosy", **fields)}
+        cells = [number(rates[size]) if size in rates else "" for size in SIZES]
+        lines.append((label, *cells, ratio(find(rows, "scaling", ratio="9/3 nodes", **fields))))
+    return table(("Per second", "1 node", *(f"{size} nodes" for size in SIZES[1:]), "9 against 3"), lines)
+
+
+def simulated(rows):
+    lines = [
+        (str(row["shape"]["nodes"]), number(row["per_second_per_node"]), f"{row['cores_of_placement_driver']:.2f}")
+        for row in matching(rows, "simulated")
+        if "cores_of_placement_driver" in row
+    ]
+    return table(("Simulated nodes", "Puts per second per node", "Cores that the placement driver uses"), lines)
+
+
+def resilience(rows):
+    lines = []
+    for label, part in (("a range's leader", "failover"), ("the owner of a shared directory", "takeover")):
+        row = find(rows, part)
+        seconds = spread(row["seconds_median"], row["seconds_min"], row["seconds_max"], " s")
+        lines.append((f"Outage after {label} is killed, in {row['trials']} trials", seconds))
+    for operation in ("put", "get"):
+        shares = [find(rows, "overload", operation=f"overload {operation}", multiple=each) for each in (2, 10)]
+        cell = " and ".join(f"{row['share_of_peak']:.0%}" for row in shares)
+        lines.append((f"Goodput of {operation}s at 2 and 10 times the sustainable load", f"{cell} of the peak"))
+    contended = find(rows, "contention", ratio="contended/alone")
+    return table(("Figure", "Result"), [*lines, ("Rate of 64 clients on one counter, against one", ratio(contended))])
+
+
+def bulk(rows):
+    lines = [
+        (
+            label,
+            number((row := find(rows, "bulk", operation=operation))["per_second"]),
+            number(row["mib_per_second"], 2),
+        )
+        for label, operation in (
+            ("`db.batch` of 400-byte rows with random keys", "load"),
+            ("Copying such rows to a node that replaces a dead one", "repair"),
+            ("Scan of 100-byte rows", "scan"),
+        )
+    ]
+    return table(("Work", "Rows per second", "MiB per second"), lines)
+
+
+TABLES = {each.__name__: each for each in (summary, headlines, machine, latency, scaling, simulated, resilience, bulk)}
+
+
+def filled(text, rows):
+    """Return the text of a page with its figures written from these results."""
+    return REGION.sub(lambda match: f"{match[1]}\n{TABLES[match[2]](rows)}\n{match[3]}", text)
+
+
+def main(directory):
+    rows = read_results(directory / RESULTS_FILE)
+    problems = [f"{row['part']}: {row['note']}" for row in rows if "note" in row]
+    problems += [f"{name}: it was not run." for name in SECTION_NAMES if not matching(rows, name)]
+    if problems:
+        raise SystemExit("\n".join(["The results are incomplete. Run `make bench-full` again.", *problems]))
+    for page, text in [(page, filled(page.read_text(), rows)) for page in PAGES]:
+        page.write_text(text)
+    shutil.copyfile(directory / RESULTS_FILE, RESULTS)
+    for name in PLOTS:
+        shutil.copyfile(directory / name, ROOT / "docs/images" / name)
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]))

@@ -1,0 +1,32 @@
+"""Checks that the manual's figures are those of the recorded benchmark run."""
+
+import pytest
+
+from argosy.bench.results.compare import read_results
+from tests.docs import figures
+
+
+@pytest.mark.parametrize("page", figures.PAGES, ids=lambda page: page.name)
+def test_page_shows_the_recorded_results(page):
+    text = page.read_text()
+    assert figures.REGION.search(text)
+    assert figures.filled(text, read_results(figures.RESULTS)) == text
+
+
+@pytest.mark.parametrize(
+    ("ratios", "expected"),
+    [
+        ((1.94, 1.5, 2.0), "1.9 times faster"),
+        ((0.04, 0.03, 0.05), "25 times slower"),
+        ((0.4, 0.3, 1.1), "2.5 times slower, but runs disagree"),
+        ((0.98, 0.9, 1.1), "as fast"),
+    ],
+)
+def test_verdict_states_losses_and_noise(ratios, expected):
+    assert figures.verdict(*ratios) == expected
+
+
+def test_incomplete_run_is_refused(tmp_path):
+    (tmp_path / "results.json").write_text("".join(figures.RESULTS.read_text().splitlines(keepends=True)[:5]))
+    with pytest.raises(SystemExit, match="bulk: it was not run"):
+        figures.main(tmp_path)

@@ -1,18 +1,18 @@
 """`argosy bench kv`: autocommit puts or gets against a local cluster, optionally compared with etcd."""
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import asdict, dataclass, replace
-from functools import partial
 from itertools import cycle, islice
 
 from argosy.bench.harness import etcd
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.bench.harness.steady.load import measure_run
-from argosy.bench.harness.steady.processes import load_processes
+from argosy.bench.harness.steady.processes import Worker, load_processes
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.harness.wire.wire_client import LoadRoute
 from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import LeaderMoved
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
 from argosy.bench.workloads.keys import KEY_DIGITS, KEY_SPACE_SIZE, expected_value, split_keys
 from argosy.bench.workloads.spread import KeyLayout
@@ -21,6 +21,7 @@ from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, 
 
 KEYS_PER_RANGE = 10_000
 WARMUP_SECONDS = 1.0
+REPEATS_MAX = 3  # Of a run during which a leader moved.
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,15 +47,33 @@ class KvParams:
 def closed_loop(cluster: ProcessCluster, params: KvParams) -> Iterator[Callable[[float], RunResult]]:
     """Start the load generator, and yield a function that measures one run of the given seconds.
 
-    The function raises BenchFailed if a reply was wrong or a refusal.
+    The generator's routes are fixed, so a run during which a leader moves is repeated with new ones. The function
+    raises BenchFailed if a reply was wrong, or if the leaders keep moving.
     """
     if params.operation == "get":
         keys = KeyLayout(params.ranges).keys(KEYS_PER_RANGE)
         cluster.run(lambda database: database.bulk_load((key, expected_value(key)) for key in keys))
     inflight = params.connections * params.inflight
     spec = LoadSpec("wire", params.operation, "", inflight, params.ranges, seed=params.seed, keys=KEYS_PER_RANGE)
-    with load_processes(with_routes(cluster, spec, params.connections)) as (worker,):
-        yield partial(measure_run, worker, cluster.pids)
+
+    def start_generator() -> Worker:
+        return stack.enter_context(load_processes(with_routes(cluster, spec, params.connections)))[0]
+
+    with ExitStack() as stack:
+        worker = start_generator()
+
+        def measure(seconds: float) -> RunResult:
+            nonlocal worker
+            for _ in range(REPEATS_MAX):
+                try:
+                    return measure_run(worker, cluster.pids, seconds)
+                except LeaderMoved:
+                    stack.close()
+                    cluster.wait_settled(params.ranges)
+                    worker = start_generator()
+            return measure_run(worker, cluster.pids, seconds)
+
+        yield measure
 
 
 def with_routes(cluster: ProcessCluster, spec: LoadSpec, connections: int) -> LoadSpec:

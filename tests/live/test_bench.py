@@ -9,10 +9,13 @@ import sys
 
 import pytest
 
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.bench.harness.processes import child_pids
 from argosy.bench.results import console
 from argosy.bench.scenarios import kv, ycsb
 from argosy.bench.scenarios.coordination import etcd_api
+from argosy.ranges.placement.protocol.admin import MoveLeader
+from argosy.runtime.remote import admin_client
 
 
 def test_ycsb_mixes_are_measured_and_verified():
@@ -32,6 +35,20 @@ def test_gets_are_loaded_and_measured_in_separate_runs(monkeypatch):
     params = kv.KvParams(nodes=1, connections=3, inflight=2, ranges=1, operation="get", seconds=0.05, runs=2)
     (row,) = kv.run(params, None, lambda text: None)
     assert [rate > 0 for rate in row["runs"]["per_second"]] == [True, True]
+
+
+@pytest.mark.long
+def test_run_is_repeated_with_new_routes_after_a_leader_has_moved():
+    params = kv.KvParams(nodes=3, connections=1, inflight=2, ranges=1, operation="put", seconds=0.2, runs=1)
+    with ProcessCluster() as cluster:
+        kv.start_cluster(cluster, params)
+        with kv.closed_loop(cluster, params) as measure:
+            (route,) = kv.lookup_routes(cluster, 1)
+            target = next(each for each in cluster.nodes() if each.address != route.address)
+            with admin_client(cluster.address()) as send:
+                move = MoveLeader(route.group_id, target.node)  # It is refused while the range is being changed.
+                wait_for("the new leader", lambda: send(move) and cluster.leaders() == [target.node], pause=0.5)
+            assert measure(params.seconds).per_second > 0
 
 
 @pytest.mark.long

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from argosy.bench.harness.processes import CpuMeter, cpu_seconds, system_busy_seconds
 from argosy.bench.harness.steady.processes import Worker, exchange, load_processes
 from argosy.bench.harness.steady.sources import LoadSpec
-from argosy.bench.results.errors import BenchFailed
+from argosy.bench.results.errors import BenchFailed, LeaderMoved
 from argosy.bench.results.statistics import RunResult
 
 STALL_SECONDS_MAX = 30.0
@@ -53,10 +53,7 @@ def measure_run(worker: Worker, server_pids: Sequence[int], seconds: float) -> R
     (sample,) = exchange([worker], "stop")
     usage = replace(meter.usage(), seconds=sample["seconds"], load=sample["cores"] * sample["seconds"])
     if sample["failed"]:
-        raise BenchFailed(
-            f"{sample['failed']} of {sample['count']} requests were refused because a leader moved during the "
-            "run; run the benchmark again"
-        )
+        raise LeaderMoved(f"{sample['failed']} requests were refused because a leader moved; run the benchmark again")
     return usage.as_run(sample["count"], sample["latencies"])
 
 

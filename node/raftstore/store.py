@@ -33,7 +33,7 @@ from argosy.node.protocol.events import (
 from argosy.node.protocol.messages import OVERLOADED, NotLeader
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
 from argosy.node.protocol.raft_codec import encode_raft_row
-from argosy.node.protocol.requests import QueryRequest
+from argosy.node.protocol.requests import CommandRequest, QueryRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION
 from argosy.node.raft.messages import RaftMessage, Tick
@@ -406,6 +406,10 @@ class Store(StoreContext):
         if self.on_reply is not None:
             self.on_reply(request, reply)
         self.outbox.send_reply(request.conn_id, request.request_id, body)
+
+    def admit_command(self, command: CommandRequest, size: int) -> bool:
+        """Return whether the memtables have room for a command of `size` bytes."""
+        return self.admission.admit_command(command, size, self.state.load(), self.now)
 
     def reject_read_if_over_budget(self, request: Request) -> bool:
         """Answer a read with `OVERLOADED` if its connection has no reply budget left. Returns whether it did."""

@@ -13,6 +13,7 @@ from argosy.node.base.config import NodeSettings
 from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.protocol.messages import NotLeader
 from argosy.node.protocol.ports import NodeIdentity, StateStorePort
+from argosy.node.protocol.requests import CommandRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import RaftMessage
 from argosy.node.replica.observer import ReplicaObserver
@@ -93,6 +94,10 @@ class StoreContext:
         raise NotImplementedError
 
     # -- flow control ----------------------------------------------------------------------------------------------
+
+    def admit_command(self, command: CommandRequest, size: int) -> bool:
+        """Return whether the memtables have room for a command of `size` bytes."""
+        raise NotImplementedError
 
     def reject_read_if_over_budget(self, request: Request) -> bool:
         """Answer a query with `OVERLOADED` if its connection has no reply budget left. Returns whether it did."""

@@ -227,7 +227,7 @@ class Replica:
         if stall_reason or len(request.body) > ENTRY_BYTES_MAX or not self.raft.accepts_proposals:
             store.reply(request, Busy(stall_reason))
             return
-        if not store.admission.admit_command(command, len(request.body), store.state.load(), store.now):
+        if not store.admit_command(command, len(request.body)):
             store.reply(request, OVERLOADED)
             return
         outcome = machine.admit(request, store.now)

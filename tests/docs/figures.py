@@ -120,8 +120,8 @@ def compared(rows):
             row = find(rows, part, ratio=f"argosy/{names[peer]}", operation=operation, **fields)
             ours = find(rows, part, peer="argosy", operation=operation, **fields)
             # The median of the runs has one more digit than that of the row.
-            result = verdict(median(row["runs"]["per_second"]), row["per_second_min"], row["per_second_max"])
-            yield label, peer, number(ours["per_second"]), ratio(row), result
+            ratios = median(row["runs"]["per_second"]), row["per_second_min"], row["per_second_max"]
+            yield label, peer, number(ours["per_second"]), spread(*ratios), verdict(*ratios)
     speed = 1 / find(rows, "analytics", operation="tpch-all")["cpu_ratio"]
     yield "22 analytic queries", "SQLite", "", number(speed, 2), verdict(speed, speed, speed)
 

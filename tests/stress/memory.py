@@ -40,6 +40,7 @@ def _sizes(pid: int) -> list[int]:
 
 def _sample(pids: list[int], pipe) -> None:
     """Send the sizes of the largest node at its peak, when asked. A thread would wait too long for the interpreter."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # After Ctrl-C, the parent still asks.
     peak: list[int] = []
     while not pipe.poll(SAMPLE_SECONDS):
         peak = max([peak, *map(_sizes, pids)], key=sum)

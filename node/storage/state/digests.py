@@ -10,7 +10,7 @@ Segments are independent of ranges, and each node has its own. Splitting or merg
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import accumulate, islice
+from itertools import accumulate, compress, cycle, islice
 from operator import add, itemgetter, lt
 from pathlib import Path
 from struct import Struct, unpack
@@ -162,10 +162,14 @@ def find_segment(cursor: Any, key: bytes, path: str | Path) -> DigestSegment:
 
 
 class DigestingRowWriter:
-    """Changes rows and their digests together, within one LMDB transaction. Methods raise `CorruptionError`."""
+    """Changes rows and their digests together, within one LMDB transaction. Methods raise `CorruptionError`.
 
-    def __init__(self, trees: StateTrees, transaction: Any) -> None:
-        self._path = trees.path
+    LMDB leaves its pages half full when rows are inserted in order before another row. With `fill_pages`, a run is
+    written in two interleaved passes, which fills five sixths of each page.
+    """
+
+    def __init__(self, trees: StateTrees, transaction: Any, fill_pages: bool = False) -> None:
+        self._path, self._fill_pages = trees.path, fill_pages
         self._metadata = transaction.cursor(db=trees.metadata)
         self._lmdb_cursors = transaction.cursor(db=trees.rows), transaction.cursor(db=trees.digests)
         self._choose_cursors(self._metadata.set_key(LONG_KEYS_KEY))
@@ -244,7 +248,11 @@ class DigestingRowWriter:
     def _write_run(self, segment: DigestSegment, keys: Sequence[bytes], rows: Sequence[bytes]) -> None:
         """Store rows in one segment, and replace it by half-full ones. Its old rows are verified first."""
         old_keys, old_rows = self._verified_segment(segment)
-        self._rows.putmulti(zip(keys, rows, strict=True))
+        if self._fill_pages:
+            for selected in ((1, 0, 1, 0, 1), (0, 1, 0, 1, 0)):
+                self._rows.putmulti(compress(zip(keys, rows, strict=True), cycle(selected)))
+        else:
+            self._rows.putmulti(zip(keys, rows, strict=True))
         low, high = bisect_left(old_keys, keys[0]), bisect_right(old_keys, keys[-1])
         if low < high:
             merged = dict(zip((*old_keys[low:high], *keys), (*old_rows[low:high], *rows), strict=True))

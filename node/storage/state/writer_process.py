@@ -46,6 +46,7 @@ from argosy.node.storage.state.verify import StateVerifier
 ROWS_PER_COMMIT = 100_000
 ROWS_PER_COMMIT_MIN = 12_000
 COMMIT_DUE_SECONDS = 3.0  # The time from the first buffered row until the writer asks the node for a commit.
+LARGE_SNAPSHOT_CHUNKS = 8
 READ_BYTES = 1 << 20
 FRAME_HEADER_BYTES = 4
 _decode_frame = typed_decoder(tuple[Any, ...])
@@ -303,7 +304,8 @@ class StateCommitter:
     def _restore(self) -> list[tuple[Any, ...]]:
         (sequence, group_id, index, replica_state, first, last, tombstones, _), chunks = self._restoring
         with self._environment.begin(write=True) as transaction:
-            writer = DigestingRowWriter(self._trees, transaction)
+            # All pages of the range stay in memory until the commit.
+            writer = DigestingRowWriter(self._trees, transaction, fill_pages=True)
             writer.clear(first, last)
             for chunk in chunks:
                 lengths, keys, values = decode_chunk(chunk, first, last)
@@ -316,7 +318,19 @@ class StateCommitter:
                 {group_id: replica_state, **replica_states},
             )
         self._restoring = []
+        if self._memory_scale < 1 and len(chunks) >= LARGE_SNAPSHOT_CHUNKS:
+            self._free_pages()
         return self._finish_commit(sequence)
+
+    def _free_pages(self) -> None:
+        """Reopen the environment, because LMDB keeps the page buffers of its largest transaction until it is closed."""
+        map_bytes = self._environment.info()["map_size"]
+        self._environment.close()
+        try:
+            self._trees = StateTrees(self._trees.path, readonly=False, map_bytes=map_bytes)
+        except (lmdb.Error, OSError) as error:  # The commit has succeeded, and so must not be retried.
+            raise DiskError(f"the state store {self._trees.path} cannot be opened again: {error}") from error
+        self._environment = self._trees.environment
 
     def _on_destroy(self, *fields: Any) -> list[tuple[Any, ...]]:
         assert not self.has_uncommitted, "the node must flush its memtable before it destroys a group"

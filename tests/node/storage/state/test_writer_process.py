@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 
+import lmdb
 import pytest
 
 from argosy.node.base.errors import DiskError, Malformed
@@ -126,6 +127,28 @@ def test_restore_is_a_single_commit(committer: StateCommitter) -> None:
         (b"at", b"\1old"), (b"bt", b"\1new"), (b"dxx", b"\2"), (b"et", b"\1old"), (b"ft", b"\1old"),
     ]  # fmt: skip
     assert committer._trees.read_replica_states() == {1: (9, b"new"), 2: (0, b"tombstone"), 3: (1, b"o")}
+
+
+def test_large_restore_within_a_budget_fills_its_pages_and_frees_them(path: Path) -> None:
+    committer, count = StateCommitter(path, memory_scale=0.1), writer_process.LARGE_SNAPSHOT_CHUNKS
+    committer.handle(rows_command(1, {b"xt": b"later"}, {2: (1, b"m")}))
+    committer.handle((WriterCommand.COMMIT, 2))
+    environment, keys = committer._environment, [b"c%019d" % number for number in range(count * 2_000)]
+    committer.handle((WriterCommand.RESTORE, 3, 1, 9, b"new", b"b", b"e", (), count))
+    for start in range(0, len(keys), 2_000):
+        part = keys[start : start + 2_000]
+        responses = committer.handle((WriterCommand.CHUNK, encode_chunk(bytes(len(part)), part, part)))
+    assert responses == [(WriterResponse.COMMITTED, 3)]
+    with pytest.raises(lmdb.Error, match="closed"):
+        environment.stat()
+    committer.handle(rows_command(4, {b"yt": b"next"}, {2: (2, None)}))
+    committer.handle((WriterCommand.COMMIT, 5))
+    assert stored_rows(committer) == {key: b"\0" + key for key in keys} | {b"xt": b"\1later", b"yt": b"\1next"}
+    with committer._environment.begin() as transaction:
+        tree = transaction.stat(committer._trees.rows)
+    row_bytes = 56  # The key, the stored value, and LMDB's header.
+    assert len(keys) * row_bytes / (tree["leaf_pages"] * tree["psize"]) > 0.75
+    committer.close()
 
 
 def test_restore_with_an_invalid_chunk_changes_nothing(committer: StateCommitter) -> None:

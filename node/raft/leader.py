@@ -109,6 +109,7 @@ def append_configuration(raft: "Raft", leader: LeaderState, configuration: Confi
     """Append a configuration entry and activate it at once (paper 6)."""
     raft.log.extend((Entry(raft.term, int(EntryKind.CONFIGURATION), encode_configuration(configuration)),))
     raft.push_configuration(raft.log.last_index, configuration)
+    maybe_confirm_reads(leader)  # The new voters may have answered the round already, and their repeats are ignored.
     leader.last_active_at = raft.now
     if leader.followers:
         raft.deadline = min(raft.deadline, raft.settings.next_heartbeat(raft.now))

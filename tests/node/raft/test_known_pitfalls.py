@@ -398,3 +398,27 @@ def test_acknowledgement_from_older_term_or_non_member_is_ignored() -> None:
     assert not deliver(raft, 9, m.AppendReply(2, 2)).committed
     assert not deliver(raft, 2, m.AppendReply(1, 2)).committed
     assert raft.commit == 0
+
+
+def test_read_is_confirmed_when_leaving_a_joint_configuration_completes_its_quorum() -> None:
+    raft = make_leader()
+    raft.step(m.ChangeMembership((1, 4, 5)))
+    persist(raft)
+    raft.step(m.ReadIndex(7))
+    take_ready(raft)
+    assert not deliver(raft, 4, m.HeartbeatReply(1, 1)).read_states, "the outgoing voters have not answered"
+    deliver(raft, 4, m.AppendReply(1, 2))
+    assert deliver(raft, 2, m.AppendReply(1, 2)).read_states == [(7, 1)]
+    assert not raft.configuration.outgoing
+
+
+def test_read_is_confirmed_when_the_leader_becomes_the_only_voter() -> None:
+    raft = make_leader()
+    raft.step(m.ChangeMembership((1, 2)))
+    persist(raft)
+    deliver(raft, 2, m.AppendReply(1, 2))
+    raft.applied_to(2)
+    raft.step(m.ReadIndex(7))
+    assert not take_ready(raft).read_states
+    assert raft.step(m.ChangeMembership((1,))) is None
+    assert take_ready(raft).read_states == [(7, 2)]

@@ -128,7 +128,7 @@ def key_value_cases(db: Database, rows: int) -> Iterator[Case]:
     yield Case("db.count after it", "stream", lambda: (db.count(prefix="k/"), db.count(prefix="m/")), lambda: (0, rows))
     large = [(b"large/%d" % number, VALUE_BYTES_MAX, number) for number in range(8)]
     yield Case("db.put of the largest values", "fixed", largest_values, lambda: large)
-    yield Case("db.queue", "fixed", queue, lambda: list(range(500)))
+    yield Case("db.queue", "fixed", queue, lambda: list(range(500)), True)
     yield from long_key_cases(db, rows // 20)
 
 

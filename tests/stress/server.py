@@ -43,6 +43,12 @@ class Server:
         stats = [(each / "stat").read_text() for each in (self._gateway, Path(f"/proc/{self.node.process.pid}"))]
         return sum(int(ticks) for each in stats for ticks in each.rpartition(")")[2].split()[11:13]) / 100
 
+    def is_idle(self) -> bool:
+        """Return whether the node and its gateway use almost no CPU time, for longer than cleanup ever pauses."""
+        before = self._cpu_seconds()
+        time.sleep(3)
+        return self._cpu_seconds() - before < 0.2
+
     def problems(self) -> list[str]:
         """Return the signs of a crash or an internal error so far."""
         found = [line for line in self.node.log.read_text().splitlines() if re.search('"error"|Traceback', line)]

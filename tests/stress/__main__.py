@@ -23,7 +23,6 @@ SMALL_ROWS = 100_000
 CROWD_SECONDS = 40.0
 ALLOWED_FACTOR = 3  # beyond the growth that a case may have; it covers the logarithm of a sort, and spilling
 NOISE_SECONDS = 0.25
-BACKGROUND_SECONDS_MAX = 300.0
 FLAT_MEMORY_MAX = 150 << 20  # for a case whose memory may not grow, and for what stays after all work
 WAIT_SECONDS_MAX = 3.0  # A longer wait behind a single statement is a stall on any machine.
 
@@ -52,7 +51,7 @@ class Run:
         expected = case.expected()
         for attempt in range(2 if case.repeats else 1):
             if attempt:  # The node's background work may have fallen into the first try.
-                wait_for("the background work to end", server.is_idle, BACKGROUND_SECONDS_MAX)
+                server.wait_until_idle()
             try:
                 with server.measure() as cost:
                     actual = case.run()

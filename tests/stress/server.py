@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from argosy.bench.harness.cluster import wait_for
 from tests.live.postgres.server import PostgresServer, running_server
 
 MEMORY_CAP = 1 << 30  # for each process
@@ -43,11 +44,15 @@ class Server:
         stats = [(each / "stat").read_text() for each in (self._gateway, Path(f"/proc/{self.node.process.pid}"))]
         return sum(int(ticks) for each in stats for ticks in each.rpartition(")")[2].split()[11:13]) / 100
 
-    def is_idle(self) -> bool:
-        """Return whether the node and its gateway use almost no CPU time, for longer than cleanup ever pauses."""
-        before = self._cpu_seconds()
-        time.sleep(3)
-        return self._cpu_seconds() - before < 0.2
+    def wait_until_idle(self) -> None:
+        """Wait until the node and its gateway use almost no CPU time, for longer than cleanup ever pauses."""
+        samples: list[float] = []
+
+        def is_idle() -> bool:
+            samples.append(self._cpu_seconds())
+            return len(samples) > 1 and samples[-1] - samples[-2] < 0.2
+
+        wait_for("the background work to end", is_idle, 300.0, pause=3.0)
 
     def problems(self) -> list[str]:
         """Return the signs of a crash or an internal error so far."""

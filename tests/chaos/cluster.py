@@ -219,7 +219,7 @@ class Cluster:
 
         def obstacle() -> str:
             replies = [
-                f"r{number} is led by node {found.leader}: {self._ask(MoveLeader(found.descriptor.group, number))}"
+                f"r{number} is led by node {found.leader}: {self._ask(MoveLeader(found.descriptor.group_id, number))}"
                 for number, found in self._ranges().items()
                 if found.leader != number
             ]

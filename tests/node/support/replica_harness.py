@@ -4,6 +4,7 @@ from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from argosy.node.admission.requests import RequestAdmission
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.coroutine import Coro, CoroutineRunner, Send
 from argosy.node.protocol.events import GroupRecord
@@ -144,6 +145,7 @@ class FakeStore:
         self.log_batcher = self.replicas = self.snapshots = self.timers = self
         self.calls: CallLog = []
         self.state = FakeStateStore(self.calls)
+        self.admission = RequestAdmission()
         self.reply_budget = ReplyBudget()
         self.observer = ReplicaObserver()
         self.is_partitioned = lambda: False
@@ -161,6 +163,9 @@ class FakeStore:
 
     def redirect(self, group_id: int, node: int) -> NotLeader:
         return NotLeader(group_id, node, f"n{node}" if node else "")
+
+    def admit_command(self, command: CommandRequest, size: int) -> bool:
+        return self.admission.admit_command(command, size, self.state.load(), self.now)
 
     def try_defer(self, request: Request) -> bool:
         return False

@@ -87,6 +87,7 @@ class RowLockWorkload(RecipeWorkload):
         self._is_committed: dict[int, bool] = {}  # by the id of an event, where the outcome is known
         self._events: dict[SimulatedSession, list[int]] = {}  # those of each open transaction
         self._stored_events: set[int] = set()
+        self._running_rivals = 0  # of `_race_for_parent`, which may outlast their clients
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
         """Create the tables."""
@@ -109,6 +110,8 @@ class RowLockWorkload(RecipeWorkload):
 
     def finish(self, database: KvDatabase) -> Coro[None]:
         """Check the rules, the indexes and the events once more."""
+        while self._running_rivals:
+            yield Sleep(LOSS_SECONDS)
         connect = partial(self._gateways.connect, database, {})
         yield from self.retry_until_ok(lambda: self._check_rules(connect()))
         _, rows = yield from self.retry_until_ok(lambda: query(connect(), "SELECT id FROM events"))
@@ -195,9 +198,13 @@ class RowLockWorkload(RecipeWorkload):
 
         def overtake() -> Coro[None]:
             rival = self._gateways.connect(database, {}, has_defaults=True)
-            with suppress(*EXPECTED_ERRORS):
-                yield from query(rival, second, self.expected_states)
-            yield from rival.close()
+            self._running_rivals += 1
+            try:
+                with suppress(*EXPECTED_ERRORS):
+                    yield from query(rival, second, self.expected_states)
+                yield from rival.close()
+            finally:
+                self._running_rivals -= 1
 
         def write(_: SimulatedSession) -> Coro[None]:
             yield from self._execute(session, first)

@@ -23,6 +23,7 @@ from argosy.txn.recipes.client import RETRY_SECONDS, TRANSIENT_ERRORS, in_coordi
 from argosy.txn.recipes.deadline import Deadline
 from argosy.txn.recipes.guard import guard
 from argosy.txn.recipes.names import QUEUE, name_prefix, prefix_end
+from argosy.txn.recipes.view import SpanView
 
 ID_DIGITS: Final = 28  # The keys of an item's rows end with its id.
 FRESH_LEASE_FRACTION: Final = 0.9  # A claim starts with at least this much of its visibility timeout.
@@ -85,10 +86,13 @@ class KvQueue:
         backlog, now = self.backlog(database), Deadline(database.router, 0.0)
         tried: set[bytes] = set()
         is_retry = rows.priority != rows.start_ts
+
+        def is_candidate(key: bytes, view: SpanView) -> bool:
+            is_popped = rows.state.writes.get(rows.range_key(key), b"") is None  # The view keeps it until the commit.
+            return not (is_popped or key in tried or 0 < rows.start_ts < view.rows[key][1])
+
         while True:
-            key = yield from backlog.choose(
-                lambda each, view: each not in tried and not 0 < rows.start_ts < view.rows[each][1], is_retry, now
-            )
+            key = yield from backlog.choose(is_candidate, is_retry, now)
             if key is None:
                 return None
             item = yield from self.read_unclaimed(rows, key)

@@ -5,6 +5,7 @@ import trio
 
 import argosy
 from argosy.txn.recipes import backlog
+from argosy.txn.recipes.queue import KvQueue
 from tests.txn.recipes.support import entries, simulated
 
 
@@ -54,6 +55,18 @@ async def test_put_and_pop_take_effect_only_with_their_transaction(cluster, db):
             raise ZeroDivisionError
     assert (await db.run(queue.pop)).value == b"kept"
     assert await db.run(queue.pop) is None
+
+
+@simulated
+async def test_pop_does_not_read_the_items_that_its_transaction_has_popped(cluster, db, monkeypatch):
+    queue, read_keys, read_unclaimed = db.queue("q"), [], KvQueue.read_unclaimed
+    for _ in range(20):
+        await queue.put("job")
+    monkeypatch.setattr(KvQueue, "read_unclaimed", lambda *given: read_keys.append(given[2]) or read_unclaimed(*given))
+    async with db.transaction() as tx:
+        assert len({(await queue.pop(tx)).id for _ in range(20)}) == 20
+        assert await queue.pop(tx) is None
+    assert len(read_keys) == 20
 
 
 @simulated

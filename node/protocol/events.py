@@ -123,6 +123,10 @@ class LogSynced(FastStruct):
     sequence: int
 
 
+# The index by which `StateFlushed` reports a tombstone. Index 0 would also stand for a replica that was just created.
+TOMBSTONE_INDEX = -1
+
+
 class StateFlushed(FastStruct):
     """The state store is durable up to these (group id, applied index) pairs."""
 

@@ -84,7 +84,7 @@ class StateStorePort(StateView, Protocol):
     def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
         """Replace a group's replica state with a tombstone and delete the rows of `span`, if given, in one commit.
 
-        `StateFlushed(((group_id, 0),))` follows.
+        `StateFlushed(((group_id, TOMBSTONE_INDEX),))` follows.
         """
         ...
 

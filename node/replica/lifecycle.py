@@ -16,7 +16,7 @@ from argosy.node.base.config import (
 )
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
-from argosy.node.protocol.events import GroupRecord, RecoveredLog
+from argosy.node.protocol.events import TOMBSTONE_INDEX, GroupRecord, RecoveredLog
 from argosy.node.protocol.ports import LogStorePort, StateStorePort, StoreHooks
 from argosy.node.protocol.replica_state import (
     decode_quarantine,
@@ -338,9 +338,9 @@ class ReplicaManager:
                 del self._destroying[group_id]
 
     def on_state_flushed(self, group_id: int, index: int) -> None:
-        """Compact a group's log after its state has become durable up to `index`. Index 0 reports a tombstone."""
+        """Compact a group's log after its state has become durable up to `index`, or delete it after a tombstone."""
         replica = self.by_group.get(group_id)
-        if index == 0 and group_id in self._destroying:  # The tombstone is durable, so the log can be deleted.
+        if index == TOMBSTONE_INDEX and group_id in self._destroying:
             self._destroying[group_id] = self._store.log_batcher.delete_log(group_id)
         if replica is None or index <= replica.flushed_index:
             return

@@ -19,7 +19,7 @@ from argosy.node.base.config import (
     TIGHT_SCALE,
 )
 from argosy.node.base.coroutine import Coro, Send, Sleep
-from argosy.node.protocol.events import SnapshotExported
+from argosy.node.protocol.events import TOMBSTONE_INDEX, SnapshotExported
 from argosy.node.protocol.messages import GetProgress
 from argosy.node.protocol.ports import StateStorePort, StoreHooks
 from argosy.node.protocol.replica_state import decode_replica_state, encode_replica_state
@@ -268,7 +268,7 @@ class SnapshotManager:
             return
         base, configuration, removed = self._restoring.pop(group_id)
         for other in removed:
-            self._replicas.on_state_flushed(other, 0)
+            self._replicas.on_state_flushed(other, TOMBSTONE_INDEX)
         if replica is None:
             return
         replica.restoring = False

@@ -17,7 +17,14 @@ from sortedcontainers import SortedList
 from argosy.node.base.codec import FastStruct, encode, typed_decoder
 from argosy.node.base.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_ROWS_MAX
 from argosy.node.base.errors import CorruptionError, DiskError
-from argosy.node.protocol.events import DigestComputed, DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.protocol.events import (
+    TOMBSTONE_INDEX,
+    DigestComputed,
+    DiskFailed,
+    SnapshotExported,
+    SnapshotRestored,
+    StateFlushed,
+)
 from argosy.node.protocol.state_machine import row_head
 from argosy.node.storage.disk.space import DiskSpaceMonitor
 from argosy.node.storage.state.digests import compute_digest
@@ -201,7 +208,8 @@ class MemoryStateStore:
         if span is not None:
             self._replace_span(span, [])
         self.flush()
-        self._enqueue_commit([SimWriteBatch(group_id, 0, tombstone, clear_span=span)])
+        event = StateFlushed(((group_id, TOMBSTONE_INDEX),))
+        self._enqueue_commit([SimWriteBatch(group_id, 0, tombstone, clear_span=span, event=event)])
 
     def digest(self, group_id: int, index: int, start: bytes, end: bytes) -> None:
         """Compute the digest that the real state store would. `DigestComputed` follows."""

@@ -18,7 +18,14 @@ from argosy.node.base.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_BYTES_MAX,
 from argosy.node.base.errors import CorruptionError, DiskError, NodeError
 from argosy.node.base.files import make_directory
 from argosy.node.base.fork import fork_registry
-from argosy.node.protocol.events import DigestComputed, DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.protocol.events import (
+    TOMBSTONE_INDEX,
+    DigestComputed,
+    DiskFailed,
+    SnapshotExported,
+    SnapshotRestored,
+    StateFlushed,
+)
 from argosy.node.storage.disk.lmdb_environment import measure_usage
 from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage
 from argosy.node.storage.disk.suspect_marker import mark_suspect
@@ -392,12 +399,12 @@ class StateStore(StateReader):
     def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
         """Delete the rows in `span` and replace the group's replica state with a tombstone, in one commit.
 
-        `StateFlushed` reports the commit with the applied index 0.
+        `StateFlushed` reports the commit with TOMBSTONE_INDEX.
         """
         self._flush_active()
         sequence = self._next_sequence()
         self._writer.push(sequence, encode_pipe_frame((WriterCommand.DESTROY, sequence, group_id, tombstone, span)))
-        self._pending_commits.append((sequence, StateFlushed(((group_id, 0),))))
+        self._pending_commits.append((sequence, StateFlushed(((group_id, TOMBSTONE_INDEX),))))
 
     def export_snapshot(self, export_id: int, group_id: int, start: bytes, end: bytes) -> None:
         """Export the durable rows of a span and the group's replica state. `SnapshotExported` reports the result.

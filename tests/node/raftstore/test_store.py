@@ -7,6 +7,7 @@ import pytest
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.config import NodeSettings
 from argosy.node.protocol.events import (
+    TOMBSTONE_INDEX,
     Connected,
     Disconnected,
     Frame,
@@ -213,14 +214,15 @@ def test_log_is_deleted_only_after_tombstone_is_durable():
     node.store.replicas.remove(GROUP, 2)
     assert node.step().record is None
     assert node.step(StateFlushed(((GROUP, 1),))).record is None, "an earlier batch of the group is not the tombstone"
-    record = node.step(StateFlushed(((GROUP, 0),))).record
+    assert node.step(StateFlushed(((GROUP, 0),))).record is None, "nor is the creation of an uninitialized replica"
+    record = node.step(StateFlushed(((GROUP, TOMBSTONE_INDEX),))).record
     assert [(each.group_id, each.destroyed) for each in record.groups] == [(GROUP, True)]
 
 
 def test_late_message_does_not_recreate_removed_replica():
     node = Node()
     node.store.replicas.remove(GROUP, 2)
-    record = node.step(StateFlushed(((GROUP, 0),))).record
+    record = node.step(StateFlushed(((GROUP, TOMBSTONE_INDEX),))).record
     node.step(LogSynced(record.sequence))
     node.append(EntryId(1, 1))
     assert GROUP not in node.store.replicas.by_group
@@ -236,7 +238,7 @@ def frame_for_next_replica() -> Frame:
 def test_new_replica_waits_for_durable_deletion_of_old_log():
     node = Node()
     node.store.replicas.remove(GROUP, 2)
-    record = node.step(StateFlushed(((GROUP, 0),))).record
+    record = node.step(StateFlushed(((GROUP, TOMBSTONE_INDEX),))).record
     node.step(frame_for_next_replica())
     assert GROUP not in node.store.replicas.by_group, (
         "a crash could leave the new replica's empty state beside the old log"
@@ -271,7 +273,7 @@ def test_probe_of_removed_replica_gets_stepped_down():
     assert sent_raft_messages(node.step(probe)) == [SteppedDown(7)], "the tombstone need not be durable"
     later_probe = Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 3, ProbeLeader(7)),))
     assert sent_raft_messages(node.step(later_probe)) == [], "a later replica may be the leader"
-    node.step(StateFlushed(((GROUP, 0),)))
+    node.step(StateFlushed(((GROUP, TOMBSTONE_INDEX),)))
     assert sent_raft_messages(node.step(probe)) == [SteppedDown(7)]
     unknown_probe = Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 9, ProbeLeader(7)),))
     assert sent_raft_messages(node.step(unknown_probe)) == [], (

@@ -10,7 +10,7 @@ import lmdb
 import pytest
 
 from argosy.node.base.errors import DiskError
-from argosy.node.protocol.events import DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.protocol.events import TOMBSTONE_INDEX, DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
 from argosy.node.protocol.state_machine import row_head
 from argosy.node.storage.state import store as state_module
 from argosy.node.storage.state.store import StateStore
@@ -273,7 +273,7 @@ def test_destroyed_group_leaves_a_tombstone(path: Path) -> None:
     state.put(b"zzz", b"\1", b"another's")
     state.commit_batch(2, 1, b"other")
     state.destroy_group(1, b"tombstone", (b"a", b"m"))
-    assert state.wait_flushed() == [StateFlushed(((1, 4), (2, 1))), StateFlushed(((1, 0),))]
+    assert state.wait_flushed() == [StateFlushed(((1, 4), (2, 1))), StateFlushed(((1, TOMBSTONE_INDEX),))]
     assert scan_all(state) == [(b"zzz", b"\1", b"another's")]
     state.close()
     reopened = StateStore(path, print)

@@ -77,6 +77,13 @@ def test_guarantees_hold_without_leases(record_totals):
     assert not reached["raft: group quiesces (Z1)"]
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("leases", [False, True])
+def test_largest_values_commit_with_a_short_election_timeout(leases, record_totals):
+    """With leases, this seed's links take twice the election timeout for one such value."""
+    run(RunConfig(711930962, "blobs", leases=leases), record_totals)
+
+
 TRACED_ALWAYS = ("crowd", "sql", "watches")
 TRACES = """
 import sys

@@ -9,7 +9,7 @@ from io import BytesIO
 from random import Random
 from typing import Any
 
-from argosy.node.base.config import LOG_RETAINED_ENTRIES, NodeSettings
+from argosy.node.base.config import LARGE_QUEUE_BYTES_MAX, LOG_RETAINED_ENTRIES, NodeSettings
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.drivers.gc_tuning import GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD
 from argosy.node.protocol import raft_codec  # noqa: F401  # registers the Raft messages with the codec
@@ -206,7 +206,12 @@ class Simulation:
         return self
 
     def _run(self) -> None:
-        self.world.network.large_bytes_per_second = self.workload.large_bytes_per_second
+        rate = self.workload.large_bytes_per_second
+        if rate and not self.settings.leases:
+            # Plain Raft keeps a leader only if messages arrive within the election timeout (paper 5.6). Nodes always
+            # use leases, whose renewals overtake large messages.
+            rate = max(rate, LARGE_QUEUE_BYTES_MAX / self.settings.election_seconds_min)
+        self.world.network.large_bytes_per_second = rate
         self.workload.clocks_are_bounded = not self._wild_clocks
         self._precondition_checker = None if self._wild_clocks else PreconditionChecker(self.cluster)
         self._watch_checker = WatchReplyChecker(random_watch_limits(self.world.seed))

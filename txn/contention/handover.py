@@ -22,7 +22,7 @@ from argosy.txn.contention.lock_messages import (
     party_of,
     process_id_of,
 )
-from argosy.txn.contention.lock_table import LockTable
+from argosy.txn.contention.lock_table import LockTable, Waiter
 from argosy.txn.contention.modes import PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
@@ -65,16 +65,21 @@ def install(table: LockTable, locks: Sequence[HeldLock], now: float) -> None:
         table.grant(owner, each.key, each.modes)
 
 
-def list_locks(table: LockTable, message: ListLocks) -> LocksListed:
-    """Return the locks and the waiters in a span."""
-    contended = {waiter.key: None for owner in table.owners.values() for waiter in owner.waiters}
+def list_locks(table: LockTable, message: ListLocks, now: float) -> LocksListed:
+    """Return the locks and the waiters in a span, including the waiters that are between two long polls."""
+    waiters: dict[bytes, list[Waiter]] = {}
+    for owner in table.owners.values():
+        for waiter in [owner.returning] if owner.returning and now < owner.returns_by else owner.waiters:
+            waiters.setdefault(waiter.key, []).append(waiter)
 
     def rows() -> Iterator[ListedLock]:
-        for key in (*contended, *(each for each in table.queues if each not in contended)):
+        for key in (*waiters, *(each for each in table.queues if each not in waiters)):
             if message.start <= key < message.end:
-                queue = table.queues[key]
-                yield from (ListedLock(party_of(each.id), key, modes, True) for each, modes in queue.holders.items())
-                yield from (ListedLock(party_of(each.owner.id), key, each.modes, False) for each in queue.waiters)
+                holders = table.queues[key].holders if key in table.queues else {}
+                yield from (ListedLock(party_of(each.id), key, modes, True) for each, modes in holders.items())
+                yield from (
+                    ListedLock(party_of(each.owner.id), key, each.modes, False) for each in waiters.get(key, ())
+                )
 
     locks = tuple(islice((each for each in rows() if each.modes != TURN), LISTED_LOCKS_MAX))
     return LocksListed(locks[: count_fitting((each.key for each in locks), LISTED_LOCKS_MAX)])

@@ -20,16 +20,18 @@ class Owner:
 
     It loses everything at `expires_at`, or when its connection closes. `write_delay` is the longest time for which its
     locks delay the commit of another transaction. `released` is set, and replaced, whenever it gives up a lock.
-    No key that it has locked is outside [`lowest`, `highest`].
+    No key that it has locked is outside [`lowest`, `highest`]. `returning` is a waiter whose long poll has ended and
+    whose next one is expected by `returns_by`. It has no place in a queue, and is only listed.
     """
 
     def __init__(self, owner_id: bytes, priority: int) -> None:
         self.id, self.priority = owner_id, priority
         self.conn_id = NO_CONNECTION
-        self.expires_at = self.write_delay = 0.0
+        self.expires_at = self.write_delay = self.returns_by = 0.0
         self.held: dict[bytes, int] = {}
         self.lowest, self.highest = b"\xff", b""
         self.waiters: list[Waiter] = []
+        self.returning: Waiter | None = None
         self.released = Signal()
 
     def locks_in(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, int]]:
@@ -122,7 +124,7 @@ class LockTable:
     def grant(self, owner: Owner, key: bytes, modes: int) -> None:
         """Add to the modes that an owner holds, whatever others hold."""
         self._queue(key, modes).holders[owner] = owner.held[key] = owner.held.get(key, 0) | modes
-        owner.lowest = min(owner.lowest, key)
+        owner.lowest, owner.returning = min(owner.lowest, key), None
         owner.highest = max(owner.highest, prefix_span_end(key) if modes & PREFIX_MODES else key)
 
     def enqueue(self, waiter: Waiter) -> None:
@@ -131,7 +133,7 @@ class LockTable:
             self.withdraw(earlier)
         insort(self._queue(waiter.key, waiter.modes).waiters, waiter, key=_rank_of)
         waiter.owner.waiters.append(waiter)
-        self._contended[waiter.key] = None
+        waiter.owner.returning = self._contended[waiter.key] = None
 
     def _queue(self, key: bytes, modes: int) -> Queue:
         queue = self.queues.get(key)
@@ -169,7 +171,7 @@ class LockTable:
         if had_prefix:
             self._serve_all(now)
         owner.released.set()
-        owner.released = Signal()
+        owner.released, owner.returning = Signal(), None
 
     def remove(self, owner: Owner, now: float) -> None:
         """End all locks and waits of an owner."""

@@ -102,7 +102,7 @@ class LockService:
         if isinstance(message, ReportWait):
             return self._report_wait(request, message)
         if isinstance(message, ListLocks):
-            return handover.list_locks(table, message)
+            return handover.list_locks(table, message, now)
         if isinstance(message, ListLockWaits):
             return handover.list_waits(table)
         assert isinstance(message, GetContendedKeys), f"unexpected request for the lock service: {message!r}"
@@ -268,6 +268,8 @@ class LockService:
             if deadline > self._store.now:
                 yield from self._wait(request, gate, waiter, deadline - self._store.now)
             if not waiter.granted or not gate.is_current or table.owners.get(owner.id) is not owner:
+                is_polling = message.wait_seconds >= POLL_SECONDS and gate.is_current and not waiter.granted
+                owner.returning, owner.returns_by = waiter if is_polling else None, self._store.now + POLL_SECONDS
                 blockers = dict.fromkeys(
                     party_of(each.id) for each in table.blockers(owner, key, modes, message.inside)
                 )

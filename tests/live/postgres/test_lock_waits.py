@@ -108,10 +108,12 @@ def test_statement_timeout_that_expires_before_a_commit_waits_is_not_lost(row):
 
 
 def test_waiter_that_disconnects_leaves_the_queue(row):
-    waiting = row.start_waiting()
+    waiting, pid = row.start_waiting(), row.waiter.info.backend_pid
     drop_connection(row.waiter)
     with pytest.raises(psycopg.OperationalError):
         waiting.result(START_SECONDS_MAX)
+    session = f"SELECT 1 FROM pg_stat_activity WHERE pid = {pid}"
+    wait_for("the gateway to end the session", lambda: not row.observer.execute(session).fetchall())
     row.assert_waiter_has_left()
 
 

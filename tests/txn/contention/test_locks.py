@@ -9,7 +9,8 @@ import argosy
 import argosy.testing
 from argosy.node.protocol.messages import TransferLeader
 from argosy.txn.client.locks import held
-from argosy.txn.contention.lock_messages import LOCK_SECONDS, LockKeys
+from argosy.txn.contention.handover import list_locks
+from argosy.txn.contention.lock_messages import LOCK_SECONDS, ListLocks, LockKeys
 
 pytestmark = pytest.mark.usefixtures("calm_network")
 
@@ -101,6 +102,28 @@ async def test_lock_delays_other_writers_until_their_timeout_but_never_a_reader(
         await cluster.run_for(3)
         tx.put("k", "before")
     assert await db.get("k") == b"after"
+
+
+@simulated
+async def test_waiter_is_listed_between_its_long_polls_and_not_after_its_wait(cluster, db):
+    def listed():
+        store = cluster._ready_cluster.cluster.nodes[cluster.leader("k") - 1].store
+        table = store.hooks.services[LockKeys].service.table
+        return [each.is_granted for each in list_locks(table, ListLocks(b"\x10k", b"\x10l"), store.now).locks]
+
+    async def give_up():
+        with pytest.raises(argosy.LockTimeout):
+            await increment(cluster, "k")
+
+    async with db.transaction() as tx:
+        await tx.get("k", for_update=True)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(give_up)
+            await cluster.run_for(0.25)
+            for _ in range(1500):
+                await cluster.run_for(0.001)
+                assert listed() == [True, False]
+        assert listed() == [True]
 
 
 @simulated

@@ -45,6 +45,8 @@ class Node:
 def check_etcd_metrics(node):
     assert [node.call_etcd("kv/put", {"key": key}) for key in ("YQ==", "Yg==", "")] == [200, 200, 400]
     node.call_etcd("no/such/method", {})
+    # The gateway serves a page again for a moment, so a scrape can be older than these calls.
+    wait_for("the last call", lambda: node.value("etcd_requests_total", method="unknown", code="UNIMPLEMENTED"))
     assert node.value("etcd_requests_total", method="KV/Put", code="OK") == 2
     assert node.value("etcd_requests_total", method="KV/Put", code="INVALID_ARGUMENT") == 1
     assert node.value("etcd_requests_total", method="unknown", code="UNIMPLEMENTED") == 1
@@ -132,7 +134,7 @@ def test_gateways_are_monitored(node, tmp_path):
         with open_browser(tmp_path) as browser:
             check_console(node, browser, holder)
         waiting.result(START_SECONDS_MAX)
-    assert node.value("sql_lock_wait_seconds_count") == 1
+    assert wait_for("the end of the wait", lambda: node.value("sql_lock_wait_seconds_count")) == 1
     promtool("check", "metrics", stdin=node.get("/metrics"))
     rules = [{"record": "query", "expr": each.replace("$__rate_interval", "1m")} for each in dashboard_queries(node)]
     (tmp_path / "rules.yml").write_text(json.dumps({"groups": [{"name": "dashboard", "rules": rules}]}))

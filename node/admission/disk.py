@@ -136,8 +136,9 @@ class DiskAdmission:
         while True:
             budget = self._measure()
             if not budget.stalled:
+                largest_file = max([each.high_water for each in monitors])
                 for monitor in monitors:
-                    monitor.adjust_ballast()
+                    monitor.adjust_ballast(largest_file)
             elif (state := disk_monitor_of(store.state)) is not None:
                 # The log store keeps its own ballast until it needs it, because reads depend on the log.
                 state.release_ballast()

@@ -37,14 +37,16 @@ class Ballast:
             finally:
                 os.close(fd)
 
-    def release(self) -> bool:
-        """Return the space to the file system. Returns False if the ballast held none."""
-        if not self.size():
+    def release(self, count: int | None = None) -> bool:
+        """Return `count` bytes, or all of them, to the file system. Returns False if nothing was freed."""
+        size = self.size()
+        if not size:
             return False
         with suppress(OSError):
-            fd = os.open(self._path, os.O_WRONLY | os.O_TRUNC | os.O_CLOEXEC)
+            fd = os.open(self._path, os.O_WRONLY | os.O_CLOEXEC)
             try:
+                os.ftruncate(fd, 0 if count is None else max(0, size - count))
                 sync_file(fd)  # A journaling file system reuses the blocks only after the truncation is durable.
             finally:
                 os.close(fd)
-        return not self.size()
+        return self.size() < size

@@ -31,7 +31,7 @@ SMALL_DISK_RESERVE_DIVISOR = 8  # On a small disk, the reserve is this fraction 
 LOG_RESERVE_DIVISOR = 4  # The log store needs less, because it keeps only entries that are not flushed yet.
 RESUME_DIVISOR = 8  # Writes resume only when this fraction of the reserve is available on top of it.
 BALLAST_BYTES_MIN = 1 << 20
-BALLAST_FILE_DIVISOR = 4  # The ballast grows with the LMDB file, up to half of the reserve.
+BALLAST_FILE_DIVISOR = 4  # A ballast grows to this fraction of the node's largest LMDB file, up to a limit.
 UNLIMITED_BYTES = 1 << 60
 PAGE_BYTES = 4096
 REUSE_LAG_COMMITS = 5  # A freed page is reusable after this many commits, allowing for the node's own reader.
@@ -72,11 +72,15 @@ class DiskSpaceMonitor:
     An LMDB file never shrinks, so its reusable pages count as available. A *reserve* of that space is closed to new
     data, so that deletes and garbage collection can still commit.
 
+    The state store may take every free block for that, and the pages that it frees are of no use to the log store. The
+    log store therefore holds its own reserve in its ballast, which counts as available. That ballast grows with the
+    state store's file, so the log has room again when deletes have made room in the state store.
+
     1. `write_stall_reason` measures the disk at most once every DISK_SPACE_POLL_SECONDS.
     2. `write_error` describes the last write if it hit a full disk. While it is set, the disk counts as full regardless
        of the measurements.
     3. `free`, `write_headroom`, `delete_headroom` and `uncommitted` are the results of the last `refresh`, as in
-       `DiskReport`.
+       `DiskReport`. So is `high_water`, as in `LmdbUsage`.
     """
 
     def __init__(
@@ -85,21 +89,21 @@ class DiskSpaceMonitor:
         clock: ClockPort | None = None,
         measure: MeasureDisk | None = None,
         owner: LmdbOwner | None = None,
-        reserve_divisor: int = 1,
+        is_log: bool = False,
     ) -> None:
         """Monitor the disk that holds `path`. Without an `owner`, there are neither reusable pages nor a ballast."""
         self._path = path
         self._clock = clock or Clock()
         self._measure = measure
         self._owner = owner
-        self._reserve_divisor = reserve_divisor
+        self._is_log = is_log
+        self._reserve_divisor = LOG_RESERVE_DIVISOR if is_log else 1
         self._ballast = None if owner is None else Ballast(path)
-        self._ballast_missing = 0
         self._fragments = FragmentationEstimator()
         self._next_check_at = float("-inf")
         self._low_space_reason = ""
         self._reserve = self._available = 0
-        self.free = self.write_headroom = self.delete_headroom = self.uncommitted = 0
+        self.free = self.write_headroom = self.delete_headroom = self.uncommitted = self.high_water = 0
         self.node = 0
         self.full_nodes: set[int] = set()  # The nodes that are known to reject writes.
         self.write_error = ""
@@ -122,39 +126,42 @@ class DiskSpaceMonitor:
         usage = LmdbUsage() if self._owner is None else self._owner.usage()
         self._reserve = reserve = _reserve_bytes(total) // self._reserve_divisor
         self._available = self.free + usage.reusable
-        self.uncommitted = usage.uncommitted
+        self.uncommitted, self.high_water = usage.uncommitted, usage.high_water
+        ballast = 0 if self._ballast is None else self._ballast.size()
         usable = self._available - self._fragments.estimate_unusable(usage, self.free, reserve)
+        if self._is_log:
+            usable += ballast
         needed = reserve + (reserve // RESUME_DIVISOR if self._low_space_reason else 0)
         self.write_headroom = usable - reserve
         self._low_space_reason = (
             f"{_almost_full_message(self._path, usable, needed)}; {DISK_FULL_ADVICE}" if usable < needed else ""
         )
-        ballast = 0 if self._ballast is None else self._ballast.size()
-        ballast_target = min(reserve // 2, max(BALLAST_BYTES_MIN, usage.high_water // BALLAST_FILE_DIVISOR))
-        self._ballast_missing = ballast_target - ballast
-        self.delete_headroom = (
-            self._available + ballast - ballast_target // 2
-        )  # The rest is kept for garbage collection.
+        kept_for_garbage_collection = _ballast_bytes(usage.high_water, reserve // 2) // 2
+        self.delete_headroom = self._available + ballast - kept_for_garbage_collection
 
     def commit_soon(self) -> None:
         """Have the store commit its pending rows."""
         if self._owner is not None:
             self._owner.commit_soon()
 
-    def adjust_ballast(self) -> None:
+    def adjust_ballast(self, largest_file: int) -> None:
         """Release the ballast if the next commit may need its space, or grow it if the disk has space to spare.
 
         It is kept for as long as possible, because the program that has filled the disk may take that space too.
+        `largest_file` is the highest `high_water` among the node's monitors.
         """
         spare = self.free - self.uncommitted - 2 * self._reserve * self._reserve_divisor
         if self.uncommitted > self._available:
             self.release_ballast()
-        elif self._ballast is not None and 0 < self._ballast_missing <= spare:
-            self._ballast.grow(self._ballast_missing)
+        elif self._ballast is not None:
+            limit = self._reserve // 2 + (self._reserve if self._is_log else 0)
+            missing = _ballast_bytes(largest_file, limit) - self._ballast.size()
+            if 0 < missing <= spare:
+                self._ballast.grow(missing)
 
-    def release_ballast(self) -> bool:
-        """Release the ballast, from any thread. Returns False if there was none."""
-        return self._ballast is not None and self._ballast.release()
+    def release_ballast(self, count: int | None = None) -> bool:
+        """Release `count` bytes of the ballast or all of it, from any thread. Returns False if there was none."""
+        return self._ballast is not None and self._ballast.release(count)
 
     def can_spare(self, count: int) -> bool:
         """Return whether `count` bytes are a small part of the free space above the reserve. Safe in any thread."""
@@ -195,6 +202,10 @@ def low_space_reason(path: Path) -> str:
 
 def _reserve_bytes(total: int) -> int:
     return min(FREE_BYTES_MIN, total // SMALL_DISK_RESERVE_DIVISOR)
+
+
+def _ballast_bytes(file_bytes: int, limit: int) -> int:
+    return min(limit, max(BALLAST_BYTES_MIN, file_bytes // BALLAST_FILE_DIVISOR))
 
 
 def _almost_full_message(path: Path, available: int, needed: int) -> str:

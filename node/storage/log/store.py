@@ -33,7 +33,6 @@ from argosy.node.storage.disk.lmdb_environment import (
     open_environment,
 )
 from argosy.node.storage.disk.space import (
-    LOG_RESERVE_DIVISOR,
     DiskFullGuard,
     DiskSpaceMonitor,
     LmdbUsage,
@@ -45,6 +44,7 @@ from argosy.node.storage.log.record import EntryRun, decode_record, encode_recor
 from argosy.node.storage.log.wal import WAL_BYTES, WriteAheadLog
 
 WAL_GROWTH_DIVISOR = 8  # The WAL grows if a checkpoint has to write more than this fraction of the WAL's size.
+BALLAST_RELEASE_BYTES_MIN = 256 << 10
 
 
 class PendingWrite(NamedTuple):
@@ -106,7 +106,7 @@ class LogStore:
         self._closing = threading.Event()
         # Gets the seconds of each write and sync of the WAL, in the thread that wrote it, once the node is monitored.
         self.on_sync: Callable[[float], None] | None = None
-        self.space = DiskSpaceMonitor(self._path, owner=self, reserve_divisor=LOG_RESERVE_DIVISOR)
+        self.space = DiskSpaceMonitor(self._path, owner=self, is_log=True)
         try:
             make_directory(self._path)
             convert_format(self._path, (None,))
@@ -290,7 +290,9 @@ class LogStore:
                 if not self._guard.is_retryable(error):
                     self._notify(self._failure(error))
                     return False
-                if self.space.release_ballast():
+                # The state store could take whatever this write leaves over, so the rest of the ballast stays.
+                size = sum([len(each.value) for each in self._checkpoint_writes])
+                if self.space.release_ballast(max(size, BALLAST_RELEASE_BYTES_MIN)):
                     continue
                 self.space.write_error = disk_full_message("Raft log", self._path, error)
                 if self._closing.wait(DISK_FULL_RETRY_SECONDS):

@@ -140,9 +140,44 @@ def test_ballast_is_kept_until_a_commit_needs_the_space(disk: FakeDisk, tmp_path
     for disk.free, uncommitted in ((1 << 30, 0), (0, 0), (0, 4096), (1 << 20, 0)):
         store.now = LmdbUsage(uncommitted=uncommitted)
         space.refresh()
-        space.adjust_ballast()
+        space.adjust_ballast(0)
         sizes.append((tmp_path / "ballast").stat().st_size)
     assert sizes == [1 << 20, 1 << 20, 0, 0]
+
+
+@pytest.mark.parametrize(
+    ("total", "state_bytes"), [(64 << 20, 9 << 20), (64 << 20, 50 << 20), (1 << 40, 72 << 20), (1 << 40, 1 << 35)]
+)
+def test_log_has_room_when_deletes_have_emptied_the_state_store(disk, tmp_path, total, state_bytes):
+    state_file = FakeLmdbOwner()
+    state_file.now = LmdbUsage(high_water=state_bytes)
+    for name in ("state", "journal"):
+        (tmp_path / name).mkdir()
+    state = DiskSpaceMonitor(tmp_path / "state", disk, disk.measure, state_file)
+    log = DiskSpaceMonitor(tmp_path / "journal", disk, disk.measure, FakeLmdbOwner(), is_log=True)
+
+    def stalled() -> list[bool]:
+        for monitor in (state, log):
+            monitor.refresh()
+            monitor.adjust_ballast(state.high_water)
+        return [bool(monitor.write_stall_reason()) for monitor in (state, log)]
+
+    disk.free, disk.total = 0, total
+    assert stalled() == [True, True]
+    disk.free = total
+    assert [stalled() for _ in range(8)] == [[False, False]] * 8
+    disk.free = 0
+    assert stalled() == [True, False]
+    state_file.now = LmdbUsage(high_water=state_bytes, reusable=state_bytes)
+    assert stalled() == [False, False]
+
+
+def test_ballast_can_be_released_in_parts(disk, tmp_path):
+    log = DiskSpaceMonitor(tmp_path, disk, disk.measure, FakeLmdbOwner(), is_log=True)
+    log.refresh()
+    log.adjust_ballast(0)
+    steps = [(log.release_ballast(600 << 10), (tmp_path / "ballast").stat().st_size) for _ in range(3)]
+    assert steps == [(True, 424 << 10), (True, 0), (False, 0)]
 
 
 # -- write errors ----------------------------------------------------------------------------------------------------

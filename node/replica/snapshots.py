@@ -37,6 +37,7 @@ from argosy.node.raft.progress import ProgressState
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.lifecycle import ReplicaManager, initialized_replicas
 from argosy.node.replica.replica import Replica
+from argosy.node.storage.disk.space import disk_monitor_of
 from argosy.node.storage.state.chunk_file import ChunkFile
 
 
@@ -60,6 +61,7 @@ class _IncomingSnapshot:
     last_chunk_at: float  # The arrival time of the latest chunk.
     chunks: list[bytes] | ChunkFile
     replica_state: bytes = b""
+    size: int = 0  # The bytes in `chunks`.
 
 
 class SnapshotManager:
@@ -75,6 +77,8 @@ class SnapshotManager:
     4. At most CONCURRENT_SNAPSHOTS_MAX snapshots go to one node at a time, because a returning node may need one for
        every range and holds them in memory. The limit is per node, so a node that cannot restore anything, such as one
        with a full disk, delays no other node.
+    5. A range's snapshot that does not fit on the disk is rejected. Its commit would block all later ones, including
+       those that free space. The leader pauses before each snapshot for a node that is known to be full.
     """
 
     def __init__(
@@ -133,7 +137,9 @@ class SnapshotManager:
 
     def _send_exported(self, outgoing: _OutgoingSnapshot, export: SnapshotExported) -> Coro[None]:
         """Send an export, and start the next snapshot. An empty replica state means that the export had no space."""
-        if not export.replica_state:
+        space = disk_monitor_of(self._state)
+        may_be_rejected = space is not None and outgoing.node in space.full_nodes and len(export.chunks) > 1
+        if not export.replica_state or may_be_rejected:
             yield Sleep(EXPORT_RETRY_SECONDS)
         base = (
             self._snapshot_base(outgoing, export) if export.replica_state and self._is_still_leader(outgoing) else None
@@ -224,6 +230,7 @@ class SnapshotManager:
             incoming.replica_state = chunk
         elif position == len(incoming.chunks):
             incoming.chunks.append(chunk)
+            incoming.size += len(chunk)
 
     def _expire_incoming(self, group_id: int, incoming: _IncomingSnapshot) -> Coro[None]:
         """Discard an incoming snapshot if neither a further chunk nor its offer arrives in time."""
@@ -235,11 +242,15 @@ class SnapshotManager:
                 yield Sleep(remaining)
 
     def handle_offer(self, replica: Replica, offer: SnapshotOffer) -> None:
-        """Restore the received snapshot, unless it is incomplete or overlaps a replica that it has not absorbed."""
+        """Restore the received snapshot, unless it is incomplete, too large, or overlaps an unabsorbed replica."""
         base, group_id = offer.base, replica.group_id
         incoming = self._incoming.pop(group_id, None)
         if incoming is None or not incoming.replica_state or incoming.index != base.index:
             # The chunks were sent on an earlier connection than the offer, and were lost with it.
+            replica.raft.step(SnapshotRejected())
+            return
+        space = disk_monitor_of(self._state)
+        if space is not None and group_id != PD_GROUP_ID and not space.has_room_for_snapshot(incoming.size):
             replica.raft.step(SnapshotRejected())
             return
         _, configuration, machine_state, _ = decode_replica_state(incoming.replica_state)

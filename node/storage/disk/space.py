@@ -36,6 +36,7 @@ UNLIMITED_BYTES = 1 << 60
 PAGE_BYTES = 4096
 REUSE_LAG_COMMITS = 5  # A freed page is reusable after this many commits, allowing for the node's own reader.
 PROBE_BYTES = 1 << 20
+SMALL_SNAPSHOT_BYTES = 64 << 10  # Always restored, because it may free much more than it needs.
 DISK_FULL_ERRNOS = frozenset((errno.ENOSPC, errno.EDQUOT, errno.EFBIG))
 DISK_FULL_ADVICE = (
     "free space on that disk, or delete data and wait for the retention period (--retention-seconds, one "
@@ -162,6 +163,16 @@ class DiskSpaceMonitor:
     def release_ballast(self, count: int | None = None) -> bool:
         """Release `count` bytes of the ballast or all of it, from any thread. Returns False if there was none."""
         return self._ballast is not None and self._ballast.release(count)
+
+    def has_room_for_snapshot(self, size: int) -> bool:
+        """Return whether one commit can add `size` bytes of rows, in pages that may be half empty.
+
+        The pages of the rows that a snapshot replaces do not count, because only later commits can reuse them.
+        """
+        if size <= SMALL_SNAPSHOT_BYTES:
+            return True
+        self.refresh()
+        return 2 * size + self.uncommitted <= self.delete_headroom
 
     def can_spare(self, count: int) -> bool:
         """Return whether `count` bytes are a small part of the free space above the reserve. Safe in any thread."""

@@ -5,6 +5,8 @@ from functools import partial
 import pytest
 
 from argosy.node.base.config import FREE_BYTES_MIN
+from argosy.node.raft.messages import Compact
+from argosy.node.replica.lifecycle import ReplicaManager
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage.key_encoding import DROPPED_PREFIX, VERSION_KEY, dropped_key, table_key, table_prefix
@@ -172,8 +174,10 @@ def test_only_the_sql_catalog_may_be_written_along_with_deletes():
     assert not allowed([delete, (USER_SPACE + VERSION_KEY, b"row")])
 
 
-def test_node_that_returns_with_a_full_disk_catches_up_in_small_portions(harness: ClusterHarness):
+def test_node_that_returns_with_a_full_disk_catches_up_in_small_portions(harness: ClusterHarness, monkeypatch):
     """Its log store has only the freed ballast to write into, and cannot use the free pages of the state store."""
+    # A new leader with a compacted log would send a snapshot instead, for which this disk has no room.
+    monkeypatch.setattr(ReplicaManager, "_compact_log", lambda *_: None)
     node = followers(harness)[0]
     node.crash()
     for number in range(160):
@@ -192,3 +196,37 @@ def test_node_that_returns_with_a_full_disk_catches_up_in_small_portions(harness
 
     assert harness.world.run(60.0, has_caught_up)
     assert 0 < peak <= node.disk.free_bytes // 8
+
+
+@pytest.mark.parametrize("remedy", ["free_space", "delete"])
+def test_snapshot_that_does_not_fit_waits_while_other_ranges_catch_up(harness: ClusterHarness, remedy: str):
+    """Its commit would fail forever, and block the commits that free space."""
+    node, large_keys = followers(harness)[0], KEYS[:40]
+    node.crash()
+    for key in large_keys:
+        harness.put(key, bytes(50_000))
+    harness.put(b"z", b"row")
+    others = [each.store.replicas.by_group for each in harness.cluster.nodes if each is not node]
+    harness.world.run(5.0)
+    for replicas in others:
+        replicas[RANGE_ID].raft.step(Compact(replicas[RANGE_ID].flushed_index))
+    node.disk.free_bytes = 3 << 20
+    node.restart()
+
+    def lagging() -> list[int]:
+        return [
+            group_id
+            for group_id, each in node.store.replicas.by_group.items()
+            if group_id and any(each.raft.applied < other[group_id].raft.commit for other in others)
+        ]
+
+    assert not harness.world.run(10.0, lambda: RANGE_ID not in lagging())
+    assert lagging() == [RANGE_ID]
+    if remedy == "free_space":
+        node.disk.free_bytes = DISK_CAPACITY_BYTES
+    else:
+        harness.execute(write(harness, large_keys, None))
+        router = harness.admin_client.client.router
+        collector = GcWorker(router, IntentResolver(router))
+        assert harness.execute(collector.collect(harness.execute(router.get_timestamps())))
+    assert harness.world.run(60.0, lambda: not lagging())

@@ -58,6 +58,15 @@ def put_large(db: argosy.Database, number: int) -> None:
     db.put(key(number), LARGE_VALUE)
 
 
+def put_large_with_known_outcome(db: argosy.Database, number: int) -> None:
+    """An attempt that gets no answer within the short retention period has an unknown outcome, which a read settles."""
+    while True:
+        with suppress(argosy.OutcomeUnknown):
+            return put_large(db, number)
+        if db.get(key(number)) is not None:
+            return None
+
+
 def put_many(db: argosy.Database, numbers: range, size: int) -> None:
     db.run(lambda transaction: [transaction.put(key(number), bytes(size)) for number in numbers])
 
@@ -166,7 +175,7 @@ def cluster(directory: Path) -> None:
         nodes.start(3)
         nodes.split_at([key(200), key(400)])
         with argosy.connect(nodes.address()) as db:
-            written = write_until_full(partial(put_large, db), nodes.directory)
+            written = write_until_full(partial(put_large_with_known_outcome, db), nodes.directory)
             nodes.kill(2)
             take_free_blocks(disks[1])
             nodes.restart(2)

@@ -96,7 +96,7 @@ def writing(connection: psycopg.Connection, numbers: count, written: list[int]):
             yield
         finally:
             done.set()
-        writer.result()
+            writer.result()  # A failed insert is also the reason if the block has waited in vain for more rows.
 
 
 def update_in_turn(deployment: Deployment) -> set[int]:

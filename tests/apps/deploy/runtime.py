@@ -31,7 +31,10 @@ class Network:
 
     def __init__(self) -> None:
         assert [name for _, name in socket.if_nameindex()] == ["lo"], "run this with `make test-apps`"
-        _run(f"ip link add bridge0 type bridge; ip address add {SUBNET}.1/24 dev bridge0; ip link set bridge0 up")
+        # A bridge without a MAC address of its own takes that of a port. When that container stops, the replies of the
+        # others go to the old address until their ARP entries expire.
+        _run("ip link add bridge0 address 02:00:00:00:00:01 type bridge")
+        _run(f"ip address add {SUBNET}.1/24 dev bridge0; ip link set bridge0 up")
         self.etc, self._numbers, self._addresses = Path("etc").absolute(), count(2), {"localhost": "127.0.0.1"}
         self.etc.mkdir()
         (self.etc / "nsswitch.conf").write_text("hosts: files\n")

@@ -78,7 +78,7 @@ class SnapshotManager:
        every range and holds them in memory. The limit is per node, so a node that cannot restore anything, such as one
        with a full disk, delays no other node.
     5. A range's snapshot that does not fit on the disk is rejected. Its commit would block all later ones, including
-       those that free space. The leader pauses before each snapshot for a node that is known to be full.
+       those that free space. The leader pauses before a snapshot of several chunks for a node that is full.
     """
 
     def __init__(

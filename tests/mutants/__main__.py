@@ -17,7 +17,7 @@ from rich.table import Table
 from argosy.testing.workloads import WORKLOADS
 from tests.mutants.mutant import LISTS, PACKAGES, ROOT, Mutant, listed, plant
 
-SECONDS = 900.0  # CPU time per mutant. The hardest needs 130 s on an idle machine, and over 300 s on a busy one.
+SECONDS = 900.0  # CPU time per mutant. The hardest needs more than 100 seeds.
 CONTROL_SECONDS = 60.0  # CPU time for which the unmodified source must pass
 COLUMNS = ("mutant", "rule", "detected by", "seeds", "seconds")
 

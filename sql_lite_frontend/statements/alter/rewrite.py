@@ -39,6 +39,7 @@ def rewrite_table(
         columns=tuple(replace(each, manual_key=each.name in copied) for each in new.columns),
         checks=tuple(each for each in new.checks if each.validated),
         foreign_keys=(),
+        triggers=(),
     )
     compiled = compile_plan(prepare(insert, {old.name: old, TARGET.name: target}, (), {}))
     yield from bulk_insert(compiled, (), context.schema, context.state)

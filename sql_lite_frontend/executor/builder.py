@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
+from functools import partial
 from typing import assert_never
 
 from argosy.node.base.coroutine import Coro
@@ -42,9 +43,10 @@ from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Planned
 from argosy.sql.planner import plan
+from argosy.sql.planner.binding.coercion import to_inner_result, to_result
 from argosy.sql.planner.context import PlanContext, RoutineBinder, StatementPlan, Tables
 from argosy.sql.planner.dml import DmlPlanner
-from argosy.sql.planner.query.outputs import with_client_types
+from argosy.sql.planner.query.outputs import with_result_types
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.with_writes import plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
@@ -126,14 +128,15 @@ def prepare(
     param_positions: Mapping[str, int],
     table_sizes: Mapping[bytes, int] | None = None,
     routines: RoutineBinder | None = None,
+    for_client: bool = True,
 ) -> plan.PreparedPlan:
     """Plan and optimize a query, INSERT, UPDATE or DELETE for the known sizes of tables. Raises SqlError."""
     if any(each.type is Type.UNKNOWN for each in param_types):
         inferred = list(param_types)  # This plan is discarded, because it may have used a parameter before its type.
-        _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query, routines))
+        _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query, routines), for_client)
         param_types = [TypeInfo(Type.TEXT, True) if each.type is Type.UNKNOWN else each for each in inferred]
     context = PlanContext(tables, param_types, param_positions, plan_query, routines)
-    query_plan = _plan_statement(statement, context)
+    query_plan = _plan_statement(statement, context, for_client)
     table_rows = TableRows(table_sizes or {})
     root = optimize(query_plan.root, table_rows)
     init_plans = tuple(replace(each, query=optimize(each.query, table_rows)) for each in context.init_plans)
@@ -156,13 +159,14 @@ def prepare(
     )
 
 
-def _plan_statement(statement: Planned, context: PlanContext) -> StatementPlan:
+def _plan_statement(statement: Planned, context: PlanContext, for_client: bool) -> StatementPlan:
     if isinstance(statement, ast.WithWrites):
-        return plan_with_writes(statement, context, _plan_statement)
+        return plan_with_writes(statement, context, partial(_plan_statement, for_client=for_client))
+    convert = to_result if for_client else to_inner_result
     if isinstance(statement, ast.Query):
-        query = with_client_types(plan_query(context, statement, None))
+        query = with_result_types(plan_query(context, statement, None), convert)
         return StatementPlan(query.root, query.columns)
-    return DmlPlanner(context).build(statement)
+    return DmlPlanner(context, convert).build(statement)
 
 
 Instrumenter = Callable[[plan.Node, OperatorFactory], OperatorFactory]

@@ -63,6 +63,7 @@ class CachedStatement:
     param_types: tuple[TypeInfo, ...] | None = None
     plan_key: tuple[str, Hashable] | None = None
     only_version: bytes | None = None  # Under any other catalog version, execution raises `OtherVersion`.
+    for_client: bool = True  # Otherwise stored code gets the rows, and they must not be converted for display.
 
     def to_positional(self, params: Parameters) -> Sequence[Value]:
         """Return the values in parameter order. EXPLAIN without ANALYZE may omit them. Raises 22023."""

@@ -15,7 +15,6 @@ from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
-from argosy.sql.planner.binding.coercion import to_result
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.check_constraints import plan_checks
 from argosy.sql.planner.columns import (
@@ -43,9 +42,10 @@ EXCLUDED = "excluded"  # the alias of the proposed row in ON CONFLICT DO UPDATE
 
 
 class DmlPlanner:
-    """The planner for one INSERT, UPDATE or DELETE."""
+    """The planner for one INSERT, UPDATE or DELETE. `convert` prepares a value of RETURNING for its receiver."""
 
-    def __init__(self, context: PlanContext) -> None:
+    def __init__(self, context: PlanContext, convert: Callable[[Expression], Expression]) -> None:
+        self._convert = convert
         self._context = context
         self._dialect = Dialect.ARGOSY
 
@@ -70,7 +70,7 @@ class DmlPlanner:
             return None
         clause = ClauseBinder(self._context, scope)
         outputs = expand_stars(statement.returning, scope, clause.bind)
-        expressions = tuple(to_result(clause.bind(each.expression)) for each in outputs)
+        expressions = tuple(self._convert(clause.bind(each.expression)) for each in outputs)
         clause.reject_correlated("RETURNING", outputs[0].expression.location)
         others = tuple(each for each in nodes.referenced_fields(*expressions) if each not in fields)
         return plan.Returning((*fields, *others), expressions, output_names(outputs), others)

@@ -133,7 +133,9 @@ def build_plan(
 ) -> Coro[Executable]:
     """Plan and compile `statement`, which is or is inside `parsed`. Raises SqlError."""
     is_long = len(parsed.text) > LONG_PLANNING_CHARS
-    prepared = yield from prepare_statement(statement, parsed.param_spec, schema, state, param_types, is_long)
+    prepared = yield from prepare_statement(
+        statement, parsed.param_spec, schema, state, param_types, is_long, parsed.for_client
+    )
     return (yield from state.workspace.compute(partial(_compile, prepared, parsed.dialect), is_long))
 
 
@@ -325,6 +327,7 @@ def prepare_statement(
     state: TransactionState,
     param_types: Sequence[TypeInfo],
     is_long: bool = False,
+    for_client: bool = True,
 ) -> Coro[PreparedPlan]:
     """Load the tables of a statement and plan it. `is_long` is as in `Workspace.compute`. Raises SqlError."""
     if not isinstance(statement, PLANNED_STATEMENTS):
@@ -344,7 +347,9 @@ def prepare_statement(
         tables = yield from load_tables(statement, schema, state.transaction)
 
     def plan() -> PreparedPlan:
-        return prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows, routines)
+        return prepare(
+            statement, tables, param_types, param_spec.positions, state.table_sizes.rows, routines, for_client
+        )
 
     prepared, routines, has_types = None, None, False
     try:

@@ -120,6 +120,11 @@ def to_client_type(expression: Expression) -> Expression:
     return expression if sql_type is None else cast(expression, sql_type, -1)
 
 
+def to_inner_result(expression: Expression) -> Expression:
+    """Return the expression as stored code or a later part of the statement receives it: as a column would hold it."""
+    return expression if expression.type is Type.ANY else to_client_type(expression)
+
+
 def to_result(expression: Expression) -> Expression:
     """Return the expression as the client receives it: CHAR(n) is padded, and ANY is a plain number or text."""
     if expression.type is Type.ANY:

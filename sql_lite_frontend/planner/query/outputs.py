@@ -17,7 +17,6 @@ from argosy.sql.planner.binding.coercion import (
     assignment_cast,
     replace_with_fields,
     sort_value,
-    to_result,
     unknown_as_text,
 )
 from argosy.sql.planner.binding.composites import fields_of, is_expansion
@@ -245,13 +244,13 @@ def _rows_needed(limit: int | None, offset: int | None) -> int | None:
     return limit if limit is None or limit < 0 else limit + max(0, offset or 0)
 
 
-def with_client_types(query: QueryPlan) -> QueryPlan:
-    """Return the outermost query of a statement with its columns in the types that the client receives."""
+def with_result_types(query: QueryPlan, convert: Callable[[Expression], Expression]) -> QueryPlan:
+    """Return the outermost query of a statement with its columns converted for their receiver."""
     root = query.root
-    if all(to_result(each) is each for each in root.fields):
+    if all(convert(each) is each for each in root.fields):
         return query
     source, cells = (root.source, root.expressions) if isinstance(root, plan.Project) else (root, root.fields)
-    cells = tuple(map(to_result, cells))
+    cells = tuple(map(convert, cells))
     fields = tuple(output_field(cell, field.name) for cell, field in zip(cells, root.fields, strict=True))
     return QueryPlan(plan.Project(source, cells, fields), query.columns)
 

@@ -69,7 +69,7 @@ def info_of(typed: Typed) -> TypeInfo:
 def _parsed(text: str, statement: Statement, types: Sequence[TypeInfo], key: Hashable) -> CachedStatement:
     types = tuple(map(info_of, types))
     return CachedStatement(
-        text, statement, ParameterSpec(len(types), {}), Dialect.POSTGRES, types, (text, (key, types))
+        text, statement, ParameterSpec(len(types), {}), Dialect.POSTGRES, types, (text, (key, types)), for_client=False
     )
 
 
@@ -140,7 +140,7 @@ class Evaluator:
         schema = yield from self.state.current_schema()
         return (
             yield from prepare_statement(
-                parsed.statement, parsed.param_spec, schema, self.state, parsed.param_types or ()
+                parsed.statement, parsed.param_spec, schema, self.state, parsed.param_types or (), for_client=False
             )
         )
 

@@ -11,8 +11,10 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.spill.spool import Spool
+from argosy.sql.expression.nodes import Constant, Operation
 from argosy.sql.parser.utility import block_ast as pl
 from argosy.sql.parser.utility.block_ast import Body, Target
+from argosy.sql.planner.binding.coercion import to_result
 from argosy.sql.session.routines.evaluation import TEXT, UNASSIGNED, Evaluator, info_of
 from argosy.sql.session.routines.nesting import Output
 from argosy.sql.session.routines.raising import diagnostic, is_caught, raised
@@ -193,7 +195,12 @@ class Interpreter(Evaluator):
 
     def _text(self, sql: pl.Sql) -> Coro[str | None]:
         value, kind = yield from self.evaluate(sql)
-        return None if value is None else self.state.session.shown_value(value, kind, self.state)
+        if value is None:
+            return None
+        shown = to_result(Constant(value, kind.type, kind.declared))
+        if isinstance(shown, Operation) and shown.function:
+            value = shown.function(value)
+        return self.state.session.shown_value(value, kind, self.state)
 
     def _raise(self, step: pl.Raise) -> Coro[None]:
         if not step.level and self._handled is not None:

@@ -75,6 +75,8 @@ def find_name(schema: Schema, transaction: KvTransaction, path: SearchPath, grou
 
     If there is none, the result is a name that no object has, and that a message shows as it was written.
     """
+    if written.startswith(SEPARATOR):  # An earlier lookup has found nothing.
+        return written
     candidates = path.candidates(written, with_temporary=group != ROUTINES)
     if candidates == [written] or SEPARATOR in written:
         return candidates[0]

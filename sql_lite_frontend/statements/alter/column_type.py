@@ -1,5 +1,6 @@
 """ALTER COLUMN ... TYPE. A type that holds every old value as it is needs no rewrite."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
@@ -30,10 +31,41 @@ from argosy.sql.storage.catalog import Column, Index, Table
 from argosy.sql.storage.descriptors import Reference
 
 
-def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None]:
-    """Change the type of a column. Raises the errors of the conversion and of the table's constraints, or 2BP01."""
-    position, wanted, location = find_column(table, action.column), action.definition, action.column.location
-    old = table.columns[position]
+def set_types(context: SchemaContext, table: Table, actions: Sequence[SetType]) -> Coro[None]:
+    """Change the types of columns with at most one rewrite, in which every USING reads the original row.
+
+    Raises the errors of the conversions and of the table's constraints, 0A000 or 2BP01.
+    """
+    changed = table
+    values: dict[str, ast.Expression] = {}
+    for action in actions:
+        position = find_column(table, action.column)
+        old = table.columns[position]
+        if changed.columns[position].full_type != old.full_type:
+            raise SqlError("0A000", f'cannot alter type of column "{old.name}" twice', action.column.location)
+        new, value = yield from _change_column(context, table, old, action)
+        changed = with_column(changed, position, new)
+        if value is None:
+            values.pop(old.name, None)
+        else:
+            values[old.name] = value
+            require_type_unnamed(changed, old, action.column.location)
+    if not values:
+        context.save(table, changed)
+        return
+    changed = replace(changed, indexes=tuple(_retyped(changed, each) for each in changed.indexes))
+    plan_checks(changed)
+    table = yield from rewrite_table(context, table, changed, values)
+    for child, key in (yield from _references_on(context, table, set(values))):
+        yield from validate_foreign_key(context, child, key, rows=key.validated)
+
+
+def _change_column(
+    context: SchemaContext, table: Table, old: Column, action: SetType
+) -> Coro[tuple[Column, ast.Expression | None]]:
+    """Return the column's new descriptor, and the expression for its values unless they stay as they are."""
+    wanted = action.definition
+    location = action.column.location
     new = replace(old, type=wanted.type, declared=base_type(wanted).declared, domain=domain_of(wanted))
     if old.inherits_default or (new.domain and not old.has_default):
         new = yield from with_domain_default(new, context.state)
@@ -43,23 +75,17 @@ def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None
     if old.identity and (declared := sequence_type(new)) != sequence_type(old):
         yield from change_sequence(old.sequence, (("declared", declared),), context.state, context.rng)
     if _is_widening(old, new) and _keeps_values(action):
-        context.save(table, with_column(table, position, new))
-        return
+        return new, None
     is_other_type = new.type is not old.type or isinstance(old.declared, UserType) or isinstance(new.declared, UserType)
     for view in (yield from views_using(context, table, old)) if is_other_type else ():
         hint = "drop the view, and create it again afterwards"
         raise dependency_error(f"change the type of column {old.name}", f"view {view.name}", location, hint)
     if old.type is not Type.INTEGER and new.type is Type.INTEGER:
         new = replace(new, manual_key=True)
-    changed = with_column(table, position, (yield from _with_converted_default(context, old, new, location)))
-    require_type_unnamed(changed, old, location)
-    changed = replace(changed, indexes=tuple(_retyped(changed, each) for each in changed.indexes))
-    plan_checks(changed)
+    new = yield from _with_converted_default(context, old, new, location)
     column = ast.Column("", old.name, location)  # PostgreSQL converts it only as an assignment would.
     value = action.using or (column if context.rules.retypes_by_assignment else _converted(column, old, new, location))
-    table = yield from rewrite_table(context, table, changed, {old.name: value})
-    for child, key in (yield from _references_on(context, table, old)):
-        yield from validate_foreign_key(context, child, key, rows=key.validated)
+    return new, value
 
 
 def _is_widening(old: Column, new: Column) -> bool:
@@ -125,8 +151,9 @@ def _retyped(table: Table, index: Index) -> Index:
     return replace(index, expressions=expressions)
 
 
-def _references_on(context: SchemaContext, table: Table, column: Column) -> Coro[list[Reference]]:
-    """Return the foreign keys that have the column on either side."""
+def _references_on(context: SchemaContext, table: Table, names: set[str]) -> Coro[list[Reference]]:
+    """Return the foreign keys that have one of the named columns on either side."""
+    ids = {each.id for each in table.visible_columns if each.name in names}
     incoming = yield from context.schema.referencing(context.transaction, table.name)
-    own = [Reference(table, each) for each in table.foreign_keys if column.id in each.column_ids]
-    return own + [each for each in incoming if column.name in parent_column_names(table, each.key)]
+    own = [Reference(table, each) for each in table.foreign_keys if ids.intersection(each.column_ids)]
+    return own + [each for each in incoming if names.intersection(parent_column_names(table, each.key))]

@@ -87,6 +87,18 @@ def drop_column(context: SchemaContext, table: Table, action: changes.DropMember
     column = table.columns[find_column(table, action.member)]
     if len(table.visible_columns) == 1:
         raise SqlError("42P16", f"cannot drop the only column of table {table.name}", location, "use DROP TABLE")
+    table = yield from drop_column_dependents(context, table, action)
+    remaining = with_columns(table, [each for each in table.columns if each.id != column.id])
+    require_type_unnamed(remaining, column, location)
+    yield from save_layout(context, table, remaining)
+    if column.sequence:
+        yield from drop_sequence(column.sequence, action.cascade, context.state, context.rng)
+
+
+def drop_column_dependents(context: SchemaContext, table: Table, action: changes.DropMember) -> Coro[Table]:
+    """Drop all that goes with a column, but not the column itself. Raises 42703 or 2BP01."""
+    name, location = action.member.name, action.member.location
+    column = table.columns[find_column(table, action.member)]
 
     def require_cascade(dependent: str) -> None:
         if not action.cascade:
@@ -113,11 +125,7 @@ def drop_column(context: SchemaContext, table: Table, action: changes.DropMember
             table = context.save(
                 table, replace(table, triggers=tuple(each for each in table.triggers if each != trigger))
             )
-    remaining = with_columns(table, [each for each in table.columns if each.id != column.id])
-    require_type_unnamed(remaining, column, location)
-    yield from save_layout(context, table, remaining)
-    if column.sequence:
-        yield from drop_sequence(column.sequence, action.cascade, context.state, context.rng)
+    return table
 
 
 def _constraint_columns(table: Table) -> list[tuple[str, str, set[str]]]:

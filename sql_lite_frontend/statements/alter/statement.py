@@ -1,4 +1,4 @@
-"""The execution of an ALTER statement, one action after the other."""
+"""The execution of an ALTER statement."""
 
 from collections.abc import Sequence
 
@@ -7,13 +7,15 @@ from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.system.qualified import bare_name, sibling_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
-from argosy.sql.statements.alter import columns, constraints, renaming
-from argosy.sql.statements.alter.column_type import set_type
-from argosy.sql.statements.alter.shape import has_column
+from argosy.sql.statements.alter import renaming
+from argosy.sql.statements.alter.actions import apply_action
+from argosy.sql.statements.alter.passes import alter_in_passes
 from argosy.sql.statements.definition.sequences import change_sequence
-from argosy.sql.statements.routines.triggers import set_triggers
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table, all_tables
+
+# The prefixes of the SQLSTATEs that object to a definition, and not to the table's rows.
+DEFINITION_ERRORS = ("0A", "2B", "42", "55000")
 
 
 def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
@@ -35,17 +37,37 @@ def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
         context.state.session.notify(f'relation "{target.name}" does not exist, skipping')
     elif not kind or (statement.kind == "view" and kind != "view"):
         raise (yield from context.missing(statement.kind, target, UNKNOWN_TABLE_HINT))
+    elif context.rules.alters_in_passes and len(actions) > 1:
+        yield from _alter_in_either_order(context, target, actions)
     else:
-        yield from _alter_relation(context, target, actions)
+        yield from _alter_as_written(context, target, actions)
 
 
-def _alter_relation(context: SchemaContext, target: ast.TableName, actions: Sequence[changes.Action]) -> Coro[None]:
+def _alter_in_either_order(
+    context: SchemaContext, target: ast.TableName, actions: Sequence[changes.Action]
+) -> Coro[None]:
+    """Run the actions in PostgreSQL's passes. If they make no sense in that order, try the written one.
+
+    PostgreSQL refuses a statement such as `ADD c int DEFAULT 1, ALTER c DROP DEFAULT`, but release 0.3.0 accepts it.
+    """
+    try:
+        yield from context.state.atomically(alter_in_passes(context, target, actions))
+    except SqlError as error:
+        if not error.state.startswith(DEFINITION_ERRORS):
+            raise
+        try:
+            yield from _alter_as_written(context, target, actions)
+        except SqlError as second:
+            raise (error if second.state.startswith(DEFINITION_ERRORS) else second) from None
+
+
+def _alter_as_written(context: SchemaContext, target: ast.TableName, actions: Sequence[changes.Action]) -> Coro[None]:
     for action in actions:
         view = yield from context.schema.view(context.transaction, target.name)
         if view is not None and isinstance(action, changes.Rename) and action.kind != "constraint":
             yield from renaming.rename_in_view(context, view, action.member, action.name)
         else:
-            yield from _apply(context, (yield from context.table(target)), action)
+            yield from apply_action(context, (yield from context.table(target)), action)
 
 
 def _renames_relation(action: changes.Action) -> bool:
@@ -69,51 +91,3 @@ def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]
         assert isinstance(action, changes.Rename), "an index can only be renamed"
         if table is not None:
             yield from renaming.rename_constraint(context, table, ast.Column("", bare_name(target.name)), action.name)
-
-
-def _apply(context: SchemaContext, table: Table, action: changes.Action) -> Coro[object]:
-    match action:
-        case changes.Add():
-            return _add(context, table, action)
-        case changes.DropMember("column"):
-            return columns.drop_column(context, table, action)
-        case changes.DropMember():
-            return constraints.drop_constraint(context, table, action)
-        case changes.AdoptIndex():
-            return constraints.adopt_index(context, table, action)
-        case changes.SetDeferrable():
-            return constraints.set_deferrable(context, table, action)
-        case changes.SetTriggers():
-            return set_triggers(context, table, action)
-        case changes.Validate(constraint):
-            return constraints.validate_constraint(context, table, constraint)
-        case changes.SetDefault():
-            return columns.set_default(context, table, action)
-        case changes.SetNotNull():
-            return columns.set_not_null(context, table, action)
-        case changes.SetIdentity():
-            return columns.set_identity(context, table, action)
-        case changes.SetType():
-            return set_type(context, table, action)
-    if action.member is None:
-        return renaming.rename_table(context, table, action.name)
-    rename = renaming.rename_column if action.kind == "column" else renaming.rename_constraint
-    return rename(context, table, action.member, action.name)
-
-
-def _add(context: SchemaContext, table: Table, action: changes.Add) -> Coro[None]:
-    elements = action.elements
-    for definition in elements.columns:
-        if action.if_not_exists and has_column(table, definition.name):
-            message = f'column "{definition.name}" of relation "{table.name}" already exists, skipping'
-            context.state.session.notify(message, "42701")
-            return
-        table = yield from columns.add_column(context, table, definition)
-    if elements.primary_key:
-        table = yield from constraints.add_primary_key(context, table, elements.primary_key, elements.primary_key_name)
-    for index in elements.indexes:
-        table = yield from constraints.add_unique(context, table, index)
-    for check in elements.checks:
-        table = yield from constraints.add_check_constraint(context, table, check, not action.not_valid)
-    for key in elements.foreign_keys:
-        table = yield from constraints.add_reference(context, table, key, not action.not_valid)

@@ -126,3 +126,20 @@ def test_nan_cannot_be_stored_before_the_cluster_version(pg, run, monkeypatch):
         run.wait(run.session.execute_many(insert, [()]))
     run("UPDATE t SET non_finite = 'non_finite()'")
     assert pg("ROLLBACK; TABLE t") == []
+
+
+@pytest.mark.parametrize(
+    ("actions", "row"),
+    [
+        ("ADD b int DEFAULT 2, ALTER b DROP DEFAULT", (1, 2)),
+        ("ALTER a TYPE text, ADD b int, ALTER b TYPE text USING a || 'x'", ("1", "1x")),
+        ("ALTER a TYPE text USING a || '0', ALTER a TYPE bigint USING a::int", (10,)),
+        ("ADD b int DEFAULT 2, DROP a", (2,)),
+        ("ADD b int, DROP a, ADD a int DEFAULT 3, ALTER a TYPE text USING a::text", (None, "3")),
+        ("ADD CHECK (a > 0), ADD b int, DROP CONSTRAINT t_a_check", (1, None)),
+    ],
+)
+def test_actions_that_fit_only_the_written_order_run_in_it(pg, actions, row):
+    pg("CREATE TABLE t AS SELECT 1 AS a")
+    pg(f"ALTER TABLE t {actions}")
+    assert pg("TABLE t") == [row]

@@ -32,7 +32,6 @@ from argosy.sql.executor.scan import BatchPointGet, IndexLookup, InMemoryScan, M
 from argosy.sql.expression.nodes import conjoin
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import bind_comparison
-from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.long_keys import prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
 
@@ -323,7 +322,7 @@ class KeyLookup:
 
     def _encode_keys(self, keys: Iterable[Row]) -> dict[Row, bytes]:
         """Map each key to the prefix of its rows or entries."""
-        return {key: self._decoder.prefix + encode_tuple(key) for key in keys}
+        return {key: self._decoder.key_prefix(key) for key in keys}
 
     def fetch(self, execution: ExecutionContext, keys: Rows) -> Coro[RowsByKey | None]:
         """Fetch the rows of `keys`, grouped by key. Returns None if there are too many to hold in memory."""

@@ -7,6 +7,7 @@ that the span implies, because the same transaction may have changed them after 
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import count
 
 from argosy.node.base.coroutine import Coro, Gather
@@ -30,7 +31,7 @@ from argosy.sql.expression.nodes import (
 )
 from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
-from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, encode_tuple, encode_value, prefix_end
+from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, encode_value, prefix_end
 from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, prefix_span, stored_key, widen_to_buckets
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout
@@ -71,7 +72,8 @@ class ScanDecoder:
     def __init__(self, scan: plan.Scan) -> None:
         self.prefix = scan.prefix
         self.entry_lookup, self.row_lookup = BatchLookup(), BatchLookup()
-        self._row_prefix = scan.table.prefix
+        self.row_key = scan.table.row_key
+        self.key_prefix = partial(scan.table.key_prefix, scan.index)
         self._encoder = None if scan.index.is_primary else IndexEncoder(scan.table, scan.index)
         self.decode_rows: RowDecoder | None = None
         positions = {position: offset for offset, position in enumerate(scan.table.stored_columns(scan.index))}
@@ -97,10 +99,6 @@ class ScanDecoder:
             return pairs
         keys = [key for key, _ in pairs] if self._encoder is None else self._encoder.full_keys(pairs)
         return [pair for key, pair in zip(keys, pairs, strict=True) if key.startswith(prefix)]
-
-    def row_key(self, values: Sequence[Value]) -> bytes:
-        """Return the key of the row with these primary key values."""
-        return self._row_prefix + encode_tuple(values)
 
 
 def _compile_entry_decoder(

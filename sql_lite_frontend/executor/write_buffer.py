@@ -24,7 +24,6 @@ from argosy.sql.planner.stored.defaults import compile_generated_columns
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, columns_of, format_stored_key, is_key_too_long, tuple_getter
-from argosy.sql.storage.key_encoding import encode_keys, encode_tuple
 from argosy.sql.storage.unpublished.transaction import as_loading, published
 from argosy.sql.storage.versions import require_infinite_times
 from argosy.txn.client.commit.large import require_large_transactions
@@ -126,7 +125,7 @@ class WriteBuffer:
                 first.append(row)
         if self._spilled is None:
             return first
-        keys = [self._table.prefix + encode_tuple(row[:width]) for row in first]
+        keys = [self._table.row_key(row[:width]) for row in first]
         earlier = self._spilled.visited.find(keys)
         return [row for row, key in zip(first, keys, strict=True) if key not in earlier]
 
@@ -186,7 +185,7 @@ class WriteBuffer:
         spilled.puts.add(puts)
         spilled.deletes.add(deletes)
         spilled.conditional_deletes.add({key: encode_plain(sorted(values)) for key, values in conditional.items()})
-        spilled.visited.add({self._table.prefix + encode_tuple(each): None for each in self._visited})
+        spilled.visited.add({self._table.row_key(each): None for each in self._visited})
         for index, values in self.unchecked.items():
             spilled.add_unchecked(index, values)
         if self.changes:
@@ -307,7 +306,7 @@ class RowWriter:
         self._key_width = len(table.primary_key)
         self._key_values = tuple_getter(table.primary_key)
         self._layout = table.layout
-        self._prefix = table.prefix
+        self._table = table
         self._indexes = [
             (
                 IndexEncoder(table, each),
@@ -357,7 +356,7 @@ class RowWriter:
         if len(rows) < COLUMN_ROWS_MIN:
             buffer.delete([self.key(row[: self._key_width]) for row in rows])
         else:
-            buffer.delete(encode_keys(self._prefix, columns_of(rows)[: self._key_width]))
+            buffer.delete(self._table.row_keys(columns_of(rows)[: self._key_width]))
         self._delete_index_entries(buffer, rows)
         return rows
 
@@ -370,7 +369,7 @@ class RowWriter:
     def _encode_rows(self, buffer: WriteBuffer, rows: Rows, must_be_absent: bool) -> None:
         if len(rows) >= COLUMN_ROWS_MIN:
             columns = columns_of(rows)
-            keys = encode_keys(self._prefix, self._key_values(tuple(columns)))
+            keys = self._table.row_keys(self._key_values(tuple(columns)))
             if max(map(len, keys)) <= KEY_BYTES_MAX:
                 buffer.put_many(keys, self._layout.encode_columns(columns), self._primary, must_be_absent)
                 return
@@ -399,7 +398,7 @@ class RowWriter:
 
     def key(self, values: Sequence[Any]) -> bytes:
         """Return the key of the row with these primary key values. Raises 54000 if it is too long."""
-        key = self._prefix + encode_tuple(values)
+        key = self._table.row_key(values)
         if is_key_too_long(key):
             raise SqlError(
                 "54000",

@@ -22,7 +22,6 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.with_writes import HIDDEN_WRITE, tables_read
 from argosy.sql.session.result import Result
 from argosy.sql.storage.catalog import Schema, Table
-from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.unpublished.transaction import as_loading
 
 
@@ -90,7 +89,7 @@ class WithWritesRun:
         PostgreSQL applies only one of the two changes, and leaves open which.
         """
         transaction, width = self._state.transaction, len(table.primary_key)
-        keys = [transaction.range_key(table.prefix + encode_tuple(row[:width])) for row in rows]
+        keys = [transaction.range_key(table.row_key(row[:width])) for row in rows]
         now = transaction.state.find_writes(keys)
         with self._before_statement():
             before = transaction.state.find_writes(keys)

@@ -14,9 +14,10 @@ from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NA
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.user_types import Composite, record_type
 from argosy.sql.base.limits import NAME_BYTES_MAX
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, index_prefix
+from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_keys, encode_tuple, index_prefix
 from argosy.sql.storage.routines import Trigger
 from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
 
@@ -280,6 +281,18 @@ class Table:
     def index_prefix(self, index: Index) -> bytes:
         """Return the key prefix of an index's entries."""
         return index_prefix(self.storage_id, index.id)
+
+    def row_key(self, values: Items[Value]) -> bytes:
+        """Return the key of the row with these values of the primary key."""
+        return self.prefix + encode_tuple(values)
+
+    def row_keys(self, columns: Items[Items[Value]]) -> list[bytes]:
+        """Return the result of `row_key` for each row, given the columns of the primary key."""
+        return encode_keys(self.prefix, columns)
+
+    def key_prefix(self, index: Index, values: Items[Value]) -> bytes:
+        """Return the prefix of the full keys of the entries or rows whose first columns have these values."""
+        return self.index_prefix(index) + encode_tuple(values)
 
     @property
     def row_type(self) -> Composite:

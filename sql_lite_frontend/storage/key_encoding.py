@@ -37,6 +37,7 @@ leading columns form one span.
 """
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache
 from itertools import repeat
 
 from argosy.ranges.base.keys import NOTIFICATIONS, POSTGRES_DEFAULTS
@@ -105,6 +106,7 @@ def encode_keys(prefix: bytes, columns: Sequence[Sequence[Value]]) -> list[bytes
     return list(map(b"".join, zip(repeat(prefix), *encoded)))
 
 
+@lru_cache(4_096)
 def index_prefix(table_id: int, index_id: int) -> bytes:
     """Return the prefix of all keys of an index."""
     return encode_integer(table_id) + encode_integer(index_id)

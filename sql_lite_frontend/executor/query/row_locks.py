@@ -10,7 +10,6 @@ from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFa
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import tuple_getter
-from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.contention.modes import EXCLUSIVE_MODES, PREFIX_EXCLUSIVE, PREFIX_SHARE
@@ -28,7 +27,7 @@ class _Target(NamedTuple):
     def key(self, row: Row) -> bytes | None:
         """Return the key of the table's row, or None if an outer join has found none."""
         values = self.key_values(row)
-        return None if values[0] is None else self.table.prefix + encode_tuple(values)
+        return None if values[0] is None else self.table.row_key(values)
 
 
 class LockRows:

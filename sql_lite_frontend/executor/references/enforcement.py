@@ -23,7 +23,6 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write_buffer import WriteBuffer
 from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
 from argosy.sql.storage.index_entries import tuple_getter
-from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.row_decoder import KeyValues
 from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.locks.held import locks_of
@@ -235,7 +234,7 @@ def _refuse_children(
     found, locked = list[bytes](), set[bytes]()
 
     def refuse(rows: Rows) -> None:
-        found.append(child.prefix + encode_tuple(key_values(rows[0])))
+        found.append(child.row_key(key_values(rows[0])))
         raise (link.still_referenced if from_parent else link.missing_parent)(link.value_of(rows[0]))
 
     while True:

@@ -24,7 +24,7 @@ from argosy.sql.executor.write_buffer import get_values
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.storage.catalog import Column, ForeignKey, Index, Schema, Table
 from argosy.sql.storage.index_entries import entry_layout, format_key, is_key_too_long, tuple_getter
-from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
+from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.long_keys import prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.unpublished.transaction import published
@@ -83,16 +83,15 @@ def _key_encoder(table: Table, index: Index, positions: Sequence[int], is_mixed:
 
     `is_mixed` means that the two sides have different number types.
     """
-    prefix = table.index_prefix(index)
     order = tuple_getter([positions.index(each) for each in index.entry_columns[: len(positions)]])
     types = [table.columns[each].type for each in positions]
     if not is_mixed:
-        return lambda value: prefix + encode_tuple(order(value))
+        return lambda value: table.key_prefix(index, order(value))
 
     def encode(value: Value) -> bytes | None:
         converted = tuple(map(convert, value, types))
         too_large = any(type(each) is int and each.bit_length() > 64 for each in converted)
-        return None if too_large or converted != value else prefix + encode_tuple(order(converted))
+        return None if too_large or converted != value else table.key_prefix(index, order(converted))
 
     return encode
 
@@ -225,7 +224,7 @@ class Link:
             return {}
         if self._parent_index is not None:  # FOR UPDATE locks only the row, and a writer locks that before its entries.
             entries = yield from read_rows(unwritten, transaction)
-            rows = [self.parent.prefix + encode_tuple(each) for each in self._decode_parent_keys(entries, ())]
+            rows = [self.parent.row_key(each) for each in self._decode_parent_keys(entries, ())]
             yield from lock_keys(transaction, self.parent, _unwritten(rows, inner), KEY_SHARE)
         exists = (yield from lock_keys(transaction, self.parent, unwritten, KEY_SHARE)).exists
         return {key[1:]: each for key, each in exists.items()}
@@ -273,7 +272,7 @@ class Link:
         while spans:
             pairs, spans = yield from (_scan_across if len(wanted) > KEYS_MAX else _scan_each)(spans, transaction)
             if not index.is_primary:
-                keys = [self.child.prefix + encode_tuple(each) for each in self._decode_child_keys(pairs, ())]
+                keys = [self.child.row_key(each) for each in self._decode_child_keys(pairs, ())]
                 pairs = yield from read_rows(keys, transaction)
             select(pairs)
 

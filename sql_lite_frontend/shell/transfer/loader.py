@@ -22,7 +22,6 @@ from argosy.sql.shell.transfer.columns.converter import ColumnConverter, convert
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import format_key, is_key_too_long
-from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.txn.protocol.errors import ArgosyError
 
 ROW_ERROR_CLASSES = ("21", "22", "23", "54")  # The SQLSTATE classes of errors that a single row can cause.
@@ -186,7 +185,7 @@ class Loader:
         """Reject the rows with a duplicate primary key, and return the positions of the others."""
         if any(each < 0 or rows[0][each] is MISSING for each in self._key_positions):
             return list(range(len(rows)))
-        keys = [self._table.prefix + encode_tuple([row[each] for each in self._key_positions]) for row in rows]
+        keys = [self._table.row_key([row[each] for each in self._key_positions]) for row in rows]
         lookup_keys = [each for each in dict.fromkeys(keys) if not is_key_too_long(each)]
         values = self._context.run(self._context.engine.database.begin().get_many(lookup_keys))
         existing = {key for key, value in zip(lookup_keys, values, strict=True) if value is not None}

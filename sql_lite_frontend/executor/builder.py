@@ -50,6 +50,7 @@ from argosy.sql.planner.query.outputs import with_result_types
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.with_writes import plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.catalog_dependency import dependency_of
 from argosy.txn.client.transaction import KvTransaction
 
 
@@ -103,6 +104,8 @@ class Executable:
 
         `environment` is called only if the plan reads the clock or is random.
         """
+        for table in self.prepared.tables:
+            dependency_of(transaction).open(table)
         execution = ExecutionContext(transaction, params, {}, workspace or Workspace())
         extra_params = self.prepared.extra_params
         if (position := self.prepared.environment) is not None:
@@ -156,6 +159,7 @@ def prepare(
         takes_locks=context.takes_locks,
         calls_routines=context.calls_routines,
         runs_code=runs_code,
+        tables=tuple(filter(None, tables.values())),
     )
 
 

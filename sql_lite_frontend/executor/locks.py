@@ -6,6 +6,7 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.catalog_dependency import dependency_of
 from argosy.sql.storage.index_entries import is_key_too_long
 from argosy.sql.storage.key_encoding import (
     ENUMS_PREFIX,
@@ -69,6 +70,11 @@ def is_lockable(transaction: KvTransaction, table: Table) -> bool:
     return published(transaction).state.locker is not None and not (loading and loading.is_unpublished(table.prefix))
 
 
+def keep_open(transaction: KvTransaction, table: Table) -> None:
+    """Make the commit depend on the descriptor of a table, in which the transaction locks something."""
+    dependency_of(transaction).open(table).is_kept = True
+
+
 def escalate(transaction: KvTransaction, table: Table, mode: int = modes.PREFIX_EXCLUSIVE) -> None:
     """Let a lock on the table stand in for those of its keys (rule N10). Raises StaleSnapshot to have it taken.
 
@@ -96,6 +102,7 @@ def lock_keys(transaction: KvTransaction, table: Table, keys: Collection[bytes],
 
     The result has range keys. Raises StaleSnapshot, and like `HeldLocks.acquire`.
     """
+    keep_open(transaction, table)
     inner = published(transaction)
     held, scope, limit = locks_of(inner), inner.range_key(table.prefix), inner.state.keys_max
     if held.escalated or len(held.wanted) + len(keys) > limit:
@@ -121,6 +128,7 @@ def lock_for_user(
     transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: int, wait: bool
 ) -> Coro[None]:
     """Lock like `lock_current`, but always the keys themselves, because the commit must mark them (rule N8)."""
+    keep_open(transaction, table)
     inner = published(transaction)
     scope = inner.range_key(table.prefix)
     if (yield from locks_of(inner).acquire(map(inner.range_key, keys), mode, scope, wait)).is_stale:
@@ -146,6 +154,7 @@ def lock_table(transaction: KvTransaction, table: Table, mode: int, wait: bool, 
 
     A mode that conflicts with itself also locks one key, whose mark keeps two holders from both committing.
     """
+    keep_open(transaction, table)
     is_new = bool((yield from lock_storage(transaction, table, mode, wait)).keys)
     if may_write and modes.conflicts(mode) & mode:
         yield from lock_for_user(transaction, table, (table_lock_key(table.storage_id),), modes.UPDATE, wait)

@@ -201,6 +201,7 @@ class SqlSavepoint(NamedTuple):
     deferred_checks: list[Any]
     deferred_count: int
     undo_count: int
+    table_count: int
 
 
 class TransactionState:
@@ -445,11 +446,22 @@ class TransactionState:
 
     def _open(self, name: str) -> SqlSavepoint:
         writes, checks = self.transaction.open_savepoint(), self.deferred_checks
-        return SqlSavepoint(name, writes, self.pending, self.modes, checks, len(checks), len(self._undo_actions))
+        return SqlSavepoint(
+            name,
+            writes,
+            self.pending,
+            self.modes,
+            checks,
+            len(checks),
+            len(self._undo_actions),
+            len(self.catalog.handles),
+        )
 
     def _restore(self, savepoint: SqlSavepoint) -> None:
         self.transaction.rollback_to_savepoint(savepoint.writes)
         self.pending, self.modes, self.deferred_checks = savepoint.pending, savepoint.modes, savepoint.deferred_checks
         del self.deferred_checks[savepoint.deferred_count :]
+        if self.is_read_committed:
+            self.catalog.close_tables(savepoint.table_count, even_kept=True)
         while len(self._undo_actions) > savepoint.undo_count:
             self._undo_actions.pop()()

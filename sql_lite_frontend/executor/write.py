@@ -77,6 +77,7 @@ class WriteExecutor:
     ) -> Coro[WriteResult]:
         """Write all rows of `source`, flush the changes to the transaction, and enforce the foreign keys."""
         table, enforcer = self._table, None
+        state.catalog.open(table).removes_keys |= self._removes_keys
         if self._removes_keys or table.foreign_keys:
             links = yield from table_links(table, schema, state.transaction)
             if (links.to_parents or links.to_children) and enforces_foreign_keys(state):

@@ -198,6 +198,9 @@ class WriteBuffer:
         """Check uniqueness and pass all changes to the transaction, or none. Raises 23505 or StaleSnapshot."""
         for each in state.frames:
             each.before_write(self._table, self)
+        handle = state.catalog.open(self._table)
+        handle.is_kept |= bool(self.puts or self.deletes or self._spilled)
+        handle.removes_keys |= bool(self.deletes)
         if self.has_infinite_time:
             yield from require_infinite_times(transaction)
         if self._spilled is not None:

@@ -726,6 +726,7 @@ class PreparedPlan:
     takes_locks: bool = False  # whether it has a locking clause
     calls_routines: bool = False  # whether an expression calls a stored function
     runs_code: bool = False  # whether it does, or writes a table with triggers
+    tables: tuple[Table, ...] = ()  # those that it reads or writes
 
     @property
     def write(self) -> Write:

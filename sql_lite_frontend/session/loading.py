@@ -114,6 +114,7 @@ def prepare_load(name: str, engine: EngineResources, state: TransactionState) ->
         return False
     if loading is not None and loading.is_unpublished(table.prefix):
         return True
+    state.catalog.open(table)
     # The scan is in the read set, so a row that another client inserts meanwhile fails the commit and is not lost.
     if (yield from state.transaction.scan(table.prefix, prefix_end(table.prefix), 1)):
         return False
@@ -140,6 +141,7 @@ def delete_all_rows(name: ast.TableName, state: TransactionState, engine: Engine
     if state.enforces_foreign_keys and (yield from schema.referencing(transaction, table.name)):
         return None
     yield from respect_fence(schema, table.name, engine)
+    state.catalog.open(table).removes_keys = True
     count = yield from transaction.count(table.prefix, prefix_end(table.prefix))
     if count * (1 + len(table.indexes)) <= engine.load_limits.delete_keys:
         return None

@@ -156,6 +156,8 @@ def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionSt
 def _run(compiled: Executable, params: tuple[Any, ...], schema: Schema, state: TransactionState) -> Coro[Result]:
     """Execute a write, or a query up to its first batch."""
     if compiled.point_plan is not None and (key := compiled.first_key(params)) is not None:
+        for table in compiled.prepared.tables:
+            state.catalog.open(table)
         found = compiled.point_plan.decode_row(key, (yield from state.transaction.get(key)), params)
         return Result(compiled.prepared.columns, first_batch=found, column_types=compiled.column_types)
     execution = yield from compiled.start(state.transaction, params, state.environment, state.workspace)

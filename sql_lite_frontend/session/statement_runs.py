@@ -1,4 +1,4 @@
-"""The snapshots and locks around one statement, which starts again if it locks a row that has changed."""
+"""The snapshots and locks around one statement, which starts again if one of its rows or tables has changed."""
 
 from collections.abc import Callable
 from typing import TypeVar
@@ -6,6 +6,7 @@ from typing import TypeVar
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.locks import StaleSnapshot, lock_storage
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.storage.catalog_dependency import TableChanged
 from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.revalidation import next_snapshot
 
@@ -23,25 +24,32 @@ def run_statement(body: Callable[[TransactionState], Coro[T]], state: Transactio
     state.start_statement()
     first_position = position = 0 if attempt.locks is None else attempt.locks.position
     search_count = len(state.catalog.searches)
+    table_count = len(state.catalog.handles)
     while True:
         if attempt.is_read_committed:
             next_snapshot(transaction)
         key_count, spans, span_count = len(attempt.reads), attempt.spans, len(attempt.spans)
         key_spans = attempt.key_spans
+        table = None
         try:
             result = yield from body(state)
         except StaleSnapshot as stale:
             table, mode = stale.table, stale.mode
-        except BaseException:
-            if attempt.locks is not None:
-                attempt.locks.restore(first_position)
-            raise
+        except BaseException as error:
+            if not isinstance(error, TableChanged) or error.position < table_count:
+                state.give_up_locks(first_position)
+                if attempt.is_read_committed:
+                    state.catalog.close_tables(table_count, even_kept=True)
+                raise
         else:
             if attempt.is_read_committed and state.kept_reads:
+                state.catalog.keep_tables(table_count)
                 next_snapshot(transaction, state.kept_reads)
+            elif attempt.is_read_committed:
+                state.catalog.close_tables(table_count, even_kept=False)
             return result
-        if attempt.locks is not None:
-            attempt.locks.restore(position)
+        state.give_up_locks(position)
+        state.catalog.close_tables(table_count, even_kept=True)
         while len(attempt.reads) > key_count:  # No one has seen what this run has read.
             attempt.reads.popitem()
         attempt.spans = spans[:span_count]

@@ -1,26 +1,24 @@
 """What a transaction needs of the catalog, so that only a schema change which concerns it aborts it.
 
 A transaction reads the catalog version, and commits with it in its read set. If the version has changed, the
-transaction compares the descriptors of the tables whose keys it has used at the two snapshots, and goes on with the new
+transaction compares the descriptors of the tables that it has opened at the two snapshots, and goes on with the new
 version if they are equal. docs/internals/schema-changes.md gives the argument.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.ranges.base.config import SCAN_ROWS_MAX
-from argosy.ranges.base.keys import SQL_SPACE
-from argosy.sql.storage.catalog import Schema, SchemaCache
+from argosy.sql.storage.catalog import Schema, SchemaCache, Table
 from argosy.sql.storage.key_encoding import (
     VERSION_BYTES,
     VERSION_KEY,
     new_version,
     prefix_end,
-    storage_prefix_of,
     table_key,
-    table_prefix,
     view_key,
 )
 from argosy.sql.storage.unpublished.transaction import published
@@ -28,10 +26,31 @@ from argosy.txn.client.commit.committer import conflict_error
 from argosy.txn.client.context import Revalidation
 from argosy.txn.client.reads.pinned import PinnedKey
 from argosy.txn.client.transaction import KvTransaction, ScanPage
-from argosy.txn.client.txn_state import ReadSet, TxnState
+from argosy.txn.client.txn_state import TxnState
+from argosy.txn.protocol.errors import Aborted
 
 T = TypeVar("T")
 CatalogQuery = Callable[[KvTransaction], Coro[object]]
+
+
+@dataclass(slots=True)
+class TableHandle:
+    """A transaction's dependency on the descriptor of a table.
+
+    At READ COMMITTED, it ends with its statement unless it `is_kept`, which a write or a lock sets. A transaction that
+    `removes_keys` also depends on the foreign keys that refer to the table.
+    """
+
+    is_kept: bool = False
+    removes_keys: bool = False
+
+
+class TableChanged(Aborted):
+    """A concurrent change of the table whose handle is at `position`. The statement that opened it can start again."""
+
+    def __init__(self, conflict: Aborted, position: int) -> None:
+        super().__init__(str(conflict), conflict.key)
+        self.position = position
 
 
 class CatalogDependency(Revalidation):
@@ -44,11 +63,13 @@ class CatalogDependency(Revalidation):
        and have a name that avoids repeats.
     3. A version that the attempt has written itself names a cached schema. It is `_outdated` once another transaction
        has changed the catalog, and must then neither be used nor be committed.
+    4. `handles` holds the open tables by name, oldest first.
     """
 
     def __init__(self, schemas: SchemaCache, pinned: PinnedKey) -> None:
         self.key, self._pinned = pinned.key, pinned
         self.newest: Schema | None = None  # the last result of `current`
+        self.handles: dict[str, TableHandle] = {}
         self.searches: list[CatalogQuery] = []
         self.queries: dict[object, CatalogQuery] = {}
         self.recheck_constraints: Callable[[], Coro[None]] | None = None
@@ -64,12 +85,27 @@ class CatalogDependency(Revalidation):
         if state.on_snapshot is not None:
             yield from state.ensure_start_ts()
         if state.start_ts != self._ts or not self._ts:
-            yield from self.read(transaction, state.earlier_reads)
+            yield from self.read(transaction)
         if self._outdated:
             self.replace_outdated_version(transaction)
         schema = self._schemas.of(state.writes.get(self.key, self._version))
         self._used[schema], self.newest = None, schema
         return schema
+
+    def open(self, table: Table) -> TableHandle:
+        """Return the handle of a table. Unless the table is open already, it must come from the `current` schema."""
+        return self.handles.get(table.name) or self.handles.setdefault(table.name, TableHandle())
+
+    def keep_tables(self, count: int) -> None:
+        """Keep the handles that follow the first `count`."""
+        for handle in list(self.handles.values())[count:]:
+            handle.is_kept = True
+
+    def close_tables(self, count: int, even_kept: bool) -> None:
+        """Drop the handles that follow the first `count`."""
+        for name in list(self.handles)[count:]:
+            if even_kept or not self.handles[name].is_kept:
+                del self.handles[name]
 
     def is_changed(self, transaction: KvTransaction) -> bool:
         """Return whether the transaction's own changes, or their rollback, have outdated `newest`."""
@@ -88,17 +124,12 @@ class CatalogDependency(Revalidation):
         self._version, self._ts, self._used[schema] = schema.version, state.start_ts, None
         state.reads[self.key] = None
 
-    def read(self, transaction: KvTransaction, earlier: Sequence[ReadSet]) -> Coro[None]:
+    def read(self, transaction: KvTransaction) -> Coro[None]:
         """Read the committed version. Raises Aborted if a schema change since the last read concerns the attempt."""
         state = transaction.state
         version = yield from self._pinned.read(state)
         if self._ts and version != self._version:
-            self._add_queries(transaction, earlier)
-            snapshots = [transaction.database.read_at(each) for each in (self._ts, state.start_ts)]
-            for query in (*self.searches, *self.queries.values()):
-                before, after = yield from Gather(tuple(map(query, snapshots)))
-                if before != after:
-                    raise conflict_error(self.key)
+            yield from self._require_unconcerned(transaction)
             if version is None and state.writes:  # The database was dropped, but its catalog is not purged yet.
                 raise conflict_error(self.key)
             self._outdated += tuple(each.version for each in self._used)
@@ -117,29 +148,34 @@ class CatalogDependency(Revalidation):
         if self.recheck_constraints is not None:
             yield from self.recheck_constraints()
 
-    def _add_queries(self, transaction: KvTransaction, earlier: Sequence[ReadSet]) -> None:
-        """Add the queries for the tables whose keys the attempt has read, locked or written, and for their views."""
-        state = transaction.state
-        writes = state.recent_writes
-        used = _storage_of(key for keys in (writes, *(each.keys for each in earlier)) for key in keys)
-        used |= _storage_of(() if state.locks is None else state.locks.wanted)
-        shrunk = _storage_of(key for key, value in writes.items() if value is None)
-        spans = [span for each in earlier for span in each.spans]
+    def _require_unconcerned(self, transaction: KvTransaction) -> Coro[None]:
+        """Raise Aborted unless all that the attempt has used is the same at `_ts` and at its snapshot."""
+        snapshots = [transaction.database.read_at(each) for each in (self._ts, transaction.start_ts)]
+        if not transaction.state.is_read_committed:
+            self._add_view_queries()
+        for query in (*self.searches, *self.queries.values()):
+            if (yield from _differs(query, snapshots)):
+                raise conflict_error(self.key)
+        for position, (name, handle) in enumerate(self.handles.items()):
+            if (yield from _differs(partial(_stored, table_key(name)), snapshots)) or (
+                handle.removes_keys and (yield from _differs(partial(_foreign_keys_to, name), snapshots))
+            ):
+                raise TableChanged(conflict_error(self.key), position)
+
+    def _add_view_queries(self) -> None:
+        """Add the queries for the views through which the attempt may have read."""
         for schema in self._used:
-            names = set(schema.views)
-            for table in filter(None, schema.tables.values()):
-                prefix = SQL_SPACE + table_prefix(table.storage_id)
-                if state.is_large and transaction.first_write(prefix, prefix_end(prefix)) is not None:
-                    used.add(prefix)
-                    shrunk.add(prefix)  # Only reading the whole temporary file could rule that out.
-                if prefix in used or any(start < prefix_end(prefix) and prefix < end for start, end in spans):
-                    self.queries[table_key(table.name)] = partial(_stored, table_key(table.name))
-                    names.add(table.name)
-                if prefix in shrunk:
-                    self.queries["references", table.name] = partial(_foreign_keys_to, table.name)
-            for view in () if state.is_read_committed else filter(None, schema.views.values()):
+            names = {*schema.views, *self.handles}
+            for view in filter(None, schema.views.values()):
                 if not view.dependencies or names.intersection(view.dependencies):
                     self.queries[view_key(view.name)] = partial(_stored, view_key(view.name))
+
+
+def dependency_of(transaction: KvTransaction) -> CatalogDependency:
+    """Return the dependency on the catalog of a statement's transaction."""
+    dependency = published(transaction).state.revalidation
+    assert isinstance(dependency, CatalogDependency), "the transaction must belong to a SQL session"
+    return dependency
 
 
 def find_in_catalog(
@@ -158,14 +194,13 @@ def find_in_catalog(
             found += [each for key, value in page.rows if (each := select(key, value)) is not None]
         return found
 
-    dependency = published(transaction).state.revalidation
-    assert isinstance(dependency, CatalogDependency), "only a statement searches the catalog"
-    dependency.searches.append(search)
+    dependency_of(transaction).searches.append(search)
     return search(transaction)
 
 
-def _storage_of(range_keys: Iterable[bytes]) -> set[bytes]:
-    return {SQL_SPACE + storage_prefix_of(key[1:]) for key in range_keys if key.startswith(SQL_SPACE)}
+def _differs(query: CatalogQuery, snapshots: list[KvTransaction]) -> Coro[bool]:
+    before, after = yield from Gather(tuple(map(query, snapshots)))
+    return bool(before != after)
 
 
 def _stored(key: bytes, snapshot: KvTransaction) -> Coro[object]:

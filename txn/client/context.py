@@ -1,6 +1,6 @@
 """The hooks through which higher packages extend a connection and its transactions."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from math import inf
 from typing import IO, TYPE_CHECKING, NamedTuple
 
@@ -10,7 +10,6 @@ from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_M
 
 if TYPE_CHECKING:
     from argosy.txn.client.transaction import KvTransaction
-    from argosy.txn.client.txn_state import ReadSet
 
 
 def _do_nothing() -> None:
@@ -102,8 +101,8 @@ class Revalidation:
 
     key = b""
 
-    def read(self, transaction: "KvTransaction", earlier: "Sequence[ReadSet]") -> Coro[None]:
-        """Read `key` at a new snapshot. Raises Aborted if its change matters to the `earlier` reads or the writes."""
+    def read(self, transaction: "KvTransaction") -> Coro[None]:
+        """Read `key` at a new snapshot. Raises Aborted if its change matters to the transaction."""
         raise NotImplementedError
 
     def recheck(self, transaction: "KvTransaction") -> Coro[None]:

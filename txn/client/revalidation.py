@@ -28,7 +28,7 @@ def move_to_present(transaction: "KvTransaction") -> Coro[None]:
         if state.is_read_committed and state.locks is not None:
             yield from state.locks.validate()
         if hook is not None:
-            yield from hook.read(transaction, sets)
+            yield from hook.read(transaction)
         yield from state.ensure_start_ts()
         checks = [transaction.validate(each) for each in sets if each.keys or each.spans]
         for first in range(0, len(checks), CONCURRENT_CHECKS):

@@ -87,6 +87,8 @@ class LockRows:
         acquired = yield from locks_of(inner).acquire_free(filter(None, keys), target.mode, scope, limit)
         if acquired.is_stale:
             raise locks.StaleSnapshot
+        if acquired.keys:
+            locks.keep_open(inner, target.table)
         locked = {None, *acquired.keys}
         return [row for row, key in zip(rows, keys, strict=True) if key in locked]
 

@@ -103,6 +103,7 @@ class Enforcer:
 
     def _add_check(self, link: Link, values: list[Value], from_parent: bool) -> None:
         if values:
+            self._state.catalog.open(link.parent or link.child)
             self._checks.append(Check(link, self._state.keep(values), from_parent))
 
     def _act(self, link: Link, written: WriteBuffer, deleted: bool) -> Coro[WriteBuffer | None]:
@@ -130,6 +131,7 @@ class Enforcer:
     ) -> Coro[None]:
         """Check the children of removed values, or add their changes to `buffer`."""
         action, state = link.key.on_delete if deleted else link.key.on_update, self._state
+        state.catalog.open(link.child)
         if state.is_read_committed:  # If the parent's lock is lost, a child can appear before the commit.
             state.rechecks.append(Check(link, state.keep(list(removed)), from_parent=True))
         if action == "restrict" and state.setting("defer_foreign_keys") == "off":

@@ -33,3 +33,27 @@ def test_rewrite_succeeds_under_steady_writers(calm_network, postgres_defaults):
     connections.cluster.advance(10.0, lambda: len(ended) > len(NAMES))
     assert ended == [None] * (1 + len(NAMES))
     assert connections.send("admin", "SELECT sum(v) FROM t", 10.0) == str(len(updates))
+
+
+NUMBERED = """
+CREATE TABLE invoice (id int PRIMARY KEY, amount int); CREATE TABLE counter AS SELECT 1 AS n;
+CREATE FUNCTION number() RETURNS int LANGUAGE sql AS 'SELECT n FROM counter FOR UPDATE'
+"""
+
+
+@pytest.mark.parametrize("level", ["SERIALIZABLE", "READ COMMITTED; CREATE TEMP TABLE x (i int)"])
+@pytest.mark.parametrize(
+    "change", ["ALTER TABLE invoice ALTER amount TYPE numeric", "CREATE INDEX ON invoice (amount)"]
+)
+def test_insert_follows_a_change_of_its_table_while_its_function_waits(calm_network, level, change):
+    connections = SimulatedConnections(ReadyCluster(1, 1), True)
+    send = connections.send
+    insert = "INSERT INTO invoice VALUES (number(), 5)"
+    send("admin", NUMBERED, 10.0)
+    send("admin", f"BEGIN; {insert}; ROLLBACK", 10.0)
+    send("holder", "BEGIN; SELECT n FROM counter FOR UPDATE", 10.0)
+    assert send("writer", f"BEGIN ISOLATION LEVEL {level}; {insert}; COMMIT", 1.0) == "waits"
+    send("admin", change, 3.0)
+    send("holder", "ROLLBACK", 10.0)
+    assert connections.outcome("writer") == "COMMIT"
+    assert send("reader", "SELECT count(*) FROM invoice WHERE amount = 5", 10.0) == "1"

@@ -6,7 +6,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.text import padded_length
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import MAX_BYTE
-from argosy.sql.watch.changes import RowChange, RowFormat, TableBatch, decode_changes
+from argosy.sql.watch.changes import NamedRow, RowChange, RowFormat, TableBatch, decode_changes
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import Row
 from argosy.txn.watch.buffer import Change
@@ -15,10 +15,26 @@ from argosy.txn.watch.limits import change_size
 
 def changes_unwritten_rows(old: Table, new: Table) -> bool:
     """Return whether a schema change may have changed rows without writing their keys."""
+    if _columns_mislead(old, new):
+        return True
     lengths = {each.id: padded_length(each.declared) for each in old.columns}
     return old.prefix != new.prefix or any(
         lengths[each.id] != padded_length(each.declared) if each.id in lengths else each.missing for each in new.columns
     )
+
+
+def _columns_mislead(old: Table, new: Table) -> bool:
+    """Return whether the two lists of names do not show what has become of each column.
+
+    A consumer sees a renaming if only new names have taken the places of old ones. Otherwise it matches them by name.
+    """
+    old_ids = {each.name: each.id for each in old.visible_columns}
+    new_ids = {each.name: each.id for each in new.visible_columns}
+    places = zip(old_ids, new_ids, strict=True)
+    if len(old_ids) == len(new_ids) and all(was == name or name not in old_ids for was, name in places):
+        return list(old_ids.values()) != list(new_ids.values())
+    kept_ids = set(old_ids.values())
+    return any(old_ids.get(name) != (each if each in kept_ids else None) for name, each in new_ids.items())
 
 
 class _Scan:
@@ -59,6 +75,7 @@ class Comparison:
         self._after = _Scan(database, new.table, timestamp)
         # Stored keys of different columns or types say nothing about each other, so all deletes then come first.
         self._keys_match = _key_of(self._old.table) == _key_of(new.table)
+        self._reports_all = _columns_mislead(self._old.table, new.table)
         old_names = {each.id: each.name for each in self._old.table.visible_columns}
         self._names = [(old_names.get(each.id, ""), each.name) for each in new.table.visible_columns]
         self._changes: list[RowChange] = []
@@ -86,10 +103,13 @@ class Comparison:
         stored = [Change(key, news.get(key), olds.get(key), self._transaction) for key in keys]
         for each, change in zip(stored, decode_changes(stored, self._old, self._new), strict=True):
             _, old, new, _ = change
-            # Values of different types can be equal, as 1 and 1.0 are.
-            if old is None or new is None or any(repr(old.get(was)) != repr(new[name]) for was, name in self._names):
+            if old is None or new is None or self._reports_all or self._differ(old, new):
                 self._changes.append(change)
                 self._size += change_size(each.key, each.value, each.previous)
+
+    def _differ(self, old: NamedRow, new: NamedRow) -> bool:
+        # Values of different types can be equal, as 1 and 1.0 are.
+        return any(repr(old.get(was)) != repr(new[name]) for was, name in self._names)
 
 
 def _key_of(table: Table) -> list[tuple[int, object]]:

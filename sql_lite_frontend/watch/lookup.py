@@ -6,7 +6,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.limits import NAME_BYTES_MAX
-from argosy.sql.base.system.qualified import stored_name
+from argosy.sql.base.system.qualified import is_temporary, stored_name
 from argosy.sql.storage.catalog import Schema, Table, all_tables
 from argosy.sql.storage.databases import keyspace_of, resolve_database
 from argosy.txn.client.database import KvDatabase
@@ -45,9 +45,15 @@ def sql_database(core: KvDatabase, name: str | None) -> Coro[KvDatabase]:
 
 
 def table_by_name(snapshot: KvTransaction, name: str) -> Coro[Table | None]:
-    """Return the table with a stored name, or else the only one whose name differs from it in case."""
+    """Return the table with a stored name, or else the only one whose name differs from it in case.
+
+    Raises BadInput for a temporary table.
+    """
     schema = Schema()
-    return (yield from schema.table(snapshot, (yield from schema.spelling(snapshot, name))))
+    name = yield from schema.spelling(snapshot, name)
+    if is_temporary(name):
+        raise BadInput("a temporary table cannot be watched, because only its own session can use it")
+    return (yield from schema.table(snapshot, name))
 
 
 def table_by_id(snapshot: KvTransaction, table_id: int) -> Coro[Table | None]:

@@ -17,6 +17,7 @@ from argosy.sql.storage.login_settings import LoginSettings
 from argosy.sql.watch.stream import TableStream
 from argosy.testing.workloads.sql.connections import Gateways, query
 from tests.argosy.event_loops import on_each_loop
+from tests.sql.support.postgres_client import simple_query
 
 
 @pytest.fixture
@@ -90,6 +91,44 @@ def test_a_watch_continues_through_a_schema_change(db, sql, script):
     sql(f"BEGIN; {script}; COMMIT")
     (row,) = sql(f"INSERT INTO {name} (id) VALUES (9) RETURNING *")
     assert drain(live) == drain(db.watch_table(name, after=start)) == [SCHEMA_CHANGES[script], [(None, row)]]
+
+
+@pytest.mark.parametrize(
+    "actions",
+    [
+        "DROP v, ADD v TEXT",
+        "DROP v, ADD w INTEGER",
+        "DROP v, ADD v INTEGER, ADD n SERIAL",
+        "ADD w INTEGER, ALTER w TYPE TEXT, DROP v; RENAME w TO v",
+        "RENAME v TO w",
+        "RENAME v TO w; ADD v INTEGER",
+        "RENAME v TO w; ADD x INTEGER",
+        "RENAME v TO w; RENAME id TO v; RENAME w TO id",
+        "DROP v; RENAME id TO v",
+    ],
+)
+def test_a_copy_can_follow_columns_that_trade_their_names(db, sql, actions):
+    with db.watch_table("t", snapshot=True) as watch:
+        first = next(watch)
+        sql(f"BEGIN; ALTER TABLE t {actions.replace(';', '; ALTER TABLE t')}; COMMIT")
+        watch.sync()
+        batch = next(watch)
+    is_renaming = len(first.columns) == len(batch.columns) and all(
+        old == new or new not in first.columns for old, new in zip(first.columns, batch.columns, strict=True)
+    )
+    reported = [each.old for each in batch.changes]
+    kept = [each.new for each in first.changes if each.new not in reported]
+    rows = [tuple(map(row.get, first.columns if is_renaming else batch.columns)) for row in kept]
+    assert rows + [values(each.new) for each in batch.changes] == sql("SELECT * FROM t")
+
+
+def test_a_temporary_table_cannot_be_watched(db):
+    owner = Gateways().connect(db._core, {})
+    script = "CREATE TEMP TABLE private (a int); SELECT pg_my_temp_schema()::regnamespace::text"
+    ((schema,),) = db.runner.run(simple_query(owner, script))[-1].rows
+    for spelling in (schema, schema.upper()):
+        with pytest.raises(argosy.BadInput, match="temporary"):
+            db.watch_table(f'"{spelling}".private')
 
 
 def test_renamed_columns_and_a_dropped_table(db, sql):

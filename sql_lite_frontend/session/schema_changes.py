@@ -30,6 +30,7 @@ from argosy.sql.statements.namespaces.statements import (
     drop_temporary,
     set_schema,
 )
+from argosy.sql.statements.reindex import reindex
 from argosy.sql.statements.routines.functions import alter_function, create_function, drop_functions
 from argosy.sql.statements.routines.triggers import change_trigger, create_trigger
 from argosy.sql.statements.schema.comments import set_comment
@@ -102,6 +103,8 @@ def _change(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaCon
             return (yield from _create_table_as(context, parsed, params))
         case changes.CreateIndex():
             yield from create_index(context, statement)
+        case changes.Reindex():
+            yield from reindex(context, statement)
         case changes.CreateView():
             yield from create_view(context, statement)
         case changes.Drop():

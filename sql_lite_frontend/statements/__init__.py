@@ -9,6 +9,7 @@ routines/    functions and triggers
 reflection/  descriptions of the schema, as SQL and as JSON
 table.py     the purge of dropped data
 index.py     CREATE INDEX and the online index backfill
+reindex.py   REINDEX
 explain.py   EXPLAIN and EXPLAIN ANALYZE
 show.py      SHOW for the schema, the nodes and the ranges
 settings.py  SET, RESET and PRAGMA

@@ -103,6 +103,19 @@ class Truncate:
 
 
 @dataclass(frozen=True, slots=True)
+class Reindex:
+    """A REINDEX statement. `kind` is `index`, `table`, `schema`, `database` or `system`.
+
+    In SQLite's form, `kind` is empty, and `target` names a table, an index or a collation. `name` is that of a schema
+    or a database, if the statement gives one.
+    """
+
+    kind: str
+    target: ast.TableName | None = None
+    name: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Comment:
     """A COMMENT ON statement. For a `column` or a `constraint`, `target` is its table and `member` is its name."""
 
@@ -233,4 +246,4 @@ class NoChange:
     notice: str
 
 
-SchemaChange = CreateIndex | CreateView | CreateTableAs | Drop | Truncate | Comment | Alter
+SchemaChange = CreateIndex | CreateView | CreateTableAs | Drop | Truncate | Reindex | Comment | Alter

@@ -14,7 +14,7 @@ from argosy.sql.parser.schema.namespaces import NamespaceChange, parse_create_sc
 from argosy.sql.parser.stored import parse_postgres_query, postgres_source
 from argosy.sql.parser.tokens import TokenReader
 
-SCHEMA_KEYWORDS = ("CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT")
+SCHEMA_KEYWORDS = ("CREATE", "DROP", "ALTER", "TRUNCATE", "REINDEX", "COMMENT")
 Parsed = changes.SchemaChange | TypeChange | NamespaceChange
 ConvertQuery = Callable[[exp.Expr], ast.Query | ast.Write]  # converts sqlglot's tree of a statement to the AST
 
@@ -36,6 +36,8 @@ def parse_schema_change(reader: TokenReader, convert: ConvertQuery) -> Parsed:
         statement = parse_alter(reader, alter.split()[1].lower())
     elif reader.accept_any("TRUNCATE TABLE", "TRUNCATE"):
         statement = _truncate(reader)
+    elif reader.accept("REINDEX"):
+        statement = _reindex(reader)
     elif reader.accept("COMMENT", "ON"):
         statement = _comment(reader)
     elif reader.accept("CREATE", "SCHEMA"):
@@ -117,6 +119,13 @@ def _truncate(reader: TokenReader) -> changes.Truncate:
     tables = reader.separated(read_table)
     restart = reader.accept_any("RESTART IDENTITY", "CONTINUE IDENTITY") == "RESTART IDENTITY"
     return changes.Truncate(tables, restart, read_cascade(reader))
+
+
+def _reindex(reader: TokenReader) -> changes.Reindex:
+    if reader.index == len(reader.tokens):
+        return changes.Reindex("database")
+    kind = reader.accept_any("TABLE", "INDEX").lower()
+    return changes.Reindex(kind, reader.table_name())
 
 
 def _comment(reader: TokenReader) -> changes.Comment:

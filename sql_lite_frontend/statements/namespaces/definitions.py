@@ -85,8 +85,12 @@ def _with_own_names(context: SchemaContext, statement: Any) -> Coro[Any]:
             for index in statement.names:
                 indexes.append((yield from _find_index(context, index)))
             return replace(statement, names=tuple(indexes))
-        case changes.Comment("index") | changes.Alter("index"):
-            return replace(statement, target=(yield from _find_index(context, statement.target)))
+        case (
+            changes.Comment("index", target)
+            | changes.Alter("index", target)
+            | changes.Reindex("index", ast.TableName() as target)
+        ):
+            return replace(statement, target=(yield from _find_index(context, target)))
         case changes.Alter("table", target):  # It can also rename an index.
             name = yield from context.find((*RELATIONS, *INDEXES), target.written)
             return replace(statement, target=target.resolved(name))

@@ -65,6 +65,15 @@ def _truncate(translator: Translator, node: Node) -> Tagged:
     return changes.Truncate(tables, "restart_seqs" in node, node["behavior"] == "DROP_CASCADE"), "TRUNCATE TABLE"
 
 
+def _reindex(translator: Translator, node: Node) -> Tagged:
+    for option in (each["DefElem"] for each in node.get("params", ())):
+        if option["defname"] not in ("concurrently", "tablespace", "verbose"):
+            raise SqlError("42601", f'unrecognized REINDEX option "{option["defname"]}"', translator.location(option))
+    kind = node["kind"].removeprefix("REINDEX_OBJECT_").lower()
+    target = relation(translator, node["relation"]) if "relation" in node else None
+    return changes.Reindex(kind, target, node.get("name", "")), "REINDEX"
+
+
 def _comment(translator: Translator, node: Node) -> Tagged:
     kind = object_kind(node["objtype"])
     if kind in ("type", "domain", "extension"):
@@ -116,6 +125,7 @@ SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], Tagged]] = {
     "DropStmt": _drop,
     "GrantStmt": schemas.grant,
     "IndexStmt": create_index,
+    "ReindexStmt": _reindex,
     "RenameStmt": rename,
     "TruncateStmt": _truncate,
     "ViewStmt": _create_view,

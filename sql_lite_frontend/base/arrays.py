@@ -45,7 +45,7 @@ class Array:
     def members(self) -> frozenset[Value]:
         """The distinct elements. The set is kept, because a parameter is searched once for each row."""
         if self._members is None:
-            self._members = frozenset(self.items)
+            self._members = frozenset(each for each in self.items)  # Colliding hashes must not make one long call.
         return self._members
 
     def map(self, convert: Callable[[Value], Value]) -> "Array":

@@ -12,7 +12,7 @@ from argosy.sql.base.errors import SqlError
 
 VALUE_CHARS_MAX = 1_000
 DURATION_UNITS = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "s": 1_000, "ms": 1, "us": 0.001}  # in milliseconds
-DURATION = re.compile(r"\s*([0-9]{1,12}(?:\.[0-9]{0,12})?)\s*(us|ms|s|min|h|d)?\s*")
+DURATION = re.compile(r"\s*([0-9]{1,12}(?:\.[0-9]{0,12})?)\s*+(us|ms|s|min|h|d)?\s*")
 BOOLEANS = {
     **dict.fromkeys(("on", "true", "yes", "1", "t", "y"), "on"),
     **dict.fromkeys(("off", "false", "no", "0", "f", "n"), "off"),

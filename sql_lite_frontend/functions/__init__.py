@@ -3,6 +3,7 @@
 registry.py       the entries that describe functions, and their signatures
 builtin.py        the list of the entries of Argosy's dialect
 limits.py         the limit on the size of a result
+long_text.py      trimming, searching and normalizing in linear time
 scalar.py         the basic scalar functions
 library/          further scalar functions and operators, by topic
 pg_library/       the functions, operators and casts of PostgreSQL's dialect

@@ -21,7 +21,7 @@ from argosy.sql.base.values import (
     fit_numeric,
     normalize_numeric,
 )
-from argosy.sql.functions import date_time
+from argosy.sql.functions import date_time, long_text
 from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.registry import Function, in_argosy, in_both, in_postgres
 
@@ -58,13 +58,6 @@ def sign(value: Value) -> int:
     return int(value > 0) - int(value < 0)
 
 
-def _replace(text: str, old: str, new: str) -> str:
-    if not old:
-        return text
-    check_length(len(text) + text.count(old) * max(0, len(new) - len(old)))
-    return text.replace(old, new)
-
-
 def _checked_math(function: Callable[..., float]) -> Callable[..., float]:
     def calculate(*values: float) -> float:
         try:
@@ -98,7 +91,7 @@ def _rounding(names: str, rounding: str, round_float: Callable[[float], int]) ->
 
 def _trimming(define: Callable[..., Function], name: str, strip: Callable[..., str]) -> Iterator[Function]:
     yield define(name, "text", "text", lambda text: strip(text, " "), pushdown=True)
-    yield define(name, "text text", "text", lambda text, chars: strip(text, chars))  # This takes quadratic time.
+    yield define(name, "text text", "text", partial(long_text.trim, left=name != "rtrim", right=name != "ltrim"))
 
 
 def _left(text: str, count: int) -> str:
@@ -139,7 +132,7 @@ def concat(*texts: str) -> str:
 
 
 def _position(text: AnyStr, part: AnyStr) -> int:
-    return text.find(part) + 1
+    return long_text.find(text, part) + 1
 
 
 sqrt = _checked_math(math.sqrt)
@@ -177,7 +170,7 @@ FUNCTIONS = (
     *_trimming(in_both, "btrim", str.strip),
     *_trimming(in_both, "ltrim", str.lstrip),
     *_trimming(in_both, "rtrim", str.rstrip),
-    in_both("replace", "text text text", "text", _replace),
+    in_both("replace", "text text text", "text", long_text.replace),
     in_argosy("instr", "text text", "int8", _position),
     in_both("strpos", "text text", "int4", _position),
     in_argosy("instr strpos", "bytea bytea", "int8", _position),

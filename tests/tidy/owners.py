@@ -55,6 +55,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "regex": (
         "sql_lite_frontend/functions/pg_library/patterns.py",
         "sql_lite_frontend/functions/pg_library/greediness.py",
+        "sql_lite_frontend/functions/pg_library/long_matches.py",
     ),
     "sqlglot": (
         "sql_lite_frontend/parser/parser.py",
@@ -90,6 +91,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (
+        "sql_lite_frontend/functions/pg_library/long_matches.py",
         "argosy/testing/asyncio_loop.py",
         "sql_lite_frontend/base/stacks.py",
         "sql_lite_frontend/parser/pg_query/library.py",
@@ -115,6 +117,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "queue": (
+        "sql_lite_frontend/functions/pg_library/long_matches.py",
         "sql_lite_frontend/base/stacks.py",
         "node/storage/log/store.py",
         "node/transport/resolver.py",

@@ -36,7 +36,8 @@ def quantify(
 
 def contains(outer: Array, inner: Array) -> bool:
     """Evaluate `@>`. A NULL element is contained in nothing."""
-    return None not in inner.members and inner.members <= outer.members
+    members = outer.members
+    return all(each is not None and each in members for each in inner.members)
 
 
 def is_contained(inner: Array, outer: Array) -> bool:
@@ -46,7 +47,8 @@ def is_contained(inner: Array, outer: Array) -> bool:
 
 def overlaps(left: Array, right: Array) -> bool:
     """Evaluate `&&`."""
-    return any(each is not None for each in left.members & right.members)
+    fewer, more = sorted((left.members, right.members), key=len)
+    return any(each is not None and each in more for each in fewer)
 
 
 def _subscripts_of(array: Array, value: Value) -> Iterator[int]:

@@ -5,6 +5,7 @@ from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
+from argosy.sql.functions import long_text
 from argosy.sql.functions.limits import check_length
 from argosy.sql.functions.pg_library.patterns import find_all
 
@@ -22,7 +23,7 @@ def split(text: str | None, separator: str | None, null: str | None = None) -> A
     """Evaluate `string_to_array`. A NULL separator splits into characters, and an empty one does not split."""
     if text is None:
         return None
-    parts = list(text) if separator is None or not text else text.split(separator) if separator else [text]
+    parts = list(text) if separator is None or not text else long_text.split(text, separator) if separator else [text]
     return Array([None if each == null else each for each in parts])
 
 

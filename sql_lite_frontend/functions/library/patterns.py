@@ -71,8 +71,10 @@ def _compile_glob(pattern: str) -> re.Pattern[str]:
             pieces.append("")
         elif token[2]:
             pieces[-1] += f"[{token[1]}" + re.escape(token[2]).replace(r"\-", "-") + "]"
+        elif token[0] == "[":  # An unclosed bracket matches nothing, and each further one would be read to the end.
+            return re.compile("(?!)")
         else:
-            pieces[-1] += {"?": ".", "[": "(?!)"}.get(token[0], re.escape(token[0]))
+            pieces[-1] += "." if token[0] == "?" else re.escape(token[0])
     first, *between = pieces
     last = ".*" + between.pop() if between else ""
     try:

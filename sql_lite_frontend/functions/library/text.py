@@ -11,6 +11,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import join_surrogates, quote_text, quote_unless_plain
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
+from argosy.sql.functions import long_text
 from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.registry import in_argosy, in_both
 
@@ -32,7 +33,7 @@ _ENCODINGS: dict[str, tuple[Callable[[bytes], str], Callable[[str], bytes]]] = {
 def _split_part(text: str, delimiter: str, number: int) -> str:
     if not number:
         raise SqlError("22023", "split_part counts fields from 1, or from -1 at the end")
-    parts = text.split(delimiter) if delimiter else [text]
+    parts = long_text.split(text, delimiter) if delimiter else [text]
     return parts[number - (number > 0)] if abs(number) <= len(parts) else ""
 
 

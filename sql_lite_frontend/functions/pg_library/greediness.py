@@ -12,8 +12,9 @@ if TYPE_CHECKING:
     from regex import Match, Pattern
 
 BRACKETS = r"\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*+\]"
+_ESCAPE = r"\\(?:x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-9]{1,3}|.)"
 TOKEN = re.compile(
-    rf"\\.|\[\[:[<>]:\]\]|{BRACKETS}|\{{([0-9]{{1,9}})(?:,([0-9]{{0,9}}))?\}}|\(\?(?:<?[=!]|[:#])?|.", re.DOTALL
+    rf"{_ESCAPE}|\[\[:[<>]:\]\]|{BRACKETS}|\{{([0-9]{{1,9}})(?:,([0-9]{{0,9}}))?\}}|\(\?(?:<?[=!]|[:#])?|.", re.DOTALL
 )
 # The constraints that depend on the text after their position.
 _LOOKING_AHEAD = frozenset(("$", "(?=", "(?!", r"\Z", r"\y", r"\Y", r"\m", r"\M", "[[:<:]]", "[[:>:]]"))

@@ -22,11 +22,15 @@ from argosy.sql.functions.pg_library.greediness import (
     looks_ahead,
     prefers_shortest,
 )
+from argosy.sql.functions.pg_library.long_matches import INLINE_WORK_MAX, find_in_threads
 from argosy.sql.functions.registry import in_postgres
 
 MATCH_SECONDS_MAX = 30.0  # of the process's CPU time, including that of others while the match is suspended
 PATTERN_SIZE_MAX = 100_000  # characters, with each repetition written out
 REPEAT_MAX = 255
+EMPTY_GROUP_SIZE = 10
+LITERAL_CHARS_MAX = 100
+_ALWAYS = r"(?!\b\B)"  # a condition that always holds, and that the library does not optimize away
 
 _PREFIX = re.compile(r"\*\*\*=|(?:\*\*\*:)?(?:\(\?([a-z]+)\))?")
 _START, _END = r"\m", r"\M"
@@ -47,7 +51,7 @@ def _check_token(token: str, repeats_a_repetition: bool) -> None:
         raise _invalid("invalid escape \\ sequence")
 
 
-def _translate(pattern: str, dot_matches_newline: bool, anchors_lines: bool) -> str:
+def _translate(pattern: str, dot_matches_newline: bool, anchors_lines: bool) -> list[str]:
     parts, sizes, last, repeated = [], [0], 0, False
     for match in TOKEN.finditer(pattern):
         token, is_repeat = match[0], bool(match[1]) or match[0] in "*+"
@@ -55,12 +59,12 @@ def _translate(pattern: str, dot_matches_newline: bool, anchors_lines: bool) -> 
         if token[0] == "(":
             sizes.append(0)
         elif token == ")" and len(sizes) > 1:
-            last = sizes.pop()
+            last = sizes.pop() or EMPTY_GROUP_SIZE
         elif match[1]:
             if (count := max(int(match[1]), int(match[2] or 0))) > REPEAT_MAX:
                 raise _invalid("invalid repetition count(s)")
             last *= count
-        else:
+        elif token != "+":  # The library writes out `x+` as `xx*`.
             last = len(token)
         sizes[-1] += last * (token[0] != "(")
         if sizes[-1] > PATTERN_SIZE_MAX:
@@ -69,6 +73,28 @@ def _translate(pattern: str, dot_matches_newline: bool, anchors_lines: bool) -> 
             token = rf"(?:(?!\n){token})"
         parts.append(r"\Z" if token == "$" and not anchors_lines else _REPLACEMENTS.get(token, token))
         repeated = is_repeat
+    return parts
+
+
+def _with_short_literals(tokens: list[str], is_verbose: bool) -> str:
+    """Join tokens, and divide each long literal. The library prepares its search in one call of cubic time."""
+    parts = []
+    divided_at = [0]  # for each open group, because the library merges a group with its neighbors or drops it
+    comment_end = ""
+    for position, token in enumerate(tokens):
+        if comment_end:
+            comment_end = "" if token == comment_end else comment_end
+        elif token == "(?#" or (is_verbose and token == "#"):
+            comment_end = "\n" if token == "#" else ")"
+        elif token == ")":
+            divided_at = divided_at[:-1] or divided_at
+        elif token[0] not in "*+?{|" and not (is_verbose and token.isspace()):
+            if position - divided_at[-1] >= LITERAL_CHARS_MAX:
+                parts.append(_ALWAYS)
+                divided_at[-1] = position
+            if token[0] == "(" and token[-1] != ")":
+                divided_at.append(divided_at[-1])
+        parts.append(token)
     return "".join(parts)
 
 
@@ -85,7 +111,10 @@ def _compile(pattern: str, letters: str, longest: bool) -> Any:
     flags = regex.IGNORECASE * (letters.rfind("i") > letters.rfind("c")) | regex.VERBOSE * ("x" in letters)
     flags |= regex.DOTALL * (newline in "sw") | regex.MULTILINE * (newline in "mnw")
     body = re.escape(body) if "q" in letters else body
-    sources = [_translate(each, newline in "sw", newline in "mnw") for each in (body, all_lazy(body))]
+    sources = [
+        _with_short_literals(_translate(each, newline in "sw", newline in "mnw"), "x" in letters)
+        for each in (body, all_lazy(body))
+    ]
     try:
         if longest and prefers_shortest(body):
             exact, lazy = (regex.compile(each, flags, cache_pattern=False) for each in sources)
@@ -107,15 +136,22 @@ def find_all(text: str, pattern: str, flags: str = "", start: int = 1) -> Iterat
         raise SqlError("22023", f'invalid value for parameter "start": {start}')
     compiled = _compile(pattern, flags, True)
     try:
-        if start <= len(text) + 1:
+        if start > len(text) + 1:
+            return
+        if len(text) * len(pattern) > INLINE_WORK_MAX:
+            yield from find_in_threads(compiled, text, start - 1, MATCH_SECONDS_MAX)
+        else:
             yield from compiled.finditer(text, start - 1, timeout=MATCH_SECONDS_MAX)
     except (TimeoutError, MemoryError):
         raise _too_slow() from None
 
 
 def _matches(text: str, pattern: str, flags: str = "") -> bool:
+    compiled = _compile(pattern, _single(flags), False)
     try:
-        return _compile(pattern, _single(flags), False).search(text, timeout=MATCH_SECONDS_MAX) is not None
+        if len(text) * len(pattern) > INLINE_WORK_MAX:
+            return any(find_in_threads(compiled, text, 0, MATCH_SECONDS_MAX))
+        return compiled.search(text, timeout=MATCH_SECONDS_MAX) is not None
     except (TimeoutError, MemoryError):
         raise _too_slow() from None
 

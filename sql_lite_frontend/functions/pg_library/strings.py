@@ -2,7 +2,6 @@
 
 import hashlib
 import re
-import unicodedata
 from collections.abc import Callable, Iterator
 from functools import partial
 
@@ -11,7 +10,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.values import ilike, like
-from argosy.sql.functions import scalar
+from argosy.sql.functions import long_text, scalar
 from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.pg_library.shared import restated, share, shared
 from argosy.sql.functions.registry import Function, in_postgres
@@ -142,7 +141,7 @@ def _character(code: int) -> Value:
 def _normalize(text: str, form: Value = "NFC") -> str:
     if form.upper() not in ("NFC", "NFD", "NFKC", "NFKD"):
         raise SqlError("22023", f"invalid normalization form: {form[:40]}")
-    return check_text_length(unicodedata.normalize(form.upper(), text))
+    return check_text_length(long_text.normalize(text, form.upper()))
 
 
 def _digest(algorithm: str, data: bytes) -> bytes:
@@ -158,8 +157,10 @@ def _families() -> Iterator[Function]:
     for kind in ("text", "bytea"):
         yield in_postgres("substr substring", f"{kind} int4 int4?", kind, _substring, label="text_substr")
         yield in_postgres("overlay", f"{kind} {kind} int4 int4?", kind, _overlay)
-    for names, strip in (("btrim", bytes.strip), ("ltrim", bytes.lstrip), ("rtrim", bytes.rstrip)):
-        yield in_postgres(names, "bytea bytea", "bytea", strip)
+    for name in ("btrim", "ltrim", "rtrim"):
+        yield in_postgres(
+            name, "bytea bytea", "bytea", partial(long_text.trim, left=name != "rtrim", right=name != "ltrim")
+        )
     for name in ("lpad", "rpad"):
         yield share(name, "text int4 text?", "text", "54000")
     for name in ("sha224", "sha256", "sha384", "sha512"):

@@ -14,7 +14,9 @@ SCRIPT_BYTES_MAX = 64 << 20
 SCRIPT_TOKENS_MAX = 1_000_000  # The parse tree takes about 400 bytes for each.
 NESTING_MAX = 200  # brackets
 CHAIN_TOKENS_MAX = 5_000  # consecutive tokens at one level of brackets, with no separator among them
+REREAD_CHARS_MAX = 20_000_000
 
+_OPERATOR_RUN = re.compile(r"[-+*/<>=~!@#%^&|`?]{32,}")
 _LETTER = r"A-Za-z_\x80-\U0010ffff"
 _ESCAPED = r"'(?:[^'\\]++|''|\\.)*+'"
 # Two strings that only white space with a line break separates are one, and the second inherits the first one's E.
@@ -109,4 +111,25 @@ def check_tokens(text: str) -> int:
                 chain = outer_chains.pop()
         if chain > CHAIN_TOKENS_MAX or len(outer_chains) > NESTING_MAX:
             raise too_deep(start)
+    if _reread_chars(text) > REREAD_CHARS_MAX and sum(map(_reread_chars, _unquoted_parts(text))) > REREAD_CHARS_MAX:
+        raise SqlError("54001", "statement has too many adjacent signs or comments", hint="put spaces between them")
     return levels
+
+
+def _reread_chars(text: str) -> int:
+    """Estimate the work of the grammar, which reads a run of operator characters again after each sign or `/*`."""
+    total = 0
+    for match in _OPERATOR_RUN.finditer(text):
+        run = match[0]
+        code = run if "*/" in run else run.partition("--")[0]
+        total += len(run) * (run.count("/*") + code.count("+") + code.replace("--", "").count("-"))
+    return total
+
+
+def _unquoted_parts(text: str) -> Iterator[str]:
+    position = 0
+    for kind, start, end in _spans(text, 0):
+        if kind in ("string", "name"):
+            yield text[position:start]
+            position = end
+    yield text[position:]

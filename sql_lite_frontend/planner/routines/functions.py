@@ -23,7 +23,7 @@ from argosy.sql.storage.routines import Routine, Trigger
 from argosy.txn.client.transaction import KvTransaction
 
 TRIGGER, VOID, ANY_RECORD = (TYPES_BY_NAME[each] for each in ("trigger", "void", "record"))
-_LIKE = re.compile(r"(.*?)\s*%\s*(type|rowtype)\s*(\[\s*\])?", re.IGNORECASE | re.DOTALL)
+_LIKE = re.compile(r"(.*?)(?<!\s)\s*+%\s*(type|rowtype)\s*(\[\s*\])?", re.IGNORECASE | re.DOTALL)
 
 
 @dataclass(frozen=True, eq=False)

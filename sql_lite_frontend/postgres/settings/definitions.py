@@ -202,7 +202,7 @@ def _length_or_all(name: str, value: str) -> str:
 
 
 def _fraction(name: str, value: str) -> str:
-    if not re.fullmatch(r"([0-9]+\.?[0-9]*|\.[0-9]+)(e-?[0-9]+)?", value.strip()) or float(value) > 1:
+    if not re.fullmatch(r"([0-9]++\.?[0-9]*|\.[0-9]+)(e-?[0-9]+)?", value.strip()) or float(value) > 1:
         raise _invalid(name, value, "use a number from 0 to 1")
     return f"{float(value):.15g}"
 

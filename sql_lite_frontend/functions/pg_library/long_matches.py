@@ -1,0 +1,76 @@
+"""Searches with a regular expression in a long text.
+
+The `regex` library runs signal handlers only once in 256 steps, and one step can read the whole text. A search in a
+long text therefore runs in a thread, without the GIL. The statement waits in this module, where it can be suspended.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+from queue import Empty, SimpleQueue
+from threading import Thread
+from typing import TYPE_CHECKING
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.functions.pg_library.greediness import ShortestMatcher
+
+if TYPE_CHECKING:
+    from regex import Match, Pattern
+
+INLINE_WORK_MAX = 500_000  # the length of the text times that of the pattern
+BATCH_MATCHES_MAX = 4_096
+POLL_SECONDS = 0.005
+# A thread cannot be stopped. Attempts get growing shares of the time limit, so that a cancelled search ends soon.
+ATTEMPT_SHARES = (1 / 32, 1 / 8, 27 / 32)
+Matches = list["Match[str]"]
+
+
+def find_in_threads(
+    compiled: "Pattern[str] | ShortestMatcher", text: str, position: int, timeout: float
+) -> Iterator["Match[str]"]:
+    """Yield the matches from `position` on. Raises `TimeoutError` if a batch of them takes more than `timeout`."""
+
+    def search(start: int, count: int, seconds: float) -> Matches:
+        return list(islice(compiled.finditer(text, start, timeout=seconds), count))
+
+    count = 1
+    repeated = 0  # A search that starts at an empty match finds it again.
+    while True:
+        matches = _attempt(partial(search, position, repeated + count), timeout)[repeated:]
+        yield from matches
+        if len(matches) < count:
+            return
+        position = matches[-1].end()
+        repeated = int(matches[-1].start() == position)
+        count = min(8 * count, BATCH_MATCHES_MAX)
+
+
+def _attempt(search: Callable[[float], Matches], timeout: float) -> Matches:
+    for share in ATTEMPT_SHARES:
+        with suppress(TimeoutError):
+            return _in_thread(partial(search, share * timeout))
+    raise TimeoutError
+
+
+def _in_thread(search: Callable[[], Matches]) -> Matches:
+    outcomes = SimpleQueue[Matches | Exception]()
+
+    def run() -> None:
+        try:
+            outcomes.put(search())
+        except Exception as error:
+            outcomes.put(error)
+
+    try:
+        Thread(target=run, name="argosy-match", daemon=True).start()
+    except RuntimeError:
+        raise SqlError("53200", "not enough memory to search a text of this length") from None
+    while True:
+        try:
+            outcome = outcomes.get(timeout=POLL_SECONDS)  # The timer's signal may go to the other thread.
+        except Empty:
+            continue
+        if isinstance(outcome, Exception):
+            raise outcome
+        return outcome

@@ -46,6 +46,7 @@ Sub-packages
     watch        the changes of a table, from watches on its keys; it needs no parser either
     copying      PostgreSQL's text, CSV and binary formats for COPY
     statements   CREATE, ALTER, DROP and TRUNCATE for tables, indexes, views and sequences; SET, EXPLAIN and SHOW
+    integrity    the comparison of tables with their indexes and constraints, for `argosy check --sql`
     session      sessions, transaction control, savepoints and results
     postgres     the sessions of PostgreSQL connections: prepared statements, portals, cursors, settings and COPY
     shell        the interactive shell, `argosy sql`, with import, export, COPY and dumps

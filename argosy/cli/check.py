@@ -14,6 +14,7 @@ from rich.progress import Progress
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.cli.support.options import address_options, json_option
+from argosy.cli.support.target import Target
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import DirectoryInUse, DiskError, NodeError
@@ -88,17 +89,34 @@ class CheckReport:
 @click.option(
     "--data",
     type=click.Path(exists=True, file_okay=False),
-    help="Check this data directory of a stopped node instead of a cluster.",
+    help="Check this data directory instead of a cluster. Without --sql, its node must be stopped.",
 )
+@click.option("--sql", is_flag=True, help="Compare the SQL tables with their indexes and constraints instead.")
 @click.option("--salvage-to", type=click.Path(), help="Copy all readable rows to this new directory. Requires --data.")
 @address_options
 @json_option
-def check_command(data: str | None, salvage_to: str | None, address: str, tls_dir: str | None, as_json: bool) -> None:
+def check_command(
+    data: str | None, sql: bool, salvage_to: str | None, address: str, tls_dir: str | None, as_json: bool
+) -> None:
     """Verify all stored data and list the damaged ranges.
 
     In a running cluster, every replica verifies its rows, and the replicas of each range are compared. With --data, the
-    files of a stopped node are verified. The exit status is 1 if something is damaged or could not be checked.
+    files of a stopped node are verified.
+
+    With --sql, the tables of all databases are read from one snapshot, which does not block their writers.
+
+    The exit status is 1 if something is damaged or could not be checked.
     """
+    if sql:
+        if salvage_to is not None:
+            raise click.UsageError("--salvage-to cannot be combined with --sql")
+        try:
+            from argosy.cli.support.sql_check import run_sql_check  # It needs the optional `sql` dependencies.
+
+            is_sound = run_sql_check(Target(address, tls_dir, data), as_json)
+        except ImportError as error:
+            raise click.ClickException(str(error)) from error
+        sys.exit(0 if is_sound else 1)
     if data is not None:
         report = check_directory(Path(data), None if salvage_to is None else Path(salvage_to))
     elif salvage_to is not None:

@@ -51,10 +51,11 @@ def entry_layout(table: Table, index: Index) -> RowLayout:
 
 def format_key(table: Table, columns: Sequence[int], values: Row, postgres: bool = False) -> str:
     """Format key columns and their values for a message, as in `(a, b) = (1, 'x')`, or PostgreSQL's `(a, b)=(1, x)`."""
-    return _format_values(table.column_names(columns), values, postgres)
+    return format_values(table.column_names(columns), values, postgres)
 
 
-def _format_values(names: str, values: Row, postgres: bool) -> str:
+def format_values(names: str, values: Row, postgres: bool) -> str:
+    """Format values like `format_key`, given the names of their columns or expressions."""
     values = tuple(each[1] if isinstance(each, tuple) else each for each in values)  # A tuple has the type ANY.
     texts = [repr(each) if isinstance(each, str | bytes) else str(each) for each in values]
     texts = list(map(_postgres_text, values)) if postgres else texts
@@ -76,7 +77,7 @@ def format_stored_key(table: Table, index: Index, stored: bytes, postgres: bool 
         for each in index.columns
     ]
     (values,) = compile_decoder(entry_layout(table, index), fields, None)([(b"", stored)], ())
-    return _format_values(table.key_names(index), values, postgres)
+    return format_values(table.key_names(index), values, postgres)
 
 
 class IndexEncoder:

@@ -30,7 +30,7 @@ help:
 	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
-	@echo "make test-postgres  Compare random SQL and locks with PostgreSQL (2 minutes). Options: SEED=, COUNT=, DURATION=."
+	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (3 minutes). Options: SEED=, COUNT=, DURATION=."
 	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
 
@@ -66,6 +66,8 @@ test-sqlalchemy: $(READY)
 # This needs PostgreSQL's server programs, which `make test` does not.
 test-postgres: $(READY)
 	$(BIN)/python -m tests.postgres_differential $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
+		$(if $(DURATION),--seconds $(DURATION))
+	$(BIN)/python -m tests.postgres_differential.histories $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))
 	$(BIN)/python -m tests.postgres_differential.locks $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))

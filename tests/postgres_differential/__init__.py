@@ -8,5 +8,6 @@ idioms.py       the smaller features that applications rely on
 user_types.py   composite types and domains
 schemas.py      schemas, search paths and temporary tables
 comparison.py   the answers of both servers, and the documented differences between them
+histories/      write histories that combine all features, with a command line of its own
 locks/          the same for concurrent connections, with a command line of its own
 """

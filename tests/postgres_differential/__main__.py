@@ -67,14 +67,19 @@ def run_seed(pair: Pair, seed: int, counts: Counter) -> tuple[list[str], list[st
     return differences, script
 
 
-def start_servers(cleanup: ExitStack) -> list[Pair]:
-    """Return a pair with an ordinary node, and one with a node whose batches and budgets are tiny."""
+def start_postgres(cleanup: ExitStack, settings: dict[str, str]) -> PostgresServer:
     try:
-        server = cleanup.enter_context(PostgresServer({"fsync": "off", "jit": "off", "log_min_messages": "fatal"}))
+        server = cleanup.enter_context(PostgresServer(settings))
     except BenchFailed as error:
         raise click.ClickException(str(error)) from None
     if int(server.version()) < VERSION_MIN:
         raise click.ClickException(f"PostgreSQL {server.version()} is too old; put {VERSION_MIN} or later on the PATH")
+    return server
+
+
+def start_servers(cleanup: ExitStack) -> list[Pair]:
+    """Return a pair with an ordinary node, and one with a node whose batches and budgets are tiny."""
+    server = start_postgres(cleanup, {"fsync": "off", "jit": "off", "log_min_messages": "fatal"})
     encoder = cleanup.enter_context(psycopg.connect(server.url, autocommit=True))
     # Text sorts by code point, and letter case follows Unicode, as in Argosy.
     encoder.execute("CREATE DATABASE compared TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'")

@@ -1,0 +1,62 @@
+"""The command line: starts PostgreSQL, runs the histories, and prints each failure as a script for psql."""
+
+import gc
+import signal
+import sys
+import time
+from collections import Counter
+from contextlib import ExitStack
+from dataclasses import replace
+from itertools import count
+
+import click
+import psycopg
+
+from tests.postgres_differential.__main__ import FAILED_SEEDS_MAX, start_postgres
+from tests.postgres_differential.histories.comparison import compare, shrink
+from tests.postgres_differential.histories.generator import generate
+from tests.postgres_differential.histories.reference import SETTINGS, Postgres
+from tests.postgres_differential.histories.subjects import running_node
+
+
+@click.command()
+@click.option("--seed", type=int, help="Start at this seed, and run only it unless --count or --seconds is given.")
+@click.option("--count", "seeds", type=click.IntRange(1), help="Run this many histories. The default is 100.")
+@click.option("--seconds", type=click.FloatRange(0), help="Run fresh seeds, or those from --seed, for this long.")
+@click.option("--keep-going", is_flag=True, help="Report the last step of every failure, without shrinking.")
+def main(seed, seeds, seconds, keep_going):
+    """Run random write histories on Argosy and on PostgreSQL, and compare the answers and tables after each step."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if seconds is None:
+        seeds = seeds or (100 if seed is None else 1)
+    first = seed if seed is not None else 1 if seconds is None else int(time.time()) * 1000
+    counts = Counter()
+    failed = []
+    with ExitStack() as cleanup:
+        server = start_postgres(cleanup, SETTINGS)
+        postgres = Postgres(cleanup.enter_context(psycopg.connect(server.url, autocommit=True)))
+        node = cleanup.enter_context(running_node())
+        gc.set_threshold(100_000)  # Planning allocates much, and frequent collections would slow it down.
+        started = time.monotonic()
+        for each in range(first, first + seeds) if seeds else count(first):
+            failure = compare(generate(each), node, postgres, counts)
+            counts["histories"] += 1
+            if failure:
+                failed.append(each)
+                click.echo(f"\n-- Seed {each} failed. Repeat it with: python -m {__package__} --seed {each}")
+                if keep_going:
+                    click.echo(replace(failure, script=[failure.steps[-1].text]))
+                else:
+                    click.echo(shrink(failure, lambda steps: compare(steps, node, postgres, Counter())))
+            elif counts["histories"] % 20 == 0:
+                click.echo(f"-- Seeds {first} to {each}: {counts['steps']} steps")
+            is_late = seconds is not None and time.monotonic() - started > seconds
+            if is_late or (len(failed) >= FAILED_SEEDS_MAX and not keep_going):
+                break
+    click.echo("\n" + "\n".join(f"{number:8} {name}" for name, number in counts.most_common()))
+    click.echo(f"Failed seeds: {' '.join(map(str, failed))}" if failed else "No differences were found.")
+    sys.exit(bool(failed))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,77 @@
+"""The differences between two outcomes that SQL does not leave open, and those that the manual lists."""
+
+import re
+from collections import Counter
+from typing import NamedTuple
+
+from tests.postgres_differential.histories.model import Step
+from tests.postgres_differential.histories.subjects import INTERNAL_ERROR, Outcome
+
+# A statement can meet several of these errors, in different rows or constraints, and may report any of them.
+ROW_ERRORS = ("21000", "22", "23", "27000", "P0001")
+
+
+class Leniency(NamedTuple):
+    """Statements that Argosy runs although PostgreSQL refuses them. Both patterns are regular expressions."""
+
+    topic: str
+    statement: str
+    error: str
+
+
+LENIENCIES = (
+    Leniency("uniqueness at the end of a statement", r"UPDATE t\d SET", "23505"),
+    Leniency("schema change with pending checks", "", "55006 .* pending trigger events"),
+    Leniency("ON CONFLICT with a deferrable constraint", "ON CONFLICT +DO NOTHING", "55000"),
+)
+
+
+class Difference(NamedTuple):
+    """`kind` stays the same while a history shrinks."""
+
+    kind: str
+    ours: str
+    theirs: str
+
+
+def find_difference(step: Step, ours: Outcome, theirs: Outcome) -> Difference | None:
+    are_row_errors = ours.state.startswith(ROW_ERRORS) and theirs.state.startswith(ROW_ERRORS)
+    if ours.state == INTERNAL_ERROR or (ours.state != theirs.state and not are_row_errors):
+        kind = f"{ours.state or 'success'} instead of {theirs.state or 'success'}"
+        return Difference(kind, ours.message or ours.tag, theirs.message or theirs.tag)
+    if ours.tag != theirs.tag:
+        return Difference("row count", ours.tag, theirs.tag)
+    if ours.rows != theirs.rows:
+        return _unmatched("result", ours.rows, theirs.rows)
+    for query in ours.contents | theirs.contents:
+        if ours.contents.get(query) != theirs.contents.get(query):
+            return _unmatched(query, ours.contents.get(query), theirs.contents.get(query))
+    if not ours.state and _comparable_notices(ours) != _comparable_notices(theirs):
+        return Difference("notices", str(ours.notices), str(theirs.notices))
+    return None
+
+
+def _unmatched(kind: str, ours: list[str] | None, theirs: list[str] | None) -> Difference:
+    only_ours = Counter(ours) - Counter(theirs)
+    only_theirs = Counter(theirs) - Counter(ours)
+    return Difference(f"rows of {kind}", str(list(only_ours.elements())), str(list(only_theirs.elements())))
+
+
+def _comparable_notices(outcome: Outcome) -> list[str]:
+    """Return the notices of stored code, which start with their source. A scan orders those of one source."""
+    notices = [each for each in outcome.notices if re.match(r"tr\d|found|caught", each)]
+    if any(each.startswith("caught") for each in notices):  # It is open how far the failed statement got.
+        return ["caught"]
+    sources = {each.split()[0] for each in notices}
+    return notices if len(sources) == len(notices) else sorted(notices)
+
+
+def find_leniency(step: Step, ours: Outcome, theirs: Outcome) -> str:
+    """Return the topic in docs/postgres/differences.md under which Argosy goes on where PostgreSQL stops, or ""."""
+    if ours.state and not ours.state.startswith(ROW_ERRORS):
+        return ""
+    errors = [f"{theirs.state} {theirs.message}", *(each.removeprefix("caught ") for each in theirs.notices)]
+    for leniency in LENIENCIES:
+        if re.search(leniency.statement, step.text) and any(re.match(leniency.error, each) for each in errors):
+            return leniency.topic
+    return ""

@@ -12,6 +12,7 @@ ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/`
 - `leases`: the restore of keys with a TTL or a lease.
 - `merge`: the rows that a chain of backups holds at one timestamp.
 - `repository`: the backups in one place, and the one that is being written.
+- `retention`: the choice of the backups that have expired.
 - `storage/`: those places, which are directories and S3-compatible storage.
 - `blocks`: the data files.
 - `manifest`: the description of one backup, and `BackupError`.

@@ -29,7 +29,7 @@ class ChainEnded(BackupError):
 
 @dataclass(frozen=True, slots=True)
 class BackupOptions:
-    """The arguments of `Database.backup`."""
+    """The arguments of `Database.backup`. Only a schedule knows `gap_max`, the longest usual time between backups."""
 
     full: bool
     keep_history: float
@@ -37,6 +37,7 @@ class BackupOptions:
     progress: Progress
     passphrase: Secret = field(repr=False)
     retain: float | None
+    gap_max: float = inf
 
     def __post_init__(self) -> None:
         if not isinstance(self.keep_history, (int, float)) or not 0 <= self.keep_history <= HOLD_SECONDS_MAX:
@@ -60,7 +61,7 @@ def backup_job(database: KvDatabase, destination: StrPath, options: BackupOption
             yield staging.close  # Removing an upload may block.
             raise
         if options.retain is not None:
-            yield partial(staging.remove_expired, manifest.cluster_id, manifest.time - options.retain)
+            yield partial(staging.remove_expired, manifest.cluster_id, options.retain, options.gap_max)
     return manifest.info()
 
 

@@ -22,6 +22,7 @@ from argosy.backup.manifest import (
     decode_manifest,
     unseal_manifest,
 )
+from argosy.backup.retention import oldest_needed
 from argosy.backup.storage.base import MANIFEST_FILE, Storage, StrPath, file_errors, folder_name, skipping_damage
 from argosy.backup.storage.directory import Directory
 from argosy.node.base.terminal import escape_control_chars
@@ -213,19 +214,13 @@ class Staging:
         with file_errors("write", self._repository.storage.path()):
             self._repository.storage.commit(manifest, manifest.encode(self._cipher))
 
-    def remove_expired(self, cluster_id: str, cutoff: float) -> None:
-        """Remove the cluster's chains that no restore to the time `cutoff` or later needs."""
-        repository, boundary, kept = self._repository, 0, set[int]()
-        for number in repository.numbers():
-            manifest = None
-            with skipping_damage():
-                manifest = repository.manifest(number)
-            if manifest is None or manifest.cluster_id != cluster_id:
-                kept.add(number)
-            elif manifest.time > cutoff:
-                break
-            elif manifest.base_id is None:
-                boundary = number
+    def remove_expired(self, cluster_id: str, retain: float, gap_max: float) -> None:
+        """Remove the cluster's chains that no restore to the `retain` seconds before its newest backup needs."""
+        repository = self._repository
+        kept = set(repository.numbers())
+        own = [each.without_timeline() for each in repository.intact_manifests() if each.cluster_id == cluster_id]
+        kept -= {each.number for each in own}
+        boundary = oldest_needed(own, retain, gap_max)
         with file_errors("remove expired backups from", repository.storage.path()):
             repository.storage.remove_below(boundary, kept)
 

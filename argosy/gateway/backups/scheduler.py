@@ -2,12 +2,12 @@
 
 from collections.abc import Callable
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 from argosy.api.sync import Database
-from argosy.backup.create import ChainEnded
+from argosy.backup.create import BackupOptions, ChainEnded, backup_job
 from argosy.backup.encryption import read_passphrase
+from argosy.backup.jobs import ignore_progress, run_job
 from argosy.backup.manifest import BackupError, BackupInfo, Manifest
 from argosy.backup.repository import Repository
 from argosy.backup.storage.base import file_errors, skipping_damage
@@ -19,6 +19,7 @@ from argosy.txn.gc.holds import HOLD_SECONDS_MAX
 LOCK_NAME: Final = "argosy/backup"
 RETRY_SECONDS: Final = 15.0  # after the first failure; it doubles up to the interval
 HISTORY_MARGIN_SECONDS: Final = 3_600
+CLOCK_SKEW_SECONDS: Final = 300.0  # The clocks of the nodes may differ by this much without an error.
 
 
 class Scheduler:
@@ -64,8 +65,12 @@ class Scheduler:
             )
         with skipping_damage():
             chain = repository.chain(numbers[-1]) if numbers else []
-        self.last_time = chain[-1].time if chain else 0.0
+        self.last_time = chain[-1].time if chain and not self._is_from_the_future(chain) else 0.0
         return chain
+
+    def _is_from_the_future(self, chain: list[Manifest]) -> bool:
+        """Return whether this node's clock, or that of a backup, is wrong. The schedule must not wait for that time."""
+        return any(each.time > self._wall_clock() + CLOCK_SKEW_SECONDS for each in chain)
 
     def _passphrase(self) -> bytes | None:
         with file_errors("read", path := self._schedule.passphrase_file):
@@ -74,12 +79,28 @@ class Scheduler:
     def _back_up(self, db: Database, chain: list[Manifest]) -> None:
         schedule, info = self._schedule, None
         history = min(2 * schedule.interval + HISTORY_MARGIN_SECONDS, HOLD_SECONDS_MAX)
-        back_up: Callable[..., BackupInfo] = partial(
-            db.backup, schedule.destination, keep_history=history, passphrase=self._passphrase(), retain=schedule.retain
-        )
-        if chain and self._wall_clock() < chain[0].time + schedule.full_interval:
+
+        def back_up(full: bool) -> BackupInfo:
+            options = BackupOptions(
+                full=full,
+                keep_history=history,
+                throttle=True,
+                progress=ignore_progress,
+                passphrase=self._passphrase(),
+                retain=schedule.retain,
+                gap_max=history,
+            )
+            return run_job(backup_job(db._core, schedule.destination, options), db.runner.run)
+
+        if self._is_from_the_future(chain):
+            self.failures += 1
+            self._log.error(
+                "a backup is dated in the future, so a new chain begins; check the clocks of all nodes",
+                seconds_ahead=round(max(each.time for each in chain) - self._wall_clock()),
+            )
+        elif chain and self._wall_clock() < chain[0].time + schedule.full_interval:
             with suppress(ChainEnded):
-                info = back_up()
+                info = back_up(full=False)
         info = info or back_up(full=True)
         self.last_time = info.time.timestamp()
         self._log.info("the scheduled backup is complete", backup=info.number, full=info.base is None, bytes=info.size)

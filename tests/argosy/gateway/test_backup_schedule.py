@@ -19,8 +19,8 @@ class Site:
     def __init__(self, db, path):
         self.db, self.path, self.log, self.now = db, path, Mock(), 1e9
 
-    def scheduler(self):
-        return Scheduler(BackupSchedule(str(self.path), HOUR, 3 * HOUR, 4 * HOUR, None), self.log, lambda: self.now)
+    def scheduler(self, retain=4 * HOUR):
+        return Scheduler(BackupSchedule(str(self.path), HOUR, 3 * HOUR, retain, None), self.log, lambda: self.now)
 
     def backups(self):
         return [(each.number, each.base is None) for each in argosy.list_backups(self.path)]
@@ -44,6 +44,19 @@ def test_one_node_takes_each_backup_and_old_chains_expire_whole(site):
         nodes.reverse()
     assert oldest == [1] * 7 + [4] * 3 + [7]
     assert site.backups() == [(7, True), (8, False), (9, False), (10, True), (11, False)]
+
+
+@pytest.mark.parametrize("error", [1_000 * HOUR, -1_000 * HOUR])
+def test_a_wrong_clock_stops_neither_the_schedule_nor_retention_and_expires_nothing(site, error):
+    node = site.scheduler(retain=8 * HOUR)
+    start = site.now
+    for hour in range(18):
+        site.now = start + hour * HOUR + (error if hour in (4, 5) else 0)
+        assert node.step(site.db) == HOUR
+        numbers = [number for number, _ in site.backups()]
+        assert numbers[-1] == hour + 1 and numbers[0] <= max(1, hour - 7)
+    assert numbers[0] > 6
+    assert node.failures == 1 and "check the clocks" in site.log.error.call_args.args[0]
 
 
 def test_a_chain_with_a_missing_file_is_replaced(site):

@@ -5,7 +5,7 @@ dialect adds a function to `ADAPTERS` that gives these methods to the sessions a
 """
 
 from collections.abc import Awaitable, Callable
-from typing import Protocol, TypeVar, cast
+from typing import NoReturn, Protocol, TypeVar, cast
 
 from argosy.api.awaiting import UnfinishedCalls, unfinished_calls
 from argosy.api.runners import AsyncRunner, Runner
@@ -65,10 +65,13 @@ def await_in(tx: object, database: KvDatabase, call: Callable[[KvTransaction], C
 
 
 def calls_in(tx: object) -> UnfinishedCalls:
-    """Return the async calls that the commit of a `tx` argument checks. No commit checks those of a sync one."""
+    """Return the async calls that the commit of a `tx` argument checks.
+
+    A sync argument raises BadType at once. No commit checks its calls, and sync code would never await the error.
+    """
     if isinstance(tx, TransactionBase) and tx._is_async:
         return unfinished_calls(tx._txn)
-    calls: UnfinishedCalls = getattr(_adapt(tx), "_unfinished_calls", UnfinishedCalls)()
+    calls: UnfinishedCalls = getattr(_adapt(tx), "_unfinished_calls", _refuse_sync)()
     return calls
 
 
@@ -88,7 +91,7 @@ def _refuse_async() -> TransactionBase:
     raise BadType("the sync API needs a sync connection or session; open the database with `async with` instead")
 
 
-def _refuse_sync() -> Awaitable[TransactionBase]:
+def _refuse_sync() -> NoReturn:
     raise BadType("the async API needs an async connection or session, as from dbapi.connect_async")
 
 

@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, cast
 
 from sqlalchemy import Connection, event, exc
+from sqlalchemy.util.concurrency import in_greenlet
 
 from argosy import dbapi
 from argosy.api.asynchronous import AsyncTransaction
@@ -55,6 +56,8 @@ class _AsyncOwner:
             if connection is None or connection.closed or connection.invalidated:  # The call will fail or reconnect.
                 return UnfinishedCalls()
             return cast(dbapi.AsyncConnection, _begin(connection))._unfinished_calls()
+        if in_greenlet():  # The caller is an event hook, which can run after `_check_calls`, as in the last flush.
+            return cast(dbapi.AsyncConnection, _begin(session))._unfinished_calls()
         calls: UnfinishedCalls | None = session.info.get(UnfinishedCalls)
         if calls is None:  # A session may have no connection yet, and getting one would have to be awaited.
             calls = session.info[UnfinishedCalls] = UnfinishedCalls()

@@ -7,7 +7,7 @@ from functools import partial
 from unittest.mock import AsyncMock, create_autospec
 
 import pytest
-from sqlalchemy import text
+from sqlalchemy import event, text
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 
 import argosy
@@ -108,6 +108,25 @@ def test_commit_of_sql_raises_too(kind):
         return await queue.count()
 
     assert simulate(main) == 1
+
+
+def test_call_in_an_event_hook_fails_the_commit():
+    async def main(cluster):
+        queue = cluster.database.queue("q")
+        engine = create_async_engine("argosy://", connect_args={"database": cluster.database})
+        async with AsyncSession(engine) as sql:
+            event.listen(sql.sync_session, "before_commit", lambda own: queue.put("job", tx=own))
+            with pytest.raises(TypeError, match="needs an async connection"):
+                await sql.commit()
+        async with AsyncSession(engine) as sql:
+            await queue.put("awaited", tx=sql)
+            with forgotten("Queue.put") as calls:
+                event.listen(sql.sync_session, "before_commit", lambda _: calls.append(queue.put("job", tx=sql)))
+                await sql.commit()
+        await engine.dispose()
+        return await queue.count()
+
+    assert simulate(main) == 0
 
 
 def test_sync_function_for_the_async_run_is_named():

@@ -51,6 +51,7 @@ from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.with_writes import plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_dependency import dependency_of
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
 
 
@@ -95,7 +96,7 @@ class Executable:
 
     def start(
         self,
-        transaction: KvTransaction,
+        transaction: SqlTransaction,
         params: Row,
         environment: Callable[[], Environment] | None = None,
         workspace: Workspace | None = None,

@@ -12,13 +12,13 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write import WriteResult
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.unpublished.transaction import LoadingTransaction, as_loading
+from argosy.sql.storage.unpublished.storage import UnpublishedStorage
 
 # With the largest number of indexes, this many rows stay within the limit of one statement's write buffer.
 LOAD_BATCH_ROWS = 2_000
 
 
-def is_bulk_insert(root: Any, state: TransactionState, loading: LoadingTransaction) -> bool:
+def is_bulk_insert(root: Any, state: TransactionState, loading: UnpublishedStorage) -> bool:
     """Return whether a plan inserts a query's rows into unpublished storage, and can do so batch by batch.
 
     It cannot if a row may depend on a later one: through a foreign key, or because ON CONFLICT may update it.
@@ -42,12 +42,14 @@ def bulk_insert(
 def _insert_batches(
     compiled: Executable, params: tuple[Any, ...], schema: Schema, state: TransactionState
 ) -> Coro[WriteResult]:
-    loading, writer = as_loading(state.transaction), compiled.writer
+    loading, writer = state.transaction.loading, compiled.writer
     assert loading is not None, "only a transaction with unpublished storage can insert in bulk"
     assert writer is not None, "the executable of an INSERT must have a writer"
-    reading = yield from compiled.start(loading.frozen(), params, state.environment, state.workspace)
+    reading = yield from compiled.start(
+        state.transaction.as_of(state.transaction.open_savepoint()), params, state.environment, state.workspace
+    )
     source, writing, count, last_row_id = compiled.factory(reading), copy(reading), 0, None
-    writing.transaction = loading.kv
+    writing.transaction = state.transaction
     while (rows := (yield from source.next())) is not None:
         if count:
             state.session.progress(count, None)

@@ -18,7 +18,7 @@ from argosy.sql.storage.key_encoding import (
     table_lock_key,
     table_prefix,
 )
-from argosy.sql.storage.unpublished.transaction import as_loading, published
+from argosy.sql.storage.transaction import loading_of
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.locks.held import Acquired, locks_of
 from argosy.txn.client.transaction import KvTransaction
@@ -61,13 +61,13 @@ class StaleSnapshot(Exception):
 
 def locks_writes(transaction: KvTransaction, table: Table) -> bool:
     """Return whether a write of `table` locks what it changes. No other transaction can see unpublished storage."""
-    return published(transaction).state.is_read_committed and is_lockable(transaction, table)
+    return transaction.state.is_read_committed and is_lockable(transaction, table)
 
 
 def is_lockable(transaction: KvTransaction, table: Table) -> bool:
     """Return whether the transaction takes locks, and the table's storage is published."""
-    loading = as_loading(transaction)
-    return published(transaction).state.locker is not None and not (loading and loading.is_unpublished(table.prefix))
+    loading = loading_of(transaction)
+    return transaction.state.locker is not None and not (loading and loading.is_unpublished(table.prefix))
 
 
 def keep_open(transaction: KvTransaction, table: Table) -> None:
@@ -80,19 +80,17 @@ def escalate(transaction: KvTransaction, table: Table, mode: int = modes.PREFIX_
 
     A session whose locks are not firm asks only once, because it may not get the lock.
     """
-    inner = published(transaction)
-    held, prefix = locks_of(inner), inner.range_key(table.prefix)
-    asks = prefix not in held.escalated or (inner.state.locker is not None and inner.state.locker.is_firm)
-    held.escalated[prefix] = inner.range_key(table_prefix(table.storage_id))
+    held, prefix = locks_of(transaction), transaction.range_key(table.prefix)
+    asks = prefix not in held.escalated or (transaction.state.locker is not None and transaction.state.locker.is_firm)
+    held.escalated[prefix] = transaction.range_key(table_prefix(table.storage_id))
     if asks and not is_escalated(transaction, table, mode):
         raise StaleSnapshot(table, mode)
 
 
 def is_escalated(transaction: KvTransaction, table: Table, mode: int = modes.PREFIX_EXCLUSIVE) -> bool:
     """Return whether a lock on the table, in at least this mode, stands in for those of its keys."""
-    inner = published(transaction)
-    held = inner.state.locks
-    if held is None or not held.escalated or (prefix := inner.range_key(table.prefix)) not in held.escalated:
+    held = transaction.state.locks
+    if held is None or not held.escalated or (prefix := transaction.range_key(table.prefix)) not in held.escalated:
         return False
     return bool(held.wanted.get(prefix, 0) & (mode | modes.PREFIX_EXCLUSIVE))
 
@@ -103,8 +101,7 @@ def lock_keys(transaction: KvTransaction, table: Table, keys: Collection[bytes],
     The result has range keys. Raises StaleSnapshot, and like `HeldLocks.acquire`.
     """
     keep_open(transaction, table)
-    inner = published(transaction)
-    held, scope, limit = locks_of(inner), inner.range_key(table.prefix), inner.state.keys_max
+    held, scope, limit = locks_of(transaction), transaction.range_key(table.prefix), transaction.state.keys_max
     if held.escalated or len(held.wanted) + len(keys) > limit:
         table_mode = modes.PREFIX_SHARE if mode == modes.KEY_SHARE else modes.PREFIX_EXCLUSIVE
         total, own = len(held.wanted) + len(keys), held.key_counts.get(scope, 0) + len(keys)
@@ -113,7 +110,7 @@ def lock_keys(transaction: KvTransaction, table: Table, keys: Collection[bytes],
             escalate(transaction, table, table_mode)
         if is_escalated(transaction, table, table_mode):
             return Acquired()
-    return (yield from held.acquire(map(inner.range_key, keys), mode, scope))
+    return (yield from held.acquire(map(transaction.range_key, keys), mode, scope))
 
 
 def lock_current(transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: int) -> Coro[Acquired]:
@@ -129,9 +126,8 @@ def lock_for_user(
 ) -> Coro[None]:
     """Lock like `lock_current`, but always the keys themselves, because the commit must mark them (rule N8)."""
     keep_open(transaction, table)
-    inner = published(transaction)
-    scope = inner.range_key(table.prefix)
-    if (yield from locks_of(inner).acquire(map(inner.range_key, keys), mode, scope, wait)).is_stale:
+    scope = transaction.range_key(table.prefix)
+    if (yield from locks_of(transaction).acquire(map(transaction.range_key, keys), mode, scope, wait)).is_stale:
         raise StaleSnapshot
 
 
@@ -145,8 +141,7 @@ def lock_and_read(transaction: KvTransaction, key: bytes, table: Table, mode: in
 
 def lock_storage(transaction: KvTransaction, table: Table, mode: int, wait: bool = True) -> Coro[Acquired]:
     """Lock all rows of a table, including those that do not exist yet."""
-    inner = published(transaction)
-    return locks_of(inner).acquire_prefix(inner.range_key(table.prefix), mode, wait)
+    return locks_of(transaction).acquire_prefix(transaction.range_key(table.prefix), mode, wait)
 
 
 def lock_table(transaction: KvTransaction, table: Table, mode: int, wait: bool, may_write: bool = True) -> Coro[None]:
@@ -167,18 +162,17 @@ def lock_written_descriptors(transaction: KvTransaction) -> Coro[None]:
 
     Two schema changes then follow each other if they create the same name, or rewrite a view over both of their tables.
     """
-    inner = published(transaction)
-    savepoint, prefixes = inner.state.savepoint, tuple(map(inner.range_key, DESCRIPTOR_PREFIXES))
+    savepoint, prefixes = transaction.state.savepoint, tuple(map(transaction.range_key, DESCRIPTOR_PREFIXES))
     assert savepoint is not None, "a schema change runs inside a savepoint"
     keys = sorted(key for key in savepoint.changed_keys() if key.startswith(prefixes))
-    if keys and (yield from locks_of(inner).acquire(keys, modes.UPDATE)).is_stale:
+    if keys and (yield from locks_of(transaction).acquire(keys, modes.UPDATE)).is_stale:
         raise StaleSnapshot
 
 
 @contextmanager
 def reading_at(transaction: KvTransaction, ts: int) -> Iterator[None]:
     """Read at another snapshot inside the context. No descriptor may be read there, because it would be cached."""
-    state = published(transaction).state
+    state = transaction.state
     before = state.start_ts
     if ts != before:
         state.move_snapshot(ts)
@@ -192,7 +186,7 @@ def reading_at(transaction: KvTransaction, ts: int) -> Iterator[None]:
 @contextmanager
 def reading_after_locks(transaction: KvTransaction) -> Iterator[None]:
     """Let the check of a constraint see what the earlier holders of the transaction's locks have committed."""
-    state = published(transaction).state
+    state = transaction.state
     is_behind = state.is_read_committed and state.locks is not None and state.locks.latest_ts > state.start_ts
     with reading_at(transaction, state.locks.latest_ts if state.locks is not None and is_behind else state.start_ts):
         yield

@@ -21,7 +21,7 @@ from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_scalar
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.planner import plan
-from argosy.txn.client.transaction import KvTransaction
+from argosy.sql.storage.transaction import SqlTransaction
 
 if TYPE_CHECKING:
     from argosy.sql.executor.materialize import MaterializedRows
@@ -37,7 +37,7 @@ class ExecutionContext:
     In a recursive query, `hash_tables` keeps the hash tables of joins from one iteration to the next.
     """
 
-    transaction: KvTransaction
+    transaction: SqlTransaction
     params: Sequence[Value]
     materialized: "dict[int, MaterializedRows | int]" = field(default_factory=dict)
     workspace: Workspace = field(default_factory=Workspace)

@@ -30,7 +30,7 @@ from argosy.sql.storage.descriptors import Namespace
 from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
 from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.table_sizes import TableSizes
-from argosy.sql.storage.unpublished.transaction import as_loading, published
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.locks.locker import PATIENCE_SECONDS, Locker
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.runs import RunFile
@@ -235,7 +235,7 @@ class TransactionState:
         self.rechecks: list[object] = []
         self.kept_reads: tuple[bytes, ...] = ()
         self.workspace, self.table_sizes = workspace, table_sizes
-        self.transaction = transaction
+        self.transaction = SqlTransaction(transaction)
         self.autocommit = autocommit
         self.session = session
         self._sources = sources
@@ -258,7 +258,7 @@ class TransactionState:
 
     def current_schema(self) -> Coro[Schema]:
         """Return the schema that the statement sees."""
-        return self.catalog.current(published(self.transaction))
+        return self.catalog.current(self.transaction)
 
     def search_path(self, schema: Schema) -> Coro[SearchPath]:
         """Return the search path that is in effect."""
@@ -289,13 +289,13 @@ class TransactionState:
 
     def start_statement(self) -> None:
         """Apply the settings for locks to the statement that follows. The first one fixes the isolation level."""
-        locker, attempt = self.session.locker, published(self.transaction).state
+        locker, attempt = self.session.locker, self.transaction.state
         if locker.is_firm and not self.has_begun:
             is_read_committed = self.setting("transaction_isolation").startswith("read")
             self.is_read_committed = attempt.is_read_committed = is_read_committed
         self.has_begun, self.kept_reads, attempt.locker = True, (), locker
         locker.patience, locker.timeout = PATIENCE_SECONDS, seconds_of(self.setting("lock_timeout")) or inf
-        if loading := as_loading(self.transaction):
+        if loading := self.transaction.loading:
             loading.scanned_tables, loading.changed_tables = set(), []
 
     def allow_row_locks(self) -> None:
@@ -303,13 +303,13 @@ class TransactionState:
         if self.read_only:
             if self.session.locker.is_firm:
                 raise SqlError("25006", "cannot lock rows in a read-only transaction", hint="use BEGIN READ WRITE")
-            published(self.transaction).state.locker = None
+            self.transaction.state.locker = None
 
     def reserve_writes(self, count: int, size: int) -> Coro[None]:
         """Reserve memory for the buffered writes and `count` more, of `size` bytes. May wait, and raise 53200."""
         transaction = self.transaction
-        if loading := as_loading(transaction):
-            transaction, size = loading.inner, size + loading.buffered_bytes
+        if loading := transaction.loading:
+            size += loading.buffered_bytes
         buffered = transaction.state
         size += buffered.write_bytes + (count + len(buffered.recent_writes)) * WRITE_OVERHEAD_BYTES
         if size > RESERVATION_BYTES_MIN:
@@ -340,7 +340,7 @@ class TransactionState:
         """
         if self._reserved_ts > self.transaction.start_ts > 0 and self.transaction.has_writes:
             self.transaction.require_fresh_commit()
-        self.catalog.replace_outdated_version(published(self.transaction))
+        self.catalog.replace_outdated_version(self.transaction)
 
     def environment(self) -> Environment:
         """Return the clock and the randomness for a statement that starts now."""
@@ -435,7 +435,7 @@ class TransactionState:
 
     def give_up_locks(self, position: int) -> None:
         """Let go of the locks after a `lock_position`, because the transaction must roll back at least that far."""
-        if (locks := published(self.transaction).state.locks) is not None:
+        if (locks := self.transaction.state.locks) is not None:
             locks.restore(position)
 
     def _find(self, name: str) -> int:

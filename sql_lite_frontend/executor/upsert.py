@@ -17,7 +17,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import lock_current, locks_writes
 from argosy.sql.executor.operators import ExecutionContext
-from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer, get_values
+from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer
 from argosy.sql.expression.compiler import compile_filter, compile_projection
 from argosy.sql.expression.nodes import Field
 from argosy.sql.planner import plan
@@ -27,6 +27,7 @@ from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, tuple_getter
 from argosy.sql.storage.row_decoder import compile_decoder
+from argosy.sql.storage.transaction import get_values
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import NO_KEY_UPDATE
 

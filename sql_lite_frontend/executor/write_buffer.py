@@ -24,19 +24,12 @@ from argosy.sql.planner.stored.defaults import compile_generated_columns
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, columns_of, format_stored_key, is_key_too_long, tuple_getter
-from argosy.sql.storage.unpublished.transaction import as_loading, published
+from argosy.sql.storage.transaction import get_values, loading_of
 from argosy.sql.storage.versions import require_infinite_times
 from argosy.txn.client.commit.large import require_large_transactions
 from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
-
-
-def get_values(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[list[bytes | None]]:
-    """Read the values of `keys`, using a plain get for a single key."""
-    if len(keys) == 1:
-        return [(yield from transaction.get(keys[0]))]
-    return (yield from transaction.get_many(keys))
 
 
 def require_large_statements(transaction: KvTransaction, table: Table) -> Coro[None]:
@@ -206,7 +199,7 @@ class WriteBuffer:
         if self._spilled is not None:
             yield from state.atomically(self._flush_spilled(self._spilled, transaction, state))
             return
-        attempt = published(transaction).state
+        attempt = transaction.state
         if attempt.is_large:
             yield from require_large_statements(transaction, self._table)
         if locks_writes(transaction, self._table):
@@ -238,7 +231,7 @@ class WriteBuffer:
                 elif writes is spilled.new_keys:
                     yield from self._require_absent(transaction, list(page), page)
                 transaction.write_many(page)
-                if loading := as_loading(transaction):
+                if loading := loading_of(transaction):
                     yield from loading.checkpoint()
                 yield from state.workspace.pace(len(page))
 
@@ -255,7 +248,7 @@ class WriteBuffer:
 
     def _lock(self, transaction: KvTransaction) -> Coro[None]:
         """Lock the rows that change, and the unique keys that appear or go. A row's lock covers its other entries."""
-        table, puts, deletes, inner = self._table, self.puts, self.deletes, published(transaction)
+        table, puts, deletes, inner = self._table, self.puts, self.deletes, transaction
         unique = tuple(map(table.index_prefix, (table.primary_index, *(each for each in table.indexes if each.unique))))
         removed = [key for key in deletes if key not in puts and key.startswith(unique)]
         added = [key for key in self.must_be_absent if key not in deletes]

@@ -33,7 +33,6 @@ from argosy.sql.session.loading import prepare_load
 from argosy.sql.session.planned import execute_batches
 from argosy.sql.session.result import Result
 from argosy.sql.storage.catalog import Column, Table
-from argosy.sql.storage.unpublished.transaction import as_loading
 
 SLICE_BYTES = 16 << 10  # data that is decoded without a pause
 INSERT_ROWS, INSERT_BYTES = 1_000, 4 << 20  # Decoded rows are inserted once they reach either size.
@@ -300,7 +299,7 @@ class CopyIn:
             raise
 
     def _insert_batch(self, rows: Rows, state: TransactionState) -> Coro[None]:
-        if loading := as_loading(state.transaction):
+        if loading := state.transaction.loading:
             yield from loading.checkpoint()
         batches, state.postpones_checks = [ParameterBatch(self._types, rows)], self._checks_at_end
         state.continues_copy = True

@@ -19,7 +19,6 @@ from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.sql.storage.notifications import NotificationOutbox
-from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.sql.storage.versions import POSTGRES_VERSION
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
@@ -270,11 +269,10 @@ class Transactions(Session):
             self.rollback()
 
     def _commit_writes(self, state: TransactionState) -> Coro[None]:
-        transaction = state.transaction
+        transaction = state.transaction.published
         try:
-            if loading := as_loading(transaction):
+            if loading := state.transaction.loading:
                 yield from loading.prepare_commit()
-                transaction = loading.inner
             if transaction.has_writes:
                 yield from self._begin_commit(transaction)
                 yield from self.engine.database.commit_resolving(transaction, find_conflict=True)

@@ -35,7 +35,6 @@ from argosy.sql.session.loading import respect_fence
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.storage.catalog import Column, Schema, Table
-from argosy.sql.storage.unpublished.transaction import as_loading
 
 
 def _is_literal_insert(statement: Statement | None) -> TypeGuard[ast.Insert]:
@@ -67,7 +66,7 @@ def insert_literals(
     except SqlError:
         return None
     yield from respect_fence(schema, table.name, engine)
-    if loading := as_loading(state.transaction):
+    if loading := state.transaction.loading:
         yield from loading.checkpoint()
     source = InMemoryScan(rows[start : start + BATCH_ROWS] for start in range(0, len(rows), BATCH_ROWS))
     execution = ExecutionContext(state.transaction, (), workspace=state.workspace)

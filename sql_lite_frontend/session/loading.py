@@ -17,7 +17,7 @@ from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_BYTES, prefix_end
 from argosy.sql.storage.unpublished.fence import wait_at_fence
 from argosy.sql.storage.unpublished.leases import revoke_leases
-from argosy.sql.storage.unpublished.transaction import LoadingTransaction, as_loading
+from argosy.sql.storage.unpublished.storage import UnpublishedStorage
 from argosy.txn.client.revalidation import ALL_KEYS
 from argosy.txn.protocol.errors import OPERATION_ERRORS, Aborted, ArgosyError
 
@@ -27,10 +27,10 @@ Body = Callable[[TransactionState], Coro[T]]
 
 def schema_context(state: TransactionState, engine: EngineResources) -> SchemaContext:
     """Return the context for a schema change. From now on, the transaction can have unpublished storage."""
-    loading = as_loading(state.transaction)
+    loading = state.transaction.loading
     if loading is None:
-        loading = LoadingTransaction(state.transaction, engine.database, engine.load_limits, engine.ended_leases)
-        state.transaction = loading.kv
+        loading = UnpublishedStorage(state.transaction.published, engine.load_limits, engine.ended_leases)
+        state.transaction.loading = loading
         loading.locks_tables = state.is_read_committed
     state.kept_reads = ALL_KEYS
     return SchemaContext(state, loading, engine.rng)
@@ -47,7 +47,7 @@ def run_alone(
 
     A change that reads all rows of a table conflicts with every concurrent write, so its retry locks the table.
     """
-    attempts = list[LoadingTransaction]()
+    attempts = list[UnpublishedStorage]()
 
     def attempt(state: TransactionState) -> Coro[T]:
         loading = schema_context(state, engine).loading
@@ -109,7 +109,7 @@ def may_create_storage(statement: Any) -> bool:
 def prepare_load(name: str, engine: EngineResources, state: TransactionState) -> Coro[bool]:
     """Give a table unpublished storage if it is empty, and return whether it has such storage now."""
     schema = yield from state.current_schema()
-    table, loading = (yield from schema.table(state.transaction, name)), as_loading(state.transaction)
+    table, loading = (yield from schema.table(state.transaction, name)), state.transaction.loading
     if table is None:
         return False
     if loading is not None and loading.is_unpublished(table.prefix):

@@ -48,7 +48,6 @@ from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequen
 from argosy.sql.statements.schema.spelling import with_stored_names
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_BYTES
-from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
 
 PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete | ast.WithWrites
@@ -62,7 +61,7 @@ def execute_planned(
     """Execute a statement. If its plan is cached and the catalog version is pinned, its first request is for rows."""
     transaction = state.transaction
     cache_key = state.session.plan_key(parsed.plan_key or (parsed.text, tuple(map(type, params))), state)
-    if not as_loading(transaction) and (pinned := state.catalog.pinned_schema(transaction.state)):
+    if not transaction.loading and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
         if presumed is not None and presumed.reads_before_effects:
             state.presume_schema(*pinned)
@@ -89,7 +88,7 @@ def execute_planned(
         return (yield from _run_with_writes(compiled, params, schema, engine, state))
     if compiled.writer is not None and len(schema.version or b"") > VERSION_BYTES:
         yield from respect_fence(schema, compiled.prepared.write.table.name, engine)
-    if compiled.writer is not None and (loading := as_loading(transaction)):
+    if compiled.writer is not None and (loading := transaction.loading):
         yield from loading.checkpoint()
         if not compiled.prepared.runs_code and is_bulk_insert(compiled.prepared.root, state, loading):
             written = yield from state.atomically(bulk_insert(compiled, params, schema, state))
@@ -224,7 +223,7 @@ def _run_with_writes(
     writes = [each.query for each in compiled.prepared.init_plans if isinstance(each.query, Write)]
     for each in writes if compiled.writer is None else (*writes, compiled.prepared.write):
         yield from respect_fence(schema, each.table.name, engine)
-    if loading := as_loading(state.transaction):
+    if loading := state.transaction.loading:
         yield from loading.checkpoint()
 
     def run() -> Coro[Result]:
@@ -275,7 +274,7 @@ def execute_batch_groups(
     state: TransactionState,
 ) -> Coro[int]:
     """Execute a write for all groups of parameter rows or for none, and let unpublished storage spill in between."""
-    loading = as_loading(state.transaction)
+    loading = state.transaction.loading
     assert loading is not None, "only a transaction with unpublished storage takes parameter rows in groups"
 
     def execute_all() -> Coro[int]:

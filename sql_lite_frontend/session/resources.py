@@ -17,7 +17,7 @@ from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.counters import Counters
 from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.sql.storage.table_sizes import TableSizes
-from argosy.sql.storage.unpublished.transaction import LoadLimits
+from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.reads.pinned import PinnedKey
 

@@ -44,7 +44,6 @@ from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.key_names import describe_key
 from argosy.sql.storage.notifications import NotificationOutbox
-from argosy.sql.storage.unpublished.transaction import as_loading, published
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.client.transaction import KvTransaction
@@ -183,7 +182,7 @@ class Session:
 
     def _is_loading(self, statement: Any) -> bool:
         """Return whether the statement is an INSERT in a transaction that may have created or emptied its table."""
-        return isinstance(statement, ast.Insert) and self.state is not None and bool(as_loading(self.state.transaction))
+        return isinstance(statement, ast.Insert) and self.state is not None and bool(self.state.transaction.loading)
 
     def end_if_read_only(self) -> bool:
         """Commit the open transaction if it is read-only, and return whether it was committed.
@@ -372,11 +371,11 @@ class Session:
         if state.deferred_checks:
             yield from run_statement(_run_deferred_checks, state)
         if state.is_read_committed:
-            next_snapshot(published(state.transaction))  # The last statement's own reads are no dependencies.
+            next_snapshot(state.transaction)  # The last statement's own reads are no dependencies.
             if state.rechecks:
                 state.catalog.recheck_constraints = partial(recheck_constraints, state)
         if state.outbox is not None:
-            yield from self._prepare_outbox(state.outbox, published(state.transaction))
+            yield from self._prepare_outbox(state.outbox, state.transaction)
         state.prepare_commit()
 
     def _prepare_outbox(self, outbox: NotificationOutbox, transaction: KvTransaction) -> Coro[bytes | None]:

@@ -7,7 +7,6 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.locks import StaleSnapshot, lock_storage
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog_dependency import TableChanged
-from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.revalidation import next_snapshot
 
 T = TypeVar("T")
@@ -19,7 +18,7 @@ def run_statement(body: Callable[[TransactionState], Coro[T]], state: Transactio
     The locks of an earlier run stay held meanwhile, so each run needs fewer. The caller releases those that are left
     unwanted.
     """
-    transaction = published(state.transaction)
+    transaction = state.transaction
     attempt = transaction.state
     state.start_statement()
     first_position = position = 0 if attempt.locks is None else attempt.locks.position

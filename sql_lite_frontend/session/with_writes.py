@@ -22,7 +22,6 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.with_writes import HIDDEN_WRITE, tables_read
 from argosy.sql.session.result import Result
 from argosy.sql.storage.catalog import Schema, Table
-from argosy.sql.storage.unpublished.transaction import as_loading
 
 
 class WithWritesRun:
@@ -41,7 +40,7 @@ class WithWritesRun:
         if prepared.runs_code:  # Its frame hides the writes, and fires the AFTER triggers at the end.
             state.frames[-1].postponed = []
         elif any(each.kind == HIDDEN_WRITE for each in prepared.init_plans):
-            if as_loading(state.transaction):
+            if state.transaction.loading:
                 message = (
                     "reading a table that a WITH query changes is not supported in a transaction that creates tables"
                 )

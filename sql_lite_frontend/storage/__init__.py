@@ -18,5 +18,6 @@ row_encoding.py         the format of row values
 row_decoder.py          generated functions that decode and filter stored rows
 index_entries.py        the keys and values of secondary index entries
 long_keys.py            the keys of index entries whose values are too long for a key
+transaction.py          the transaction of a SQL session, over published and unpublished storage
 unpublished/            the storage that a transaction fills before its commit publishes it
 """

@@ -21,7 +21,6 @@ from argosy.sql.storage.key_encoding import (
     table_key,
     view_key,
 )
-from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.commit.committer import conflict_error
 from argosy.txn.client.context import Revalidation
 from argosy.txn.client.reads.pinned import PinnedKey
@@ -173,7 +172,7 @@ class CatalogDependency(Revalidation):
 
 def dependency_of(transaction: KvTransaction) -> CatalogDependency:
     """Return the dependency on the catalog of a statement's transaction."""
-    dependency = published(transaction).state.revalidation
+    dependency = transaction.state.revalidation
     assert isinstance(dependency, CatalogDependency), "the transaction must belong to a SQL session"
     return dependency
 

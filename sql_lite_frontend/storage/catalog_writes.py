@@ -23,7 +23,7 @@ from argosy.sql.storage.key_encoding import (
     table_key,
     view_key,
 )
-from argosy.sql.storage.unpublished.transaction import as_loading
+from argosy.sql.storage.transaction import loading_of
 from argosy.sql.storage.versions import has_application_type
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
@@ -35,15 +35,13 @@ Rng = Callable[[], float]
 
 
 def allocate_id(transaction: KvTransaction) -> Coro[int]:
-    """Return an id for a table, its storage, a view or a sequence. `transaction` must be a `LoadingTransaction`.
+    """Return an id for a table, its storage, a view or a sequence.
 
     The id is taken in a transaction of its own, so a rollback does not free it. Keys that an uncommitted transaction
     has stored under it can therefore never be mistaken for those of another object.
     """
-    loading = as_loading(transaction)
-    assert loading is not None, "only a schema change can allocate an id"
     try:
-        return (yield from loading.database.run(_next_id))
+        return (yield from transaction.database.run(_next_id))
     except OutcomeUnknown as error:
         raise Unavailable("the cluster did not respond while an id was allocated; the schema is unchanged") from error
 
@@ -81,13 +79,13 @@ def refuse_bits(column: Typed) -> None:
 def _note_types(owner: Table | View, transaction: KvTransaction) -> None:
     for column in owner.columns:
         refuse_bits(column)
-    if any(map(has_application_type, owner.columns)) and (loading := as_loading(transaction)):
+    if any(map(has_application_type, owner.columns)) and (loading := loading_of(transaction)):
         loading.stores_new_types = True
 
 
 def delete_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
     """Delete all that `put_table` wrote. The rows stay."""
-    if loading := as_loading(transaction):
+    if loading := loading_of(transaction):
         loading.changed_tables.append(table)
     transaction.delete(table_key(table.name))
     for each in table.indexes:

@@ -21,7 +21,7 @@ from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.catalog_writes import Rng, allocate_id, mark_dropped
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_descriptor, encode_table
 from argosy.sql.storage.descriptors import Sequence
-from argosy.sql.storage.unpublished.transaction import LoadingTransaction
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import Keyspace, RedirectingKeyspace
 from argosy.txn.client.transaction import KvTransaction, Row
@@ -79,10 +79,10 @@ def databases_with_c_ctype(transaction: KvTransaction, databases: Mapping[str, i
 
 
 def create_database(
-    name: str, template: str, loading: LoadingTransaction, rng: Rng, has_c_ctype: bool | None = None
+    name: str, template: str, transaction: SqlTransaction, rng: Rng, has_c_ctype: bool | None = None
 ) -> Coro[None]:
     """Create a database that is empty, or a copy of the created database `template`. Raises SqlError."""
-    transaction, existing = loading.kv, (yield from created_databases(loading.kv))
+    existing = yield from created_databases(transaction)
     if name in existing or name in RESERVED_NAMES:
         raise SqlError("42P04", f'database "{name}" already exists')
     if len(existing) >= DATABASES_MAX:
@@ -94,7 +94,7 @@ def create_database(
     database_id = yield from allocate_id(transaction)
     prefix = catalog_prefix(database_id)
     if template in existing:
-        yield from _copy_catalog(catalog_prefix(existing[template]), prefix, loading, rng)
+        yield from _copy_catalog(catalog_prefix(existing[template]), prefix, transaction, rng)
     if has_c_ctype is not None:
         transaction.write_many({prefix + keys.C_CTYPE_KEY: b"" if has_c_ctype else None})
     transaction.put(prefix + keys.VERSION_KEY, keys.new_version(rng))
@@ -109,12 +109,13 @@ def _is_temporary(key: bytes) -> bool:
     return first <= name < end and (key.startswith(keys.NAMESPACES_PREFIX) or _SEPARATOR in name)
 
 
-def _copy_catalog(source: bytes, target: bytes, loading: LoadingTransaction, rng: Rng) -> Coro[None]:
+def _copy_catalog(source: bytes, target: bytes, transaction: SqlTransaction, rng: Rng) -> Coro[None]:
     """Copy a catalog, and give its tables and sequences copies of their rows and counters.
 
     The source is read from a snapshot of its own, so that its writers cannot abort the copy.
     """
-    snapshot = loading.database.begin()
+    assert transaction.loading is not None, "only a schema change can create storage"
+    snapshot = transaction.database.begin()
     rows = yield from _scan(snapshot, source)
     if (yield from snapshot.get(source + keys.VERSION_KEY)) is None:
         raise SqlError("3D000", "the template database was dropped")
@@ -123,25 +124,27 @@ def _copy_catalog(source: bytes, target: bytes, loading: LoadingTransaction, rng
         if _is_temporary(key):
             continue
         if key.startswith(keys.TABLES_PREFIX):
-            table, storage_id = decode_table(value), (yield from allocate_id(loading.kv))
-            loading.add_storage(keys.table_prefix(storage_id))
-            yield from _copy_rows(snapshot, keys.table_prefix(table.storage_id), keys.table_prefix(storage_id), loading)
+            table, storage_id = decode_table(value), (yield from allocate_id(transaction))
+            transaction.loading.add_storage(keys.table_prefix(storage_id))
+            yield from _copy_rows(
+                snapshot, keys.table_prefix(table.storage_id), keys.table_prefix(storage_id), transaction
+            )
             value = encode_table(replace(table, storage_id=storage_id))
         elif key.startswith(keys.SEQUENCES_PREFIX):
             sequence, counter_id = decode_descriptor(Sequence, value), keys.new_counter_id(rng)
             if position := (yield from snapshot.get(keys.sequence_counter_key(sequence.counter_id))):
-                loading.put(keys.sequence_counter_key(counter_id), position)
+                transaction.put(keys.sequence_counter_key(counter_id), position)
             value = encode_descriptor(replace(sequence, counter_id=counter_id))
         if key != keys.DATABASE_SETTINGS_KEY:
-            loading.put(target + key, value)
+            transaction.put(target + key, value)
 
 
-def _copy_rows(snapshot: KvTransaction, source: bytes, target: bytes, loading: LoadingTransaction) -> Coro[None]:
+def _copy_rows(snapshot: KvTransaction, source: bytes, target: bytes, transaction: SqlTransaction) -> Coro[None]:
     start: bytes | None = source
     while start is not None:
         page = yield from snapshot.scan_page(start, keys.prefix_end(source))
-        loading.write_many({target + key.removeprefix(source): value for key, value in page.rows})
-        yield from loading.checkpoint()
+        transaction.write_many({target + key.removeprefix(source): value for key, value in page.rows})
+        yield from transaction.checkpoint()
         start = page.resume_key
 
 

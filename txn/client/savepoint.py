@@ -9,23 +9,18 @@ if TYPE_CHECKING:
 _ABSENT: Any = object()
 
 
-class Savepoint:
-    """An undo log that restores a transaction's write buffer to an earlier state.
+class UndoLog:
+    """The earlier state of the keys that have changed in a buffer. A full copy would cost more as the buffer grows."""
 
-    It records only the keys that change, because the cost of a full copy would grow with the buffer. Savepoints
-    form a stack through `parent`, and only the newest one records. Once the buffer has moved to a temporary file,
-    `saved` restores it instead. The parent of such a savepoint has one too.
-    """
+    __slots__ = ("_undo_log",)
 
-    __slots__ = ("_undo_log", "guard_count", "hook_position", "lock_position", "parent", "saved", "size")
-
-    def __init__(self, size: int, parent: "Savepoint | None", lock_position: int = 0) -> None:
-        self.lock_position = lock_position
-        self.guard_count = self.hook_position = 0
-        self.parent = parent
-        self.size = size  # the bytes that the buffer had in memory
-        self.saved: SavedWrites | None = None
+    def __init__(self) -> None:
         self._undo_log: dict[bytes, Any] = {}
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether no change is recorded."""
+        return not self._undo_log
 
     def record(self, keys: Iterable[bytes], writes: Mapping[bytes, bytes | None]) -> None:
         """Save the current state of `keys`. Call this before writing them."""
@@ -34,17 +29,14 @@ class Savepoint:
             if key not in undo_log:
                 undo_log[key] = writes.get(key, _ABSENT)
 
-    def changed_keys(self) -> list[bytes]:
-        """Return the keys that were written since the savepoint or the last spill, except under later savepoints."""
-        return list(self._undo_log)
-
-    def merge_into_parent(self) -> None:
-        """Pass the recorded changes on, so that restoring the parent undoes them too."""
-        if self.parent is not None:
-            undo_log = self.parent._undo_log
+    def merge_into(self, older: "UndoLog") -> None:
+        """Pass the recorded changes on, so that an older log undoes them too. This log must not be used again."""
+        if len(older._undo_log) < len(self._undo_log):
+            self._undo_log.update(older._undo_log)
+            older._undo_log = self._undo_log
+        else:
             for key, value in self._undo_log.items():
-                if key not in undo_log:
-                    undo_log[key] = value
+                older._undo_log.setdefault(key, value)
 
     def undo(self, writes: Any) -> None:
         """Undo the recorded changes to `writes`."""
@@ -53,6 +45,36 @@ class Savepoint:
                 writes.pop(key, None)
             else:
                 writes[key] = value
+
+    def undo_in_part(self, part: dict[bytes, bytes | None]) -> None:
+        """Undo the recorded changes in a copy of some of the writes."""
+        for key in self._undo_log.keys() & part.keys():
+            if (value := self._undo_log[key]) is _ABSENT:
+                del part[key]
+            else:
+                part[key] = value
+
+
+class Savepoint(UndoLog):
+    """An earlier state of a transaction's write buffer, which can be read and restored.
+
+    Savepoints form a stack through `parent`, and only the newest one records. Once the buffer has moved to a temporary
+    file, `saved` holds that state instead. The parent of such a savepoint has one too.
+    """
+
+    __slots__ = ("guard_count", "hook_position", "lock_position", "parent", "saved", "size")
+
+    def __init__(self, size: int, parent: "Savepoint | None", lock_position: int = 0) -> None:
+        self._undo_log = {}
+        self.lock_position = lock_position
+        self.guard_count = self.hook_position = 0
+        self.parent = parent
+        self.size = size  # the bytes that the buffer had in memory
+        self.saved: SavedWrites | None = None
+
+    def changed_keys(self) -> list[bytes]:
+        """Return the keys that were written since the savepoint or the last spill, except under later savepoints."""
+        return list(self._undo_log)
 
     def forget_changes(self, saved: "SavedWrites | None") -> None:
         """Empty the undo log, because the changes were undone, or because `saved` takes its place."""

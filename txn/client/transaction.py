@@ -9,8 +9,6 @@ from functools import partial
 from operator import index
 from typing import TYPE_CHECKING, Any, Final, SupportsIndex, TypeVar
 
-from sortedcontainers import SortedDict
-
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.routing.range_cache import key_before
@@ -18,11 +16,12 @@ from argosy.txn.client.commit.committer import CommitSet, KeyWrite, TxnCommitter
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.reads.count import SpanCount
+from argosy.txn.client.reads.earlier_writes import EarlierWrites
 from argosy.txn.client.revalidation import ALL_KEYS, commit_revalidating, move_to_present, next_snapshot
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.runs import RunFile, RunSet
 from argosy.txn.client.spill.spans import coalesce_spans
-from argosy.txn.client.spill.writes import SpilledWrites, spill
+from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites, spill
 from argosy.txn.client.txn_state import NO_WRITES, ReadSet, TxnState
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.errors import Aborted, BadInput
@@ -58,6 +57,11 @@ class KvTransaction:
         self._state = state
         self._committer = committer
         self._keyspace = keyspace
+        self._earlier: EarlierWrites | None = None
+
+    def hide_writes_since(self, savepoint: Savepoint) -> None:
+        """Let this view read the transaction as it was at a savepoint, which must stay open meanwhile."""
+        self._earlier = EarlierWrites(self._state, savepoint)
 
     def in_keyspace(self, space: bytes) -> "KvTransaction":
         """Return a view of this transaction on another keyspace. Reads, writes, savepoints and commit are shared."""
@@ -203,7 +207,8 @@ class KvTransaction:
         """Remove `savepoint` and all later ones. Their writes stay."""
         state = self._state
         while state.savepoint is not None and state.savepoint is not savepoint.parent:
-            state.savepoint.merge_into_parent()
+            if state.savepoint.parent is not None:
+                state.savepoint.merge_into(state.savepoint.parent)
             state.savepoint = state.savepoint.parent
 
     def _write(self, key: bytes, value: bytes | None) -> None:
@@ -267,11 +272,11 @@ class KvTransaction:
 
         `prefetch` is a key that will probably be read next. If it is in the same range, the same request fetches it.
         """
-        return self._state.get(self._keyspace, key, prefetch)
+        return self._state.get(self._keyspace, key, prefetch, self._earlier)
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order. Ranges are read in parallel."""
-        return self._state.get_many(self._keyspace, keys)
+        return self._state.get_many(self._keyspace, keys, self._earlier)
 
     def forget_read(self, key: bytes) -> None:
         """Remove a point read from the read set. The caller must have another reason why its commit is valid."""
@@ -387,8 +392,7 @@ class KvTransaction:
     ) -> tuple[list[Row], bytes | None]:
         """Apply the buffered writes and the limit to a page of `span`. Returns its rows and its new resume key."""
         first, last = _split_span(span, resume_key, reverse)[0]
-        writes = self._state.writes
-        if type(writes) is SpilledWrites:
+        if (writes := self._paged_writes()) is not None:
             page = writes.page(first, last, reverse)
             if (page.first, page.last) != (first, last):
                 resume_key = page.first if reverse else page.last
@@ -418,10 +422,10 @@ class KvTransaction:
         while first < last:
             written: dict[bytes, bytes | None] = {}
             end = last
-            if type(state.writes) is SpilledWrites:
-                written, _, end = state.writes.page(first, last)
+            if (writes := self._paged_writes()) is not None:
+                written, _, end = writes.page(first, last)
             elif state.writes:
-                written = state.find_writes(self._sorted_writes().irange(first, last, (True, False)))
+                written = state.find_writes(state.written_keys(first, last))
             total += len(written) - list(written.values()).count(None)
             total += yield from SpanCount(state, range_cache, first, end, sorted(written)).run()
             first = end
@@ -429,20 +433,16 @@ class KvTransaction:
 
     def first_write(self, first: bytes, last: bytes, reverse: bool = False) -> bytes | None:
         """Return the first or last range key in [first, last) that has a buffered write or delete, if any."""
-        writes = self._state.writes
-        if type(writes) is SpilledWrites:
+        if (writes := self._paged_writes()) is not None:
             return writes.first_key(first, last, reverse)
-        if not writes:
-            return None
-        key: bytes | None = next(self._sorted_writes().irange(first, last, (True, False), reverse), None)
-        return key
+        return next(self._state.written_keys(first, last, reverse), None)
 
-    def _sorted_writes(self) -> Any:
-        """Return the write buffer, which must not be empty, as a SortedDict."""
-        state = self._state
-        if type(state.writes) is dict:
-            state.writes = SortedDict(state.writes)
-        return state.writes
+    def _paged_writes(self) -> PagedWrites | None:
+        """Return the writes that this view reads, unless those are the plain mapping in the state."""
+        if self._earlier is not None and not self._earlier.is_current:
+            return self._earlier
+        writes = self._state.writes
+        return writes if type(writes) is SpilledWrites else None
 
     def _overlay_writes(
         self, rows: Sequence[Row], first: bytes, last: bytes, reverse: bool, max_rows: int
@@ -450,9 +450,9 @@ class KvTransaction:
         """Merge the buffered writes into scanned rows. Only the first `max_rows` + 1 results are reliable."""
         if not self._state.writes:
             return list(rows)
-        writes = self._sorted_writes()
+        writes = self._state.writes
         keys = []
-        for key in writes.irange(first, last, (True, False), reverse):
+        for key in self._state.written_keys(first, last, reverse):
             keys.append(key)
             max_rows -= writes[key] is not None
             if max_rows < 0:

@@ -3,9 +3,11 @@
 `KvTransaction` is a view of this state on one keyspace. The keys stored here are range keys, with a keyspace prefix.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, cast
+
+from sortedcontainers import SortedDict
 
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.node.protocol.messages import Refused
@@ -21,7 +23,7 @@ from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.spans import coalesce_spans, condense_keys
-from argosy.txn.client.spill.writes import SpilledWrites
+from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites
 from argosy.txn.protocol.config import SPANS_MAX, TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import (
@@ -184,16 +186,30 @@ class TxnState:
             return writes.find(keys)
         return {key: writes[key] for key in keys if key in writes} if writes else {}
 
+    def written_keys(self, first: bytes, last: bytes, reverse: bool = False) -> Iterator[bytes]:
+        """Return the keys in [first, last) of a write buffer that has not spilled, in the order of a scan."""
+        if not self.writes:
+            return iter(())
+        if type(self.writes) is dict:
+            self.writes = SortedDict(self.writes)
+        keys: Iterator[bytes] = self.writes.irange(first, last, (True, False), reverse)
+        return keys
+
     def require_open(self) -> None:
         """Raise BadInput if the transaction has ended."""
         if self.finished:
             raise BadInput("the transaction has already ended; begin a new one")
 
-    def get(self, keyspace: Keyspace, key: bytes, prefetch: bytes | None) -> Coro[bytes | None]:
+    def get(
+        self, keyspace: Keyspace, key: bytes, prefetch: bytes | None, earlier: PagedWrites | None
+    ) -> Coro[bytes | None]:
         """Return the value of `key`, or None. The same request fetches `prefetch` if that is in the same range."""
         self.require_open()
         range_key = keyspace.range_key(key)
-        if range_key in self.writes:
+        if earlier is not None:
+            if found := earlier.find((range_key,)):
+                return found[range_key]
+        elif range_key in self.writes:
             value: bytes | None = self.writes[range_key]
             return value
         if range_key in self._prefetched:
@@ -246,11 +262,13 @@ class TxnState:
                 self.key_spans = coalesce_spans([*self.key_spans, *condense_keys(reads, self.keys_max // 2)])
                 self.scanned_rows += count - len(reads)
 
-    def get_many(self, keyspace: Keyspace, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
+    def get_many(
+        self, keyspace: Keyspace, keys: Iterable[bytes], earlier: PagedWrites | None
+    ) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order. Ranges are read in parallel."""
         self.require_open()
         range_keys = [keyspace.range_key(key) for key in keys]
-        value_by_key = self.find_writes(range_keys)
+        value_by_key = self.find_writes(range_keys) if earlier is None else earlier.find(range_keys)
         missing = sorted({key for key in range_keys if key not in value_by_key})
         is_direct = self._leader_reads and sum(map(key_weight, missing)) <= READ_KEYS_MAX
         routes = self._router.range_cache.route_keys(missing) if is_direct else []

@@ -12,7 +12,6 @@ from argosy.sql.planner.plan import GeneratedValue
 from argosy.sql.storage.catalog import Schema, Sequence, Table
 from argosy.sql.storage.counters import Counter, Position, row_counter, sequence_counter
 from argosy.sql.storage.key_encoding import prefix_end
-from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
 
 # In a batch that alternates more often between given and omitted keys, all generated keys follow the highest given one.
@@ -61,7 +60,7 @@ class KeyGenerator:
         if None not in cells:
             self._highest_given = max(self._highest_given, max(cells, default=0))
             return rows
-        if self._generated.is_row_key and self._table.has_hidden_key and not as_loading(self._state.transaction):
+        if self._generated.is_row_key and self._table.has_hidden_key and not self._state.transaction.loading:
             cells = [*(yield from self._hidden_keys(len(cells), written))]
         elif self._generated.is_row_key:
             cells = yield from self._fill_keys(cells, written)

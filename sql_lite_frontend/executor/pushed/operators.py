@@ -21,7 +21,6 @@ from argosy.sql.functions.aggregate import Average
 from argosy.sql.planner import plan
 from argosy.sql.pushdown.values import decode_rows, encode_arguments
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
-from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.reads.compute import SpanComputation
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
@@ -55,12 +54,10 @@ class PushedPlan:
     def __call__(self, execution: ExecutionContext) -> Operator:
         """Create the operator, which is a plain scan if this execution cannot use the program."""
         limit_hint, transaction = self._limit_hint(execution.params), execution.transaction
-        loading = as_loading(transaction)
-        published = transaction if loading is None else loading.published_view(self._prefix)
         arguments = self._encode_arguments(execution.params)
-        if published is None or arguments is None:
+        if transaction.is_unpublished(self._prefix) or arguments is None:
             return SpanScan(execution, self._span, self.decoder(), False, limit_hint)
-        return PushedScan(execution, published, self, arguments, self._span.bounds(execution.params), limit_hint)
+        return PushedScan(execution, transaction, self, arguments, self._span.bounds(execution.params), limit_hint)
 
     def _encode_arguments(self, params: Sequence[Value]) -> bytes | None:
         try:

@@ -10,7 +10,6 @@ from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFa
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import tuple_getter
-from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.contention.modes import EXCLUSIVE_MODES, PREFIX_EXCLUSIVE, PREFIX_SHARE
 
@@ -64,7 +63,7 @@ class LockRows:
         transaction = self._transaction
         if not rows or not self._targets:
             return rows
-        held = locks_of(published(transaction))
+        held = locks_of(transaction)
         position = held.position
         for target in self._targets:
             keys, wait = [key for row in rows if (key := target.key(row)) is not None], target.policy == "wait"
@@ -81,14 +80,14 @@ class LockRows:
 
     def _lock_free(self, target: _Target, rows: Rows, limit: int) -> Coro[Rows]:
         """Lock the first `limit` rows of the table that are free, and return the rows that need no other."""
-        inner = published(self._transaction)
-        keys = [key and inner.range_key(key) for key in map(target.key, rows)]
-        scope = inner.range_key(target.table.prefix)
-        acquired = yield from locks_of(inner).acquire_free(filter(None, keys), target.mode, scope, limit)
+        transaction = self._transaction
+        keys = [key and transaction.range_key(key) for key in map(target.key, rows)]
+        scope = transaction.range_key(target.table.prefix)
+        acquired = yield from locks_of(transaction).acquire_free(filter(None, keys), target.mode, scope, limit)
         if acquired.is_stale:
             raise locks.StaleSnapshot
         if acquired.keys:
-            locks.keep_open(inner, target.table)
+            locks.keep_open(transaction, target.table)
         locked = {None, *acquired.keys}
         return [row for row, key in zip(rows, keys, strict=True) if key in locked]
 

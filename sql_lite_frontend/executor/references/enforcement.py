@@ -24,7 +24,6 @@ from argosy.sql.executor.write_buffer import WriteBuffer
 from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
 from argosy.sql.storage.index_entries import tuple_getter
 from argosy.sql.storage.row_decoder import KeyValues
-from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.revalidation import ALL_KEYS
 from argosy.txn.client.transaction import KvTransaction
@@ -292,7 +291,7 @@ def _fetch_parents(
         keys = [key for (link, _), values in checks.items() for key in link.parent_keys(values).values()]
         return {key: row is not None for key, row in zip(keys, (yield from transaction.get_many(keys)), strict=True)}
     if all(locks_writes(transaction, link.child) for link, _ in checks):
-        held = locks_of(published(transaction))
+        held = locks_of(transaction)
         position = held.position
         parts = [link.lock_free_parents(each, transaction) for (link, _), each in checks.items()]
         if not all((yield from Gather(tuple(parts)))):

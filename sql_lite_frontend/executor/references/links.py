@@ -20,14 +20,13 @@ from argosy.sql.base.limits import KEYS_MAX, LOOKUP_SPANS
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
-from argosy.sql.executor.write_buffer import get_values
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.storage.catalog import Column, ForeignKey, Index, Schema, Table
 from argosy.sql.storage.index_entries import entry_layout, format_key, is_key_too_long, tuple_getter
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.long_keys import prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
-from argosy.sql.storage.unpublished.transaction import published
+from argosy.sql.storage.transaction import get_values
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import KEY_SHARE
@@ -206,26 +205,24 @@ class Link:
 
     def lock_free_parents(self, values: Iterable[Value], transaction: KvTransaction) -> Coro[bool]:
         """Take those locks of `without_parent` that need no read and no wait. Returns False if one was not free."""
-        inner = published(transaction)
         if self.parent is None or self._parent_index is not None or not locks_writes(transaction, self.parent):
             return True
-        held, scope = locks_of(inner), inner.range_key(self.parent.prefix)
-        if len(held.wanted) > inner.state.keys_max:  # `without_parent` may lock the table instead.
+        held, scope = locks_of(transaction), transaction.range_key(self.parent.prefix)
+        if len(held.wanted) > transaction.state.keys_max:  # `without_parent` may lock the table instead.
             return True
-        keys = map(inner.range_key, sorted(self.parent_keys(values).values()))
-        wanted = [key for key in keys if key not in inner.state.writes and key not in held.wanted]
+        keys = map(transaction.range_key, sorted(self.parent_keys(values).values()))
+        wanted = [key for key in keys if key not in transaction.state.writes and key not in held.wanted]
         return len((yield from held.acquire_free(wanted, KEY_SHARE, scope, len(wanted))).keys) == len(wanted)
 
     def _lock_parents(self, keys: Iterable[bytes], transaction: KvTransaction) -> Coro[dict[bytes, bool]]:
         """Keep the parents that the transaction has not written. Returns for some of them whether they exist."""
-        inner = published(transaction)
-        unwritten = _unwritten(keys, inner)
+        unwritten = _unwritten(keys, transaction)
         if self.parent is None or not unwritten or not locks_writes(transaction, self.parent):
             return {}
         if self._parent_index is not None:  # FOR UPDATE locks only the row, and a writer locks that before its entries.
             entries = yield from read_rows(unwritten, transaction)
             rows = [self.parent.row_key(each) for each in self._decode_parent_keys(entries, ())]
-            yield from lock_keys(transaction, self.parent, _unwritten(rows, inner), KEY_SHARE)
+            yield from lock_keys(transaction, self.parent, _unwritten(rows, transaction), KEY_SHARE)
         exists = (yield from lock_keys(transaction, self.parent, unwritten, KEY_SHARE)).exists
         return {key[1:]: each for key, each in exists.items()}
 

@@ -22,7 +22,6 @@ from argosy.sql.planner.routines.functions import Function
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.routines import Trigger
 from argosy.sql.storage.unpublished.buffer import LoadBuffer
-from argosy.sql.storage.unpublished.transaction import as_loading, published
 
 T = TypeVar("T")
 # Runs a trigger for the old and the new values of the visible columns, and returns the row that it gives.
@@ -38,7 +37,7 @@ class NeedsCommit(Exception):
 
 def require_commit(state: TransactionState, creates_storage: bool = False) -> None:
     """Raise NeedsCommit unless the attempt will commit, and if need be will publish new storage."""
-    if not state.commits or (creates_storage and state.autocommit and not as_loading(state.transaction)):
+    if not state.commits or (creates_storage and state.autocommit and not state.transaction.loading):
         raise NeedsCommit(creates_storage)
 
 
@@ -88,8 +87,8 @@ class Frame:
         """Note that a buffer is about to be flushed."""
         transaction = self._state.transaction
         if self._other is None and self.has_reads_left and table.id in self._scanned:
-            loading = as_loading(transaction)
-            self._other = published(transaction).state.writes.copy(), loading.swap_buffer(None) if loading else None
+            loading = transaction.loading
+            self._other = transaction.state.writes.copy(), loading.swap_buffer(None) if loading else None
         if table.id in self._changed and (self._state.depth > self._depth or self.postponed is not None):
             self._changed[table.id].update(buffer.puts, buffer.deletes)
             self._spilled += [buffer] * buffer.has_spilled
@@ -118,7 +117,7 @@ class Frame:
         self._is_reading = not self._is_reading
         if self._other is not None:
             (writes, buffer), transaction = self._other, self._state.transaction
-            attempt, loading = published(transaction).state, as_loading(transaction)
+            attempt, loading = transaction.state, transaction.loading
             self._other = attempt.writes, loading.swap_buffer(buffer) if loading and buffer else None
             attempt.writes = writes
 

@@ -10,7 +10,6 @@ from argosy.sql.base.limits import BATCH_WORK, OPERATOR_MEMORY_MAX, SPILL_BYTES_
 from argosy.sql.base.memory import HeldMemory, MemoryPool, Reservation, estimate_row_bytes
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.stacks import Stack, ThreadStack
-from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
@@ -75,10 +74,9 @@ class Workspace:
 
     def hold(self, label: str, transaction: KvTransaction, limit: int | None = None) -> HeldMemory:
         """Return an empty reservation for rows that cannot spill. It waits only in a host that serves others."""
-        owner = loading.inner if (loading := as_loading(transaction)) else transaction
         if limit != maxsize:  # Buffered writes have a limit of their own.
             limit = min(limit or OPERATOR_MEMORY_MAX, self.held_limit)
-        return HeldMemory(self.pool, limit, label, None if self.clock is None else id(owner))
+        return HeldMemory(self.pool, limit, label, None if self.clock is None else id(transaction.state))
 
     def start_turn(self) -> None:
         """Note that a statement has just got the CPU, so that a short one never pauses."""

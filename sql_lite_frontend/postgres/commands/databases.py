@@ -21,7 +21,6 @@ from argosy.sql.storage.databases import (
     missing_database,
 )
 from argosy.sql.storage.login_settings import change_database_setting
-from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.revalidation import ALL_KEYS
 
@@ -33,12 +32,13 @@ def change_databases(
     yield from require_postgres_version(engine)
     name = statement.name
     if isinstance(statement, CreateDatabase):
-        has_c_ctype, loading = statement.has_c_ctype, schema_context(state, engine).loading
+        has_c_ctype = statement.has_c_ctype
+        transaction = schema_context(state, engine).transaction
         if has_c_ctype:
             state.session.warn("letter case and character classes follow Unicode, also with LC_CTYPE 'C'")
             if (yield from fetch_cluster_version(engine.database)) < APPLICATIONS_VERSION:
                 has_c_ctype = None  # Earlier releases accept the option, and do not store it.
-        yield from create_database(name, statement.template, loading, engine.rng, has_c_ctype)
+        yield from create_database(name, statement.template, transaction, engine.rng, has_c_ctype)
     elif name in RESERVED_NAMES:
         raise SqlError("42809", f'cannot drop "{name}", which is a name of the default database')
     elif (yield from created_databases(state.transaction)).get(name) == engine.database_id:
@@ -67,7 +67,7 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
         return
     value = None if value is None else standard_value(setting, value, backend.user, has_levels=True)
     state.kept_reads, kept = ALL_KEYS, () if backend.is_admin else ADMIN_ONLY
-    yield from change_database_setting(published(state.transaction), ids[name], setting, value, kept)
+    yield from change_database_setting(state.transaction, ids[name], setting, value, kept)
 
 
 def require_own_database(statement: PostgresStatement, backend: Backend) -> None:

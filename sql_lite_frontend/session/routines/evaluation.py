@@ -36,7 +36,6 @@ from argosy.sql.session.planned import prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.routines.nesting import Output, execute_inside
 from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.unpublished.transaction import published
 
 TEXT, UNASSIGNED = TypeInfo(Type.TEXT, True), TypeInfo(Type.NULL, True)
 ENTRIES_MAX = 4_096  # for one program, whose records may take ever new types
@@ -245,7 +244,7 @@ class Evaluator:
     def reload(self) -> Coro[None]:
         """Follow any change of the schema or of the search path. Call this after each statement and each rollback."""
         state, schema = self.state, self.schema
-        if state.catalog.newest is not schema or state.catalog.is_changed(published(state.transaction)):
+        if state.catalog.newest is not schema or state.catalog.is_changed(state.transaction):
             # A statement may have seen a later version than the snapshot at which descriptors are now read.
             self._has_seen_changes, schema = True, (yield from state.current_schema())
         self._use(schema)

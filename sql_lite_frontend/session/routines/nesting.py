@@ -25,7 +25,6 @@ from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.utility import execute_utility
-from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.protocol.errors import LockTimeout
 
@@ -53,7 +52,7 @@ def inside(body: Callable[[TransactionState], Coro[T]], state: TransactionState,
     """Run `body` like a statement. Unless the code `is_volatile`, it keeps the outer statement's snapshot."""
     if not is_volatile:
         return (yield from body(state))
-    transaction = published(state.transaction)
+    transaction = state.transaction
     attempt, kept_reads, outer_ts = transaction.state, state.kept_reads, transaction.start_ts
     if attempt.is_read_committed:
         next_snapshot(transaction, kept_reads)

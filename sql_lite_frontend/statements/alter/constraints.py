@@ -224,7 +224,7 @@ def validate_foreign_key(context: SchemaContext, child: Table, key: ForeignKey, 
         return
     if parent is not None:
         context.will_read_all(parent)
-    inner = context.loading.inner
+    inner = context.transaction.published
     reads, has_span = inner.state.reads, False
     earlier_count = len(reads)
 

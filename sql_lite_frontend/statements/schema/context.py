@@ -19,8 +19,8 @@ from argosy.sql.storage.catalog_writes import Rng, delete_table, put_table
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.namespaces import Group, require_no_type
 from argosy.sql.storage.row_decoder import compile_decoder
-from argosy.sql.storage.unpublished.transaction import LoadingTransaction
-from argosy.txn.client.transaction import KvTransaction
+from argosy.sql.storage.transaction import SqlTransaction
+from argosy.sql.storage.unpublished.storage import UnpublishedStorage
 
 CASCADE_HINT = "add CASCADE to drop the dependent objects too"
 
@@ -30,7 +30,7 @@ class SchemaContext:
     """The context of one schema change. `schema` has no cache, so it shows the change as it proceeds."""
 
     state: TransactionState
-    loading: LoadingTransaction
+    loading: UnpublishedStorage
     rng: Rng
     schema: Schema = field(default_factory=lambda: Schema(caching=False))
     dialect: Dialect = Dialect.ARGOSY
@@ -41,9 +41,9 @@ class SchemaContext:
         return rules_of(self.dialect)
 
     @property
-    def transaction(self) -> KvTransaction:
+    def transaction(self) -> SqlTransaction:
         """The transaction of the change."""
-        return self.loading.kv
+        return self.state.transaction
 
     def path(self) -> Coro[SearchPath]:
         """Return the search path."""

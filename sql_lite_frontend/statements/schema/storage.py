@@ -8,7 +8,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.generation.keys import retire_keys
 from argosy.sql.executor.references.uniqueness import find_duplicates
-from argosy.sql.executor.write_buffer import get_values
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.statements.schema.context import SchemaContext
@@ -16,6 +15,7 @@ from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_writes import allocate_id, mark_dropped
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key
 from argosy.sql.storage.key_encoding import lease_key, prefix_end, table_prefix
+from argosy.sql.storage.transaction import get_values
 
 # Added to an allocated id, this gives an index id that counting within a table never reaches.
 UNPUBLISHED_INDEX_IDS = 1 << 23

@@ -4,8 +4,8 @@ Storage is *unpublished* while only an uncommitted descriptor points to it. No o
 rows need not be committed together with the descriptor. They are written in batches, by transactions of their own, and
 the commit of the descriptor publishes them all at once. docs/internals/schema-changes.md gives the argument.
 
-    transaction.py  the transaction that keeps its writes to unpublished storage apart
-    buffer.py       the writes that are still in memory, and their undo journal
+    storage.py      the unpublished storage of one transaction, and its savepoints
+    buffer.py       the writes that are still in memory
     spilling.py     writing them to the cluster, and undoing that after a rollback to a savepoint
     leases.py       the records by which storage is reclaimed if it is never published
     fence.py        the wait of a writer for a schema change of an older release

@@ -1,11 +1,12 @@
 """The writes to unpublished storage that are still in memory."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
 from typing import Any
 
 from sortedcontainers import SortedDict
 
+from argosy.txn.client.savepoint import UndoLog
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 
 Changes = Mapping[bytes, bytes | None]
@@ -17,32 +18,26 @@ class LoadBuffer:
 
     1. `spilled` is a snapshot that holds all earlier writes, or None if there were none. Together, the two are the
        content of the unpublished storage. A savepoint keeps the buffer, and thereby that content.
-    2. `journal` has an entry for each write under a savepoint: the keys, and the values that they had in the buffer.
-    3. `size` estimates the memory in bytes. It counts overwritten values too, which the journal may hold.
+    2. `size` estimates the memory in bytes. It counts overwritten values too, which an undo log may hold.
     """
 
     def __init__(self, spilled: KvTransaction | None) -> None:
         self.spilled = spilled
         self.writes: Any = {}  # The first scan converts it to a SortedDict.
-        self.journal: list[tuple[list[bytes], Changes]] = []
         self.size = 0
 
-    def write(self, changes: Changes, undoable: bool) -> None:
+    def write(self, changes: Changes) -> None:
         """Buffer writes, where None means delete."""
-        writes = self.writes
-        if undoable:
-            self.journal.append((list(changes), {key: writes[key] for key in filter(writes.__contains__, changes)}))
-        writes.update(changes)
+        self.writes.update(changes)
         self.size += sum(map(len, changes)) + sum(map(len, filter(None, changes.values())))
         self.size += KEY_OVERHEAD_BYTES * len(changes)
 
-    def undo(self, journal_length: int) -> None:
-        """Undo the writes since the journal had this length."""
-        while len(self.journal) > journal_length:
-            keys, overwritten = self.journal.pop()
-            for key in keys:
-                del self.writes[key]
-            self.writes.update(overwritten)
+    def find(self, keys: Iterable[bytes], hidden: Sequence[UndoLog]) -> dict[bytes, bytes | None]:
+        """Return the writes of those `keys` that have one, without the changes in `hidden`, which is newest first."""
+        found = {key: self.writes[key] for key in filter(self.writes.__contains__, keys)}
+        for each in hidden:
+            each.undo_in_part(found)
+        return found
 
     def copy(self) -> "LoadBuffer":
         """Return a buffer with the same content, which later writes to this one do not change."""
@@ -50,7 +45,9 @@ class LoadBuffer:
         other.writes = dict(self.writes)
         return other
 
-    def overlay(self, page: ScanPage, start: bytes, end: bytes, limit: int, reverse: bool) -> ScanPage:
+    def overlay(
+        self, page: ScanPage, start: bytes, end: bytes, limit: int, reverse: bool, hidden: Sequence[UndoLog]
+    ) -> ScanPage:
         """Merge the writes into a page of the spilled rows in [start, end), and return at most `limit` rows."""
         if type(self.writes) is dict:
             self.writes = SortedDict(self.writes)
@@ -60,7 +57,7 @@ class LoadBuffer:
         own_keys = list(islice(self.writes.irange(start, end, (True, False), reverse), limit + 1))
         if not own_keys and len(page.rows) <= limit:
             return page
-        merged = dict(page.rows) | {key: self.writes[key] for key in own_keys}
+        merged = dict.fromkeys(own_keys) | dict(page.rows) | self.find(own_keys, hidden)
         keys = sorted(merged, reverse=reverse)
         if len(keys) > limit:
             del keys[limit:]

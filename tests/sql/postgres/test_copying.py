@@ -3,7 +3,7 @@
 import pytest
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.storage.unpublished.transaction import LoadLimits
+from argosy.sql.storage.unpublished.storage import LoadLimits
 from tests.sql.support.postgres_client import simple_query
 
 COLUMNS = "k integer PRIMARY KEY, v varchar(9), at timestamptz, a integer[], n numeric(4, 1)"

@@ -6,7 +6,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.storage.databases import catalog_prefix, resolve_database
-from argosy.sql.storage.unpublished.transaction import LoadLimits
+from argosy.sql.storage.unpublished.storage import LoadLimits
 from tests.sql.support.postgres_client import PostgresClient
 
 ITEMS = "CREATE TABLE items (id serial PRIMARY KEY, name text UNIQUE)"

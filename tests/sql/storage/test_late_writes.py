@@ -10,7 +10,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.statements.table import purge_dropped
 from argosy.sql.storage.key_encoding import LEASES_PREFIX, prefix_end
 from argosy.sql.storage.unpublished.leases import revoke_leases
-from argosy.sql.storage.unpublished.transaction import LoadLimits
+from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.testing.checkers.sql_indexes import find_keyspace_error
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
 from tests.sql.support.sync_session import expect_error
@@ -61,7 +61,7 @@ def test_batch_with_an_unknown_outcome_cannot_commit_after_the_purge(run):
         yield from body(delayed[-1])
         raise OutcomeUnknown("no reply")
 
-    run.session.state.transaction.database = SimpleNamespace(
+    run.session.state.transaction.loading.database = SimpleNamespace(
         run=delay_commit, router=database.router, keyspace=database.keyspace
     )
     assert expect_error(run, INSERT).state == "40001"

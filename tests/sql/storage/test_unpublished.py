@@ -10,7 +10,7 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.sql.storage.key_encoding import LEASES_PREFIX, VERSION_BYTES, VERSION_KEY, prefix_end
 from argosy.sql.storage.unpublished import fence
 from argosy.sql.storage.unpublished.leases import end_leases, revoke_leases
-from argosy.sql.storage.unpublished.transaction import LoadingTransaction, LoadLimits
+from argosy.sql.storage.unpublished.storage import LoadLimits, UnpublishedStorage
 from argosy.testing.checkers.sql_indexes import find_keyspace_error
 from argosy.txn.gc.dropped_tables import LEASE_PREFIX, DroppedTableCleaner
 from tests.sql.support.sync_session import expect_error
@@ -144,7 +144,7 @@ def test_new_foreign_key_depends_on_many_parents_through_one_span(run, monkeypat
     run("COMMIT")
     run("BEGIN")
     run("ALTER TABLE child ADD FOREIGN KEY (k) REFERENCES t")
-    assert len(run.session.state.transaction.inner.state.reads) < 50
+    assert len(run.session.state.transaction.state.reads) < 50
     if is_disturbed:
         run.new_session()("DELETE FROM t WHERE k = 7")
         assert expect_error(run, "COMMIT").state == "40001"
@@ -158,11 +158,11 @@ def test_retried_change_locks_the_table(run, monkeypatch):
     writer, locked = run.new_session(), []
 
     def write_during_the_scan(self):
-        locked.append(self.inner.has_locks)
+        locked.append(self._inner.has_locks)
         if len(locked) == 1:
             yield from writer.session.execute("INSERT INTO t VALUES (-1, 1)")
 
-    monkeypatch.setattr(LoadingTransaction, "checkpoint", write_during_the_scan)
+    monkeypatch.setattr(UnpublishedStorage, "checkpoint", write_during_the_scan)
     run("ALTER TABLE t ADD CHECK (k < 1000)")
     assert locked == [False, True] and not run.session.session_state.locker.attempts
 
@@ -183,11 +183,11 @@ def test_large_index_is_built_online_only_after_a_conflict(run, monkeypatch, dis
     writer, attempts = run.new_session(), []
 
     def write_during_the_scan(self):
-        attempts.append(self.inner.has_locks)
+        attempts.append(self._inner.has_locks)
         if disturbed:
             yield from writer.session.execute("INSERT INTO t VALUES (-1, 1)")
 
-    monkeypatch.setattr(LoadingTransaction, "checkpoint", write_during_the_scan)
+    monkeypatch.setattr(UnpublishedStorage, "checkpoint", write_during_the_scan)
     run("CREATE INDEX i ON t (a, k)")
     assert attempts == [False]
     assert run.verify_indexes("t")["i"] == ROWS + disturbed
@@ -198,7 +198,7 @@ def test_commit_fails_if_its_lease_is_revoked_after_the_last_spill(run, monkeypa
         yield from run.engine.database.run(partial(revoke_leases, prefixes))
         yield from end_leases(prefixes, transaction)
 
-    monkeypatch.setattr("argosy.sql.storage.unpublished.transaction.end_leases", revoke_first)
+    monkeypatch.setattr("argosy.sql.storage.unpublished.storage.end_leases", revoke_first)
     load(run)
     assert expect_error(run, "COMMIT").state == "40001"
     assert run("SHOW TABLES") == []

@@ -4,6 +4,7 @@
 - `replica_selector`: follower reads from the nearest replica.
 - `read_ahead`: the pages of a long scan that are fetched early, from several ranges at once.
 - `pinned`: a key that rarely changes, and that most snapshots therefore need not read.
+- `earlier_writes`: the write buffer as it was at a savepoint.
 - `count`: the count of a span, in several ranges at once.
 - `compute`: a program over the values of a span, in several ranges at once.
 """

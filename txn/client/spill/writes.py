@@ -12,7 +12,41 @@ from argosy.txn.protocol.config import LARGE_TRANSACTION_BYTES_MAX, LARGE_TRANSA
 from argosy.txn.protocol.errors import BadInput
 
 
-class SpilledWrites:
+class PagedWrites:
+    """A write buffer that is not a plain mapping. It is searched for batches of keys, and scanned in pages."""
+
+    def find(self, keys: Iterable[bytes]) -> Changes:
+        """Return the writes of those `keys` that have one."""
+        raise NotImplementedError
+
+    def page(self, first: bytes, last: bytes, reverse: bool = False, blocks: int = PAGE_BLOCKS) -> Page:
+        """Return the writes at the start of [first, last), or at its end, in a page of bounded size."""
+        raise NotImplementedError
+
+    def pages(self, first: bytes, last: bytes, reverse: bool = False, blocks: int = PAGE_BLOCKS) -> Iterator[Page]:
+        """Yield the pages that cover [first, last), in order."""
+        while first < last:
+            page = self.page(first, last, reverse, blocks)
+            first, last = (first, page.first) if reverse else (page.last, last)
+            yield page
+
+    def first_key(self, first: bytes, last: bytes, reverse: bool = False) -> bytes | None:
+        """Return the first or the last written key in [first, last), if there is one."""
+        for page in self.pages(first, last, reverse, 1):
+            if page.changes:
+                return max(page.changes) if reverse else min(page.changes)
+        return None
+
+
+def first_keys(order: Iterable[bytes], first: bytes, last: bytes, reverse: bool, blocks: int) -> Page:
+    """Return a page without values, given the keys of [first, last) in the order of a scan."""
+    keys = list(islice(order, blocks * BLOCK_KEYS + 1))
+    if len(keys) > blocks * BLOCK_KEYS:
+        first, last = (keys.pop() + b"\x00", last) if reverse else (first, keys.pop())
+    return Page(dict.fromkeys(keys), first, last)
+
+
+class SpilledWrites(PagedWrites):
     """A write buffer whose `recent` writes are in memory, and override the earlier ones in `stored`.
 
     It stands in for the dict of a small transaction wherever that is only searched by key. Whoever changes `recent`
@@ -60,26 +94,11 @@ class SpilledWrites:
         """Return the writes at the start of [first, last), or at its end, in a page of bounded size."""
         if self._order is None:
             self._order = SortedList(self.recent)
-        keys = list(islice(self._order.irange(first, last, (True, False), reverse), blocks * BLOCK_KEYS + 1))
-        if len(keys) > blocks * BLOCK_KEYS:
-            first, last = (keys.pop() + b"\x00", last) if reverse else (first, keys.pop())
+        order = self._order.irange(first, last, (True, False), reverse)
+        keys, first, last = first_keys(order, first, last, reverse, blocks)
         page, recent = self.stored.page(first, last, reverse, blocks), self.recent
         page.changes.update([(key, recent[key]) for key in keys if page.first <= key < page.last and key in recent])
         return page
-
-    def pages(self, first: bytes, last: bytes, reverse: bool = False, blocks: int = PAGE_BLOCKS) -> Iterator[Page]:
-        """Yield the pages that cover [first, last), in order."""
-        while first < last:
-            page = self.page(first, last, reverse, blocks)
-            first, last = (first, page.first) if reverse else (page.last, last)
-            yield page
-
-    def first_key(self, first: bytes, last: bytes, reverse: bool = False) -> bytes | None:
-        """Return the first or the last written key in [first, last), if there is one."""
-        for page in self.pages(first, last, reverse, 1):
-            if page.changes:
-                return max(page.changes) if reverse else min(page.changes)
-        return None
 
 
 class SavedWrites(NamedTuple):

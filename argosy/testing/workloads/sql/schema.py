@@ -21,7 +21,7 @@ from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import LEASES_PREFIX, prefix_end, table_prefix
 from argosy.sql.storage.unpublished.leases import revoke_leases
-from argosy.sql.storage.unpublished.transaction import LoadLimits
+from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.testing.checkers import sql_indexes
 from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.sets_counters import SetAdd, SetChecker, SetRead

@@ -59,6 +59,36 @@ def test_reads_savepoints_and_commit_agree_with_a_dict(db, monkeypatch, seed):
     assert dict(db.scan()) == model
 
 
+@pytest.mark.parametrize("keys_max", [4, 25, 100])
+def test_view_reads_the_writes_before_its_savepoint(db, monkeypatch, keys_max):
+    monkeypatch.setattr(writes, "BLOCK_KEYS", 1)
+    db._core.limits = MemoryLimits(keys=keys_max, open_file=BytesIO)
+    rng, keys, run = Random(keys_max), [b"%02d" % number for number in range(60)], db.runner.run
+    model = dict.fromkeys(keys[::3], b"stored")
+    db.batch(model.items())
+    transaction, stack = db._core.begin(), []
+    for step in range(400):
+        if (roll := rng.random()) < 0.15 or not stack:
+            view = transaction.in_keyspace(transaction.range_key(b""))
+            view.hide_writes_since(savepoint := transaction.open_savepoint())
+            stack.append((savepoint, view, model))
+        elif roll < 0.22:
+            transaction.rollback_to_savepoint(stack[-1][0])
+            model = stack[-1][2]
+        elif roll < 0.36 and len(stack) > 1:
+            transaction.release_savepoint(stack.pop()[0])
+        else:
+            changes = {key: rng.choice((None, b"%d" % step)) for key in rng.sample(keys, 3)}
+            transaction.write_many(changes)
+            model = {key: value for key, value in (model | changes).items() if value is not None}
+        _, view, earlier = rng.choice(stack)
+        (first, last), reverse, limit = sorted(rng.sample(keys, 2)), rng.random() < 0.5, rng.choice((None, 1, 7))
+        rows = sorted([row for row in earlier.items() if first <= row[0] < last], reverse=reverse)
+        assert run(view.scan(first, last, limit, reverse)) == rows[:limit]
+        assert run(view.count(first, last)) == len(rows)
+        assert [*run(view.get_many((first,))), run(view.get(last))] == [earlier.get(first), earlier.get(last)]
+
+
 def test_write_past_the_limit_is_refused_and_changes_nothing(db, monkeypatch):
     monkeypatch.setattr(writes, "LARGE_TRANSACTION_KEYS_MAX", 12)
     with db.transaction() as tx:

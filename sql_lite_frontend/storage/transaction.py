@@ -1,0 +1,157 @@
+"""The transaction through which SQL statements read and write."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from operator import index
+from typing import SupportsIndex
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.storage.unpublished.storage import UnpublishedStorage
+from argosy.txn.client.savepoint import Savepoint
+from argosy.txn.client.transaction import KvTransaction, ScanPage
+
+
+class SqlTransaction(KvTransaction):
+    """A view of a key-value transaction that also reaches the unpublished storage in `loading`.
+
+    The first schema change sets `loading`. A caller that commits `published` itself must call its `prepare_commit`.
+    """
+
+    def __init__(self, published: KvTransaction) -> None:
+        super().__init__(published._state, published._committer, published._keyspace, published.database)
+        self.published = published
+        self.loading: UnpublishedStorage | None = None
+        self._read_savepoint: Savepoint | None = None
+
+    def as_of(self, savepoint: Savepoint) -> "SqlTransaction":
+        """Return a view for reading that hides the writes since a savepoint, which must stay open meanwhile."""
+        view = SqlTransaction(self.published)
+        view.loading = self.loading
+        view._read_savepoint = savepoint
+        view.hide_writes_since(savepoint)
+        return view
+
+    def is_unpublished(self, key: bytes) -> bool:
+        """Return whether `key` is in storage that the transaction has created."""
+        return self.loading is not None and self.loading.is_unpublished(key)
+
+    # -- Writes and savepoints ---------------------------------------------------------------------------------------
+
+    def put(self, key: bytes, value: bytes) -> None:
+        """Buffer a write."""
+        self.write_many({key: value})
+
+    def delete(self, key: bytes) -> None:
+        """Buffer a delete."""
+        self.write_many({key: None})
+
+    def write_many(self, changes: Mapping[bytes, bytes | None]) -> None:
+        """Buffer all of the writes or none. Only those to published storage count towards the transaction's limits."""
+        if self.loading is None:
+            self.published.write_many(changes)
+            return
+        if published := {key: changes[key] for key in self.loading.published_keys(changes)}:
+            self.published.write_many(published)
+            changes = {key: value for key, value in changes.items() if key not in published}
+        self.loading.write(changes)
+
+    def open_savepoint(self) -> Savepoint:
+        """Push a savepoint and return it."""
+        savepoint = super().open_savepoint()
+        if self.loading is not None:
+            self.loading.mark(savepoint)
+        return savepoint
+
+    def rollback_to_savepoint(self, savepoint: Savepoint) -> None:
+        """Undo the writes since `savepoint`, and remove all later savepoints. This sends no request."""
+        super().rollback_to_savepoint(savepoint)
+        if self.loading is not None:
+            self.loading.restore(savepoint)
+
+    def release_savepoint(self, savepoint: Savepoint) -> None:
+        """Remove `savepoint` and all later ones. Their writes stay."""
+        super().release_savepoint(savepoint)
+        if self.loading is not None:
+            self.loading.release(savepoint)
+
+    def checkpoint(self) -> Coro[None]:
+        """Let unpublished storage spill. Long work calls this between its batches."""
+        if self.loading is not None:
+            yield from self.loading.checkpoint()
+
+    def commit(self, find_conflict: bool = False) -> Coro[int]:
+        """Commit, and thereby publish the storage."""
+        if self.loading is not None:
+            yield from self.loading.prepare_commit()
+        return (yield from self.published.commit(find_conflict))
+
+    def rollback(self) -> None:
+        """End the transaction without sending a request."""
+        (self.loading or self.published).rollback()
+
+    # -- Reads -------------------------------------------------------------------------------------------------------
+
+    def get(self, key: bytes, prefetch: bytes | None = None) -> Coro[bytes | None]:
+        """Return the value of `key`, or None."""
+        if self.loading is not None and self.loading.is_unpublished(key):
+            return self._get_unpublished(self.loading, key)
+        return super().get(key, prefetch)
+
+    def _get_unpublished(self, loading: UnpublishedStorage, key: bytes) -> Coro[bytes | None]:
+        return (yield from loading.find([key], self._read_savepoint)).get(key)
+
+    def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
+        """Return the values of `keys` in the same order."""
+        return super().get_many(keys) if self.loading is None else self._get_mixed(self.loading, list(keys))
+
+    def _get_mixed(self, loading: UnpublishedStorage, keys: list[bytes]) -> Coro[list[bytes | None]]:
+        found: dict[bytes, bytes | None] = {}
+        if published := loading.published_keys(keys):
+            found.update(zip(published, (yield from KvTransaction.get_many(self, published)), strict=True))
+        if unpublished := [key for key in keys if key not in found] if found else keys:
+            found.update((yield from loading.find(unpublished, self._read_savepoint)))
+        return list(map(found.get, keys))
+
+    def scan_page(
+        self, start: bytes = b"", end: bytes | None = None, limit: SupportsIndex | None = None, reverse: object = False
+    ) -> Coro[ScanPage]:
+        """Fetch one page of a scan. It may be empty even though more rows follow."""
+        if self.loading is None or not self.loading.is_unpublished(start):
+            return super().scan_page(start, end, limit, reverse)
+        assert end is not None, "a span of unpublished storage must end within it"
+        rows = None if limit is None else index(limit)
+        return self.loading.scan_page(start, end, rows, bool(reverse), self._read_savepoint)
+
+    def peek_page(self, start: bytes, end: bytes, limit: int, reverse: bool) -> Coro[ScanPage]:
+        """Fetch one page of a scan without adding anything to the read set."""
+        if self.is_unpublished(start):
+            return self.scan_page(start, end, limit, reverse)
+        return super().peek_page(start, end, limit, reverse)
+
+    def peek_last_key(self, start: bytes, end: bytes) -> Coro[bytes | None]:
+        """Return the last key in [start, end), or None, without adding anything to the read set."""
+        if self.loading is not None and self.is_unpublished(start) and (key := self.loading.known_last_key(start, end)):
+            return key
+        return (yield from KvTransaction.peek_last_key(self, start, end))
+
+    def count(self, start: bytes = b"", end: bytes | None = None) -> Coro[int]:
+        """Return the number of rows that a scan of [start, end) would return."""
+        if not self.is_unpublished(start):
+            return (yield from KvTransaction.count(self, start, end))
+        total = 0
+        page = ScanPage([], start)
+        while page.resume_key is not None:
+            page = yield from self.scan_page(page.resume_key, end)
+            total += len(page.rows)
+        return total
+
+
+def loading_of(transaction: KvTransaction) -> UnpublishedStorage | None:
+    """Return the unpublished storage of a transaction that need not belong to a session."""
+    return transaction.loading if isinstance(transaction, SqlTransaction) else None
+
+
+def get_values(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[list[bytes | None]]:
+    """Read the values of `keys`, using a plain get for a single key."""
+    if len(keys) == 1:
+        return [(yield from transaction.get(keys[0]))]
+    return (yield from transaction.get_many(keys))

@@ -1,0 +1,68 @@
+"""Reads of a transaction's write buffer as it was at a savepoint."""
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from argosy.txn.client.savepoint import Savepoint
+from argosy.txn.client.spill.runs import PAGE_BLOCKS, Changes, Page, RunSet
+from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites, first_keys
+
+if TYPE_CHECKING:
+    from argosy.txn.client.txn_state import TxnState
+
+
+class EarlierWrites(PagedWrites):
+    """The writes that preceded an open savepoint.
+
+    Each read undoes the later writes in its own result, so its cost does not depend on the size of the buffer. After a
+    spill, it uses the state that the savepoint has saved.
+    """
+
+    def __init__(self, state: "TxnState", savepoint: Savepoint) -> None:
+        self._state = state
+        self._savepoint = savepoint
+        self._loaded: SpilledWrites | None = None
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the buffer is known to be unchanged."""
+        savepoint = self._savepoint
+        return self._state.savepoint is savepoint and savepoint.saved is None and savepoint.is_empty
+
+    def find(self, keys: Iterable[bytes]) -> Changes:
+        """Return the writes of those `keys` that have one."""
+        saved = self._saved()
+        return self._undone(self._state.find_writes(keys)) if saved is None else saved.find(keys)
+
+    def page(self, first: bytes, last: bytes, reverse: bool = False, blocks: int = PAGE_BLOCKS) -> Page:
+        """Return the writes at the start of [first, last), or at its end, in a page of bounded size."""
+        state = self._state
+        if (saved := self._saved()) is not None:
+            return saved.page(first, last, reverse, blocks)
+        if state.is_large:
+            changes, first, last = state.writes.page(first, last, reverse, blocks)
+            return Page(self._undone(changes), first, last)
+        if not self._savepoint.size:  # The buffer was empty, so it need not be sorted.
+            return Page({}, first, last)
+        keys, first, last = first_keys(state.written_keys(first, last, reverse), first, last, reverse, blocks)
+        return Page(self.find(keys), first, last)
+
+    def _saved(self) -> SpilledWrites | None:
+        saved = self._savepoint.saved
+        if saved is not None and self._loaded is None:
+            writes = saved.load()
+            self._loaded = writes if isinstance(writes, SpilledWrites) else SpilledWrites(RunSet(saved.file), writes)
+        return self._loaded
+
+    def _undone(self, changes: Changes) -> Changes:
+        """Return what some of the present writes were at the savepoint."""
+        earlier = dict(changes)
+        newest = self._state.savepoint
+        while newest is not self._savepoint:
+            assert newest is not None, "the savepoint must be open while it is read"
+            newest.undo_in_part(earlier)
+            newest = newest.parent
+        self._savepoint.undo_in_part(earlier)
+        if self._state.is_large and len(earlier) < len(changes):  # An undo log describes only what is in memory.
+            earlier.update(self._state.writes.stored.find(sorted(changes.keys() - earlier.keys())))
+        return earlier

@@ -2,9 +2,10 @@
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.catalog_dependency import dependency_of
 from argosy.sql.storage.index_entries import is_key_too_long
@@ -15,8 +16,10 @@ from argosy.sql.storage.key_encoding import (
     TABLES_PREFIX,
     USER_TYPES_PREFIX,
     VIEWS_PREFIX,
+    table_key,
     table_lock_key,
     table_prefix,
+    writers_key,
 )
 from argosy.sql.storage.transaction import loading_of
 from argosy.txn.client.cluster_version import has_cluster_version
@@ -24,6 +27,9 @@ from argosy.txn.client.locks.held import Acquired, locks_of
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention import modes
 from argosy.txn.protocol.config import PINS_VERSION
+
+if TYPE_CHECKING:
+    from argosy.sql.executor.transaction_state import TransactionState
 
 ROW_MODES: Final = {
     "key share": modes.KEY_SHARE,
@@ -110,7 +116,36 @@ def lock_keys(transaction: KvTransaction, table: Table, keys: Collection[bytes],
             escalate(transaction, table, table_mode)
         if is_escalated(transaction, table, table_mode):
             return Acquired()
-    return (yield from held.acquire(map(transaction.range_key, keys), mode, scope))
+    acquired = yield from held.acquire(map(transaction.range_key, keys), mode, scope)
+    if transaction.state.is_read_committed and not held.is_committing:
+        yield from _require_unchanged(transaction, table, held.latest_ts)
+    return acquired
+
+
+def _require_unchanged(transaction: KvTransaction, table: Table, locked_ts: int) -> Coro[None]:
+    """Raise StaleSnapshot if a change of the table has slipped in between the snapshot and a lock."""
+    if (yield from dependency_of(transaction).has_changed(transaction, table_key(table.name), locked_ts)):
+        raise StaleSnapshot
+
+
+def announce_write(state: "TransactionState", table: Table, contested: Collection[bytes]) -> Coro[None]:
+    """Make the transaction a writer of the table (rule N11). Every write calls this first. Raises StaleSnapshot.
+
+    `contested` holds the keys that the write may delete from a unique index which is still being built.
+    """
+    handle = state.catalog.open(table)
+    if handle.outdated and not handle.may_write(table):
+        raise StaleSnapshot
+    if state.announces_writes and is_lockable(state.transaction, table) and not is_temporary(table.name):
+        transaction = state.transaction
+        held = locks_of(transaction, fences=False)
+        key = transaction.range_key(writers_key(table.prefix))
+        if key not in held.wanted:
+            yield from held.acquire_unread(key, modes.SHARE, transaction.range_key(table.prefix))
+            yield from _require_unchanged(transaction, table, held.latest_ts)
+        if contested:
+            yield from lock_current(state.transaction, table, sorted(contested), modes.UPDATE)
+    handle.is_written = True
 
 
 def lock_current(transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: int) -> Coro[Acquired]:

@@ -248,6 +248,7 @@ class TransactionState:
         self.depth = self.trigger_depth = 0  # the numbers of running functions, and of the triggers among them
         self.stack: Stack | None = None  # the one on which the statement runs, if it calls functions
         self.commits = not autocommit
+        self.announces_writes = False  # whether schema changes must wait for it although it locks no rows
         self.outbox: NotificationOutbox | None = None
         self._reserved_ts = 0
         self.savepoints: list[SqlSavepoint] = []
@@ -291,8 +292,9 @@ class TransactionState:
         """Apply the settings for locks to the statement that follows. The first one fixes the isolation level."""
         locker, attempt = self.session.locker, self.transaction.state
         if locker.is_firm and not self.has_begun:
-            is_read_committed = self.setting("transaction_isolation").startswith("read")
-            self.is_read_committed = attempt.is_read_committed = is_read_committed
+            isolation = self.setting("transaction_isolation")
+            self.is_read_committed = attempt.is_read_committed = isolation.startswith("read")
+            self.announces_writes = isolation == "repeatable read" and not self.autocommit
         self.has_begun, self.kept_reads, attempt.locker = True, (), locker
         locker.patience, locker.timeout = PATIENCE_SECONDS, seconds_of(self.setting("lock_timeout")) or inf
         if loading := self.transaction.loading:

@@ -15,7 +15,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Row, Rows
-from argosy.sql.executor.locks import escalate, is_lockable, lock_current, locks_writes
+from argosy.sql.executor.locks import announce_write, escalate, is_lockable, lock_current, locks_writes
 from argosy.sql.executor.spill.changes import RowChanges, SpilledChanges
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.planner import plan
@@ -194,6 +194,8 @@ class WriteBuffer:
         handle = state.catalog.open(self._table)
         handle.is_kept |= bool(self.puts or self.deletes or self._spilled)
         handle.removes_keys |= bool(self.deletes)
+        if self.puts or self.deletes or self._spilled:
+            yield from announce_write(state, self._table, self.conditional_deletes)
         if self.has_infinite_time:
             yield from require_infinite_times(transaction)
         if self._spilled is not None:

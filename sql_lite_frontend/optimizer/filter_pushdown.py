@@ -108,7 +108,7 @@ def _push(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
             return _push_into_join(node, conjuncts)
         case plan.Filter():
             return _push(node.source, (*split_conjuncts(node.condition), *conjuncts))
-        case plan.Distinct() | plan.Sort():
+        case plan.Distinct() | plan.Sort() | plan.Lock(limit=None, offset=None):
             return replace(node, source=_push(node.source, conjuncts))
         case plan.Project():
             return _push_through(node, conjuncts, trivial_outputs(node))

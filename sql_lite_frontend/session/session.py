@@ -422,7 +422,9 @@ class Session:
             yield from purge_dropped(self._engine.database, self.progress)
         if pending.backfill is not None:
             engine = self._engine
-            yield from run_backfill(pending.backfill, engine.database, engine.schemas, engine.rng, self.progress)
+            yield from run_backfill(
+                pending.backfill, engine.database, self.session_state.locker, engine.schemas, engine.rng, self.progress
+            )
 
     def _execute_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> Coro[Result]:
         """Execute a query. Outside a transaction, a point query is a single read."""

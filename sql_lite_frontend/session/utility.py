@@ -15,9 +15,7 @@ from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.session_functions import SessionCalls
 from argosy.sql.executor.locks import (
     TABLE_MODES,
-    StaleSnapshot,
     is_lockable,
-    lock_storage,
     lock_table,
     lock_written_descriptors,
 )
@@ -38,13 +36,12 @@ from argosy.sql.session.schema_changes import change_schema
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
 from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
-from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.spelling import respelled_text
+from argosy.sql.statements.schema.writers import lock_changed_tables
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
 from argosy.sql.storage.versions import needs_postgres_version
-from argosy.txn.contention.modes import PREFIX_EXCLUSIVE
 
 TEXT = TypeInfo(Type.TEXT)
 
@@ -111,7 +108,7 @@ def _execute_schema_change(
     if context.loading.stores_new_types:
         yield from require_postgres_version(engine, APPLICATIONS_VERSION)
     if state.is_read_committed:
-        yield from _wait_for_writers(context)
+        yield from lock_changed_tables(context)
         yield from lock_written_descriptors(context.transaction)
         if isinstance(parsed.statement, CreateTableAs):  # Its query is the user's own.
             state.kept_reads = (SQL_SPACE + table_prefix(CATALOG_TABLE_ID),)
@@ -126,14 +123,6 @@ def _use_channel(statement: Listen | Notify, engine: EngineResources, state: Tra
     else:
         state.listen(statement.channel, statement.listens)
     return Result(())
-
-
-def _wait_for_writers(context: SchemaContext) -> Coro[None]:
-    """Lock the tables whose descriptors a change has replaced, because its commit would abort their writers."""
-    transaction, tables, context.loading.changed_tables = context.transaction, context.loading.changed_tables, []
-    for table in tables:
-        if is_lockable(transaction, table) and (yield from lock_storage(transaction, table, PREFIX_EXCLUSIVE)).is_stale:
-            raise StaleSnapshot
 
 
 def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionState) -> Coro[None]:

@@ -26,20 +26,25 @@ finishes or DROP INDEX removes it.
 Each batch of a large table spans several ranges, so it needs a two-phase commit. The first attempt on such a table
 therefore builds the index in unpublished storage, as a transaction does, which is much cheaper. If a concurrent write
 aborts that attempt, the retry builds the index online.
+
+Only the first transaction concerns open writers. With firm locks, it waits for them (rule N11).
 """
 
 from dataclasses import dataclass, replace
+from math import inf
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import sibling_name
+from argosy.sql.executor.locks import StaleSnapshot, is_lockable, lock_storage
 from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.index_definition import choose_index_name, describe_index
 from argosy.sql.statements.schema.storage import add_built_index, duplicate_key_error, unique_entries
+from argosy.sql.statements.schema.writers import lock_between_writers
 from argosy.sql.statements.table import (
     ProgressCallback,
     purge_dropped,
@@ -50,8 +55,10 @@ from argosy.sql.storage.index_entries import IndexEncoder
 from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.contention.modes import PREFIX_EXCLUSIVE
+from argosy.txn.protocol.errors import Aborted, LockTimeout, OutcomeUnknown, Unavailable
 
 # Most rows per batch. A batch is one scan page, which is also bounded by bytes and by keys visited: 2,000 large rows
 # could take gigabytes.
@@ -93,12 +100,18 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
         context.state.session.notify(f'relation "{existing[1].name}" already exists, skipping', "42P07")
         return
     index = replace(index, name=(yield from choose_index_name(context, table, index, statement.location)))
+    is_retry = transaction.priority != transaction.start_ts or context.loading.follows_scan
+    if autocommit and not (is_retry or index.method) and (yield from _is_large(context, table)):
+        indexed = yield from add_built_index(context, table, index)
+        yield from _wait_for_writers(context, table)
+        context.save(table, indexed)
+        return
+    yield from _wait_for_writers(context, table)
     if index.method:
         context.state.session.warn(f'index "{index.name}" is only recorded: no query can use a {index.method} index')
         context.save(table, replace(table, indexes=(*table.indexes, index), next_index_id=index.id + 1))
         return
-    is_retry = transaction.priority != transaction.start_ts or context.loading.follows_scan
-    if not autocommit or (not is_retry and (yield from _is_large(context, table))):
+    if not autocommit:
         context.save(table, (yield from add_built_index(context, table, index)))
         return
     table = replace(table, indexes=(*table.indexes, index), next_index_id=index.id + 1)
@@ -110,6 +123,19 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
     _write_batch(batch, table, index, transaction, context.rng)
     if batch.resume_key is not None:
         context.state.schedule(backfill=Backfill(sibling_name(table.name, index.name), table.id, index.id))
+
+
+def _wait_for_writers(context: SchemaContext, table: Table) -> Coro[None]:
+    """Lock the table if the session's locks are firm, because a new index would abort its open writers."""
+    transaction = context.transaction
+    if not (context.state.session.locker.is_firm and is_lockable(transaction, table)):
+        return
+    if not context.state.autocommit:
+        if (yield from lock_storage(transaction, table, PREFIX_EXCLUSIVE)).keys:
+            raise StaleSnapshot
+    elif (yield from lock_between_writers(transaction, table)):
+        context.loading.follows_scan = True  # The next run holds the lock, so it must only publish the index.
+        raise StaleSnapshot
 
 
 def _is_large(context: SchemaContext, table: Table) -> Coro[bool]:
@@ -130,7 +156,7 @@ def _drop_index(table: Table, index: Index, transaction: KvTransaction, rng: Rng
 
 
 def run_backfill(
-    backfill: Backfill, database: KvDatabase, schemas: SchemaCache, rng: Rng, progress: ProgressCallback
+    backfill: Backfill, database: KvDatabase, locker: Locker, schemas: SchemaCache, rng: Rng, progress: ProgressCallback
 ) -> Coro[None]:
     """Backfill an index to the end. `progress` receives the rows done and, in the last call, the total.
 
@@ -138,8 +164,8 @@ def run_backfill(
     another session dropped the index, and 55000 if the build was interrupted.
     """
     try:
-        yield from _backfill_batches(backfill, database, schemas, rng, progress)
-    except (Aborted, OutcomeUnknown, Unavailable) as error:
+        yield from _backfill_batches(backfill, database, locker, schemas, rng, progress)
+    except (Aborted, LockTimeout, OutcomeUnknown, Unavailable) as error:
         message = (
             f"the build of index {backfill.name} was interrupted, so writes maintain it but queries do not use "
             f"it: {error}"
@@ -149,7 +175,7 @@ def run_backfill(
 
 
 def _backfill_batches(
-    backfill: Backfill, database: KvDatabase, schemas: SchemaCache, rng: Rng, progress: ProgressCallback
+    backfill: Backfill, database: KvDatabase, locker: Locker, schemas: SchemaCache, rng: Rng, progress: ProgressCallback
 ) -> Coro[None]:
 
     def load_building_index(transaction: KvTransaction) -> Coro[tuple[Table, Index] | None]:
@@ -162,6 +188,8 @@ def _backfill_batches(
     def remove(transaction: KvTransaction) -> Coro[None]:
         pair = yield from load_building_index(transaction)
         if pair is not None:
+            transaction.state.locker = locker
+            yield from lock_between_writers(transaction, pair[0])
             _drop_index(*pair, transaction, rng)
 
     has_more, size = True, BACKFILL_BATCH_ROWS
@@ -180,6 +208,10 @@ def _backfill_batches(
     while has_more:
         try:
             rows_done, has_more = yield from database.run(step)
+        except Aborted as error:
+            if error.is_blocked and locker.is_firm and locker.timeout == inf:  # An open writer has locked an entry.
+                continue
+            raise
         except SqlError as error:
             if error.state != "42704":  # A row cannot be indexed, so the build could never finish.
                 yield from database.run(remove)

@@ -38,7 +38,7 @@ from argosy.sql.storage.key_encoding import (
     view_key,
 )
 from argosy.sql.storage.routines import Overloads, Routine
-from argosy.txn.client.transaction import KvTransaction, ScanPage
+from argosy.txn.client.transaction import KvTransaction, Row, ScanPage
 
 __all__ = ["Check", "Column", "ForeignKey", "Index", "Sequence", "Table", "View", "decode_table", "encode_table"]
 
@@ -89,14 +89,36 @@ class Schema:
     def enums(self, transaction: KvTransaction) -> Coro[list[EnumType]]:
         """Return all enum types."""
         if self.enum_types is None or not self.caching:
-            self.enum_types = yield from all_enums(transaction)
+            self.enum_types = yield from self._read_all(transaction, ENUMS_PREFIX, EnumType)
         return self.enum_types
 
     def user_types(self, transaction: KvTransaction) -> Coro[list[TypeDescriptor]]:
         """Return all composite types and domains."""
         if self.type_descriptors is None or not self.caching:
-            self.type_descriptors = yield from all_user_types(transaction)
+            found = yield from self._read_all(transaction, USER_TYPES_PREFIX, TypeDescriptor)
+            self.type_descriptors = sorted(found, key=lambda each: each.id)
         return self.type_descriptors
+
+    @property
+    def _is_shared(self) -> bool:
+        """Whether the catalog version covers what is read. A cache miss then adds no dependency, just like a hit."""
+        return self.caching and self.version is not None
+
+    def read(self, transaction: KvTransaction, keys: tuple[bytes, ...]) -> Coro[list[bytes | None]]:
+        """Read keys of the catalog for a cache of this schema."""
+        state = transaction.state
+        range_keys = map(transaction.range_key, keys if self._is_shared else ())
+        unread = [each for each in range_keys if each not in state.reads]
+        values = yield from transaction.get_many(keys)
+        for each in unread:
+            state.reads.pop(each, None)
+        return values
+
+    def _scan(self, transaction: KvTransaction, prefix: bytes) -> Coro[list[Row]]:
+        return _peek_all(transaction, prefix) if self._is_shared else transaction.scan(prefix, prefix_end(prefix))
+
+    def _read_all(self, transaction: KvTransaction, prefix: bytes, kind: type[T]) -> Coro[list[T]]:
+        return [decode_descriptor(kind, value) for _, value in (yield from self._scan(transaction, prefix))]
 
     def _lookup(
         self,
@@ -107,7 +129,7 @@ class Schema:
         decode: Callable[[bytes], T],
     ) -> Coro[T | None]:
         if name not in cache or not self.caching:
-            stored = yield from transaction.get(key(name))
+            (stored,) = yield from self.read(transaction, (key(name),))
             cache[name] = None if stored is None else decode(stored)
         return cache[name]
 
@@ -135,7 +157,7 @@ class Schema:
         if name not in self.references or not self.caching:
             prefix = references_prefix(name)
             found: list[Reference] = []
-            for _, child_name in (yield from transaction.scan(prefix, prefix_end(prefix))):
+            for _, child_name in (yield from self._scan(transaction, prefix)):
                 child = yield from self.table(transaction, child_name.decode())
                 if child is not None:
                     found += [Reference(child, each) for each in child.foreign_keys if each.parent == name]
@@ -224,11 +246,17 @@ def all_user_types(transaction: KvTransaction) -> Coro[list[TypeDescriptor]]:
 
 def all_routines(transaction: KvTransaction) -> Coro[list[Routine]]:
     """Return all functions, ordered by name. A transaction does not conflict with their changes."""
-    found, page = list[Routine](), ScanPage([], ROUTINES_PREFIX)
+    rows = yield from _peek_all(transaction, ROUTINES_PREFIX)
+    return [each for _, value in rows for each in decode_descriptor(Overloads, value).routines]
+
+
+def _peek_all(transaction: KvTransaction, prefix: bytes) -> Coro[list[Row]]:
+    rows: list[Row] = []
+    page = ScanPage([], prefix)
     while page.resume_key is not None:
-        page = yield from transaction.peek_page(page.resume_key, prefix_end(ROUTINES_PREFIX), SCAN_ROWS_MAX, False)
-        found += (each for _, value in page.rows for each in decode_descriptor(Overloads, value).routines)
-    return found
+        page = yield from transaction.peek_page(page.resume_key, prefix_end(prefix), SCAN_ROWS_MAX, False)
+        rows += page.rows
+    return rows
 
 
 def all_extensions(transaction: KvTransaction) -> Coro[list[str]]:

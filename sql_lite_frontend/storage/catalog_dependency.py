@@ -2,7 +2,7 @@
 
 A transaction reads the catalog version, and commits with it in its read set. If the version has changed, the
 transaction compares the descriptors of the tables that it has opened at the two snapshots, and goes on with the new
-version if they are equal. docs/internals/schema-changes.md gives the argument.
+version if they are compatible. docs/internals/schema-changes.md gives the argument.
 """
 
 from collections.abc import Callable
@@ -12,7 +12,8 @@ from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.ranges.base.config import SCAN_ROWS_MAX
-from argosy.sql.storage.catalog import Schema, SchemaCache, Table
+from argosy.sql.storage.catalog import Schema, SchemaCache, Table, decode_table
+from argosy.sql.storage.compatibility import as_enforced, keeps_reads_valid, keeps_writes_valid
 from argosy.sql.storage.key_encoding import (
     VERSION_BYTES,
     VERSION_KEY,
@@ -37,11 +38,27 @@ class TableHandle:
     """A transaction's dependency on the descriptor of a table.
 
     At READ COMMITTED, it ends with its statement unless it `is_kept`, which a write or a lock sets. A transaction that
-    `removes_keys` also depends on the foreign keys that refer to the table.
+    `removes_keys` also depends on the foreign keys that refer to the table. Until the table `is_written`, it may gain
+    indexes. `outdated` holds the descriptors before such changes, which a running statement may still have.
     """
 
     is_kept: bool = False
     removes_keys: bool = False
+    is_written: bool = False
+    outdated: tuple[Table, ...] = ()
+
+    def accept(self, old: Table, new: Table) -> bool:
+        """Go on with another transaction's change of the descriptor if that is possible, and return whether it is."""
+        if keeps_writes_valid(old, new):
+            return True
+        if self.is_written or not keeps_reads_valid(old, new):
+            return False
+        self.outdated += (old,)
+        return True
+
+    def may_write(self, table: Table) -> bool:
+        """Return whether a statement's descriptor has the indexes that a write must maintain."""
+        return not any(keeps_writes_valid(table, each) for each in self.outdated)
 
 
 class TableChanged(Aborted):
@@ -136,6 +153,16 @@ class CatalogDependency(Revalidation):
             self.replace_outdated_version(transaction)
         self._version, self._ts = version, state.start_ts
 
+    def has_changed(self, transaction: KvTransaction, key: bytes, ts: int) -> Coro[bool]:
+        """Return whether a descriptor at `ts` differs from the attempt's. This rarely needs a request."""
+        pin = self._pinned.current
+        if not 0 < self._ts < ts or (pin is not None and pin.value == self._version and ts <= pin.until_ts):
+            return False
+        snapshots = [transaction.database.read_at(each) for each in (self._ts, ts)]
+        if (yield from self._pinned.read(snapshots[1].state)) == self._version:
+            return False
+        return (yield from _differs(partial(_stored, key), snapshots))
+
     def replace_outdated_version(self, transaction: KvTransaction) -> None:
         """Write another catalog version if the attempt's own is outdated, as it can be after ROLLBACK TO."""
         writes = transaction.state.writes
@@ -156,7 +183,7 @@ class CatalogDependency(Revalidation):
             if (yield from _differs(query, snapshots)):
                 raise conflict_error(self.key)
         for position, (name, handle) in enumerate(self.handles.items()):
-            if (yield from _differs(partial(_stored, table_key(name)), snapshots)) or (
+            if (yield from _concerns(transaction, name, handle, snapshots)) or (
                 handle.removes_keys and (yield from _differs(partial(_foreign_keys_to, name), snapshots))
             ):
                 raise TableChanged(conflict_error(self.key), position)
@@ -197,6 +224,17 @@ def find_in_catalog(
     return search(transaction)
 
 
+def _concerns(transaction: KvTransaction, name: str, handle: TableHandle, snapshots: list[KvTransaction]) -> Coro[bool]:
+    """Return whether an open table has changed between two snapshots in a way that the transaction cannot accept."""
+    key = table_key(name)
+    before, after = yield from Gather(tuple(each.get(key) for each in snapshots))
+    if before == after:
+        return False
+    if before is None or after is None or transaction.range_key(key) in transaction.state.writes:
+        return True
+    return not handle.accept(decode_table(before), decode_table(after))
+
+
 def _differs(query: CatalogQuery, snapshots: list[KvTransaction]) -> Coro[bool]:
     before, after = yield from Gather(tuple(map(query, snapshots)))
     return bool(before != after)
@@ -207,4 +245,5 @@ def _stored(key: bytes, snapshot: KvTransaction) -> Coro[object]:
 
 
 def _foreign_keys_to(name: str, snapshot: KvTransaction) -> Coro[object]:
-    return [(child.id, key) for child, key in (yield from Schema(caching=False).referencing(snapshot, name))]
+    references = yield from Schema(caching=False).referencing(snapshot, name)
+    return [(child.id, as_enforced(key)) for child, key in references]

@@ -274,6 +274,11 @@ def row_counter_key(storage_id: int) -> bytes:
     return index_prefix(storage_id, 0)
 
 
+def writers_key(rows_prefix: bytes) -> bytes:
+    """Return the key that writers without row locks share. It precedes all rows of a table, and never has a value."""
+    return rows_prefix + NULL
+
+
 def table_lock_key(storage_id: int) -> bytes:
     """Return the key that the holder of an exclusive table lock deletes as its mark. It never has a value."""
     return row_counter_key(storage_id) + NULL

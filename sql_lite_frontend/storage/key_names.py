@@ -18,7 +18,7 @@ def describe_key(key: bytes, tables: Iterable[Table]) -> str:
     index = next(
         (each for each in (table.primary_index, *table.indexes) if key.startswith(table.index_prefix(each))), None
     )
-    if index is None or key == table.prefix:
+    if index is None or key in (table.prefix, keys.writers_key(table.prefix)):
         return f"table {table.name}"
     kinds = [table.key_column(index, each).type for each in index.columns]
     values = tuple(_leading_values(key.removeprefix(table.index_prefix(index)), kinds))

@@ -81,13 +81,13 @@ def find_name(schema: Schema, transaction: KvTransaction, path: SearchPath, grou
     if candidates == [written] or SEPARATOR in written:
         return candidates[0]
     if (found := schema.lookups.get((group, *candidates))) is None:
-        found = _remember(schema, (group, *candidates), (yield from _existing(transaction, group, candidates)))
+        found = _remember(schema, (group, *candidates), (yield from _existing(schema, transaction, group, candidates)))
     return found[0] if found else written if written in candidates else SEPARATOR + written
 
 
-def _existing(transaction: KvTransaction, group: Group, names: Sequence[str]) -> Coro[tuple[str, ...]]:
+def _existing(schema: Schema, transaction: KvTransaction, group: Group, names: Sequence[str]) -> Coro[tuple[str, ...]]:
     keys = {prefix + encode_value(name): name for name in names for prefix in group}
-    stored = (yield from transaction.get_many(list(keys))) if keys else []
+    stored = (yield from schema.read(transaction, tuple(keys))) if keys else []
     return tuple(name for name, each in zip(keys.values(), stored, strict=True) if each is not None)
 
 

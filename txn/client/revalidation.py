@@ -121,14 +121,12 @@ def _wait_for_lock(transaction: "KvTransaction", failure: Aborted) -> Coro[None]
         return
     locks = locks_of(transaction)
     locks.is_committing = True
-    position, was_read = locks.position, key in state.reads
+    position = locks.position
     assert state.locker is not None, "a transaction with locks has a locker"
     state.locker.on_commit_wait(True)
     try:
-        yield from locks.acquire((key,), UPDATE if state.writes[key] is None else NO_KEY_UPDATE)
+        yield from locks.acquire_unread(key, UPDATE if state.writes[key] is None else NO_KEY_UPDATE)
     except LockTimeout:
         raise failure from None
     state.locker.on_commit_wait(False)
     locks.restore(position)  # The lock stays held, but the write did not depend on the key's value.
-    if not was_read:
-        state.reads.pop(key, None)

@@ -6,7 +6,14 @@ from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS
 from argosy.sql.executor.locks import ROW_MODES, TABLE_MODES
-from argosy.sql.storage.key_encoding import MAX_BYTE, storage_prefix_of, table_lock_key
+from argosy.sql.storage.key_encoding import (
+    MAX_BYTE,
+    PRIMARY_INDEX_ID,
+    index_prefix,
+    storage_prefix_of,
+    table_lock_key,
+    writers_key,
+)
 from argosy.sql.system.context import ShownLock
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.contention.lock_messages import ListedLock, ListLocks, LocksListed, lock_kind, process_id_of
@@ -25,6 +32,7 @@ _MODE_NAMES = {bit: name for name, bit in TABLE_MODES.items() if name != "access
     bit: _ROW_NAMES[name] for name, bit in ROW_MODES.items()
 }
 _TABLE_MARK_END = table_lock_key(0)[1:]
+_WRITERS_END = writers_key(index_prefix(0, PRIMARY_INDEX_ID))[1:]
 
 
 def list_locks(database: KvDatabase) -> Coro[list[ShownLock]]:
@@ -41,6 +49,9 @@ def list_locks(database: KvDatabase) -> Coro[list[ShownLock]]:
 def _of_storage(lock: ListedLock) -> Iterator[ShownLock]:
     key, is_row = lock.key[1:], bool(lock.modes & KEY_MODES)
     storage = storage_prefix_of(key)
+    if key == storage + _WRITERS_END:
+        yield ShownLock("relation", "row exclusive", process_id_of(lock.party), lock.is_granted, storage)
+        return
     held = [bit for bit in sorted(_MODE_NAMES) if lock.modes & bit] if key != storage + _TABLE_MARK_END else []
     for bit in held[-1:] if is_row else held:
         yield ShownLock(lock_kind(lock.modes), _MODE_NAMES[bit], process_id_of(lock.party), lock.is_granted, storage)

@@ -25,6 +25,7 @@ from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.utility import execute_utility
+from argosy.sql.storage.key_encoding import table_key
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.protocol.errors import LockTimeout
 
@@ -116,10 +117,12 @@ def _utility(parsed: CachedStatement, values: Row, engine: EngineResources, stat
     """Execute a statement without a plan. Raises 55006 if it changes a table that an outer statement is using."""
     result = yield from execute_utility(parsed, values, engine, state)
     schema = yield from state.current_schema()
+    transaction = state.transaction
     for frame in (each for each in state.frames if each.schema is not schema):
         engine.schemas.retire(frame.schema)
         for table in frame.tables:
-            if (yield from schema.table(state.transaction, table.name)) != table:
+            is_own_change = transaction.range_key(table_key(table.name)) in transaction.state.writes
+            if is_own_change and (yield from schema.table(state.transaction, table.name)) != table:
                 message = f'cannot change "{bare_name(table.name)}" because it is being used by active queries'
                 raise SqlError("55006", message)
     return result

@@ -1,10 +1,13 @@
 """The actions of ALTER TABLE on constraints, and the scans that validate existing rows.
 
 A scan is in the read set of the schema change, and every later writer sees the new constraint. So no row that violates
-it can be committed in between.
+it can be committed in between. VALIDATE CONSTRAINT needs no read set, because writers
+have seen its constraint already.
 """
 
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from itertools import islice
 
 from argosy.node.base.coroutine import Coro
@@ -32,6 +35,7 @@ from argosy.sql.statements.schema.storage import add_built_index, discard_storag
 from argosy.sql.statements.schema.views import require_valid_views
 from argosy.sql.statements.table import column_positions
 from argosy.sql.storage.catalog import Check, ForeignKey, Table
+from argosy.sql.storage.compatibility import keeps_writes_valid
 from argosy.sql.storage.key_encoding import prefix_end
 
 # Once a validation has read more parents, one span replaces their keys in the read set. A commit handles its keys in
@@ -162,14 +166,35 @@ def validate_constraint(context: SchemaContext, table: Table, name: ast.Column) 
     check = next((each for each in table.checks if each.name == name.name), None)
     key = next((each for each in table.foreign_keys if each.name == name.name), None)
     if check is not None:
-        yield from _validate_check(context, table, check)
+        yield from _beside_writers(context, (table.name,), partial(_validate_check, table=table, check=check))
     elif key is not None:
-        yield from validate_foreign_key(context, table, key, rows=True)
+        validate = partial(validate_foreign_key, child=table, key=key, rows=True)
+        yield from _beside_writers(context, (table.name, key.parent), validate)
     else:
         raise SqlError("42704", f"table {table.name} has no check or foreign key called {name.name}", name.location)
     checks = tuple(replace(each, validated=True) if each is check else each for each in table.checks)
     keys = tuple(replace(each, validated=True) if each is key else each for each in table.foreign_keys)
     context.save(table, replace(table, checks=checks, foreign_keys=keys))
+
+
+def _beside_writers(
+    context: SchemaContext, names: tuple[str, ...], validate: Callable[[SchemaContext], Coro[None]]
+) -> Coro[None]:
+    """Validate a constraint of the named tables. If their writers already observe it, one snapshot is proof enough."""
+    transaction = context.transaction
+    snapshot = transaction.database.read_at(transaction.start_ts)
+    for name in names:
+        committed = yield from context.schema.table(snapshot, name)
+        own = yield from context.schema.table(transaction, name)
+        if committed is None or own is None or not keeps_writes_valid(committed, own):
+            yield from validate(context)
+            return
+    earlier = transaction.state.take_reads()
+    try:
+        yield from validate(replace(context, depends_on_rows=False))
+    finally:
+        transaction.state.take_reads()
+        transaction.state.add_reads(earlier)
 
 
 def drop_constraint(context: SchemaContext, table: Table, action: changes.DropMember) -> Coro[None]:

@@ -6,6 +6,7 @@ storage.py      new storage for a table or an index, and filling it
 spelling.py     names that are written in another case than they were defined in
 source_text.py  replacing names in stored SQL text
 views.py        CREATE VIEW, and keeping the meaning of views when their tables change
+writers.py      waiting for the open writers of a table
 removal.py      DROP, TRUNCATE and the deletion of all rows
 comments.py     COMMENT ON
 """

@@ -34,6 +34,7 @@ class SchemaContext:
     rng: Rng
     schema: Schema = field(default_factory=lambda: Schema(caching=False))
     dialect: Dialect = Dialect.ARGOSY
+    depends_on_rows: bool = True  # whether concurrent writes could invalidate what its scans find
 
     @property
     def rules(self) -> DialectRules:
@@ -85,7 +86,11 @@ class SchemaContext:
     def will_read_all(self, table: Table) -> None:
         """Note that the change reads all rows of `table`. Raises StaleSnapshot if it must lock the table first."""
         loading = self.loading
-        if not loading.is_unpublished(table.prefix) and table.prefix not in loading.scanned_tables:
+        if (
+            self.depends_on_rows
+            and not loading.is_unpublished(table.prefix)
+            and table.prefix not in loading.scanned_tables
+        ):
             loading.scanned_tables.add(table.prefix)
             if loading.locks_tables:
                 raise StaleSnapshot(table)

@@ -17,6 +17,7 @@ from argosy.sql.storage.login_settings import LoginSettings
 from argosy.testing.controls import ReadyCluster
 from argosy.testing.runner import simulation
 from argosy.testing.sim.network import LAN
+from argosy.txn.contention.lock_messages import LockKeys
 from tests.sql.support.postgres_client import simple_query
 
 WAITS = "waits"
@@ -38,6 +39,10 @@ def steady_cluster():
     """Return a simulated node whose network has no delays that could be taken for a wait."""
     with patch.object(simulation, "random_link_model", lambda seed: replace(LAN, spike_probability=0.0)):
         return ReadyCluster(1, 1)
+
+
+def lock_table(cluster):
+    return cluster.cluster.nodes[0].store.hooks.services[LockKeys].service.table
 
 
 def format_rows(rows):

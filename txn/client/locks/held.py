@@ -102,6 +102,17 @@ class HeldLocks:
         yield from self._request(missing, modes, scope, 0, wait, result)
         return result
 
+    def acquire_unread(self, key: bytes, mode: int, scope: bytes = b"", wait: bool = True) -> Coro[None]:
+        """Lock like `acquire` a key whose value the attempt does not depend on, so that it stays out of the read set.
+
+        The `scope` can be left out if the attempt has named it before.
+        """
+        was_read = key in self._state.reads
+        scope = scope or max([each for each in self._scopes if key.startswith(each)], default=b"")
+        yield from self.acquire((key,), mode, scope, wait)
+        if not was_read:
+            self._state.reads.pop(key, None)
+
     def acquire_early(self, key: bytes, mode: int, scope: bytes) -> Coro[None]:
         """Lock and read a key in one request, which gives a READ COMMITTED statement its snapshot.
 
@@ -333,11 +344,15 @@ class _Unlocked(Exception):
         self.may_write = may_write
 
 
-def locks_of(transaction: KvTransaction) -> HeldLocks:
-    """Return the locks of a transaction that has a locker. Raises BadInput for a snapshot."""
+def locks_of(transaction: KvTransaction, fences: bool = True) -> HeldLocks:
+    """Return the locks of a transaction that has a locker. Raises BadInput for a snapshot.
+
+    A lock that `fences` its holder needs a fresh commit (rule C7). Any other only makes transactions wait.
+    """
     state = transaction.state
+    if fences and (state.locks is None or not state.locks.is_committing):
+        transaction.require_fresh_commit()
     if state.locks is None:
         assert state.locker is not None, "a transaction needs a locker before it takes a lock"
-        transaction.require_fresh_commit()
         state.locks = HeldLocks(state.locker, state)
     return state.locks

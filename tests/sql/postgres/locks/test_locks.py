@@ -5,34 +5,13 @@ from pathlib import Path
 import pytest
 
 from argosy.sql.executor.query import row_locks
-from argosy.txn.contention.lock_messages import LockKeys
-from tests.sql.support.interleavings import SETUP, SimulatedConnections, read_scripts, run_script, steady_cluster
+from tests.sql.support.interleavings import (
+    lock_table,
+    read_scripts,
+    run_script,
+)
 
 FOLDER = Path(__file__).parent
-
-
-@pytest.fixture(scope="module")
-def cluster():
-    return steady_cluster()
-
-
-@pytest.fixture
-def connect(cluster):
-    made = []
-
-    def connect(postgres_defaults=True):
-        made.append(SimulatedConnections(cluster, postgres_defaults))
-        assert made[-1].send("setup", SETUP, 10.0) == "INSERT 0 2"
-        return made[-1]
-
-    yield connect
-    for each in made:
-        each.close()
-    assert not lock_table(cluster).queues, "a lock outlasts its connection"
-
-
-def lock_table(cluster):
-    return cluster.cluster.nodes[0].store.hooks.services[LockKeys].service.table
 
 
 def lose_all_locks(cluster):

@@ -1,0 +1,56 @@
+"""The waits of a schema change for the open writers of its tables (rule N11)."""
+
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.sql.executor.locks import StaleSnapshot, is_lockable, lock_storage
+from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.compatibility import keeps_writes_valid
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.contention.modes import PREFIX_EXCLUSIVE, PREFIX_SHARE_UPDATE_EXCLUSIVE
+from argosy.txn.protocol.errors import LockTimeout
+
+ATTEMPT_SECONDS_MIN = 0.25
+ATTEMPT_FRACTION = 0.1  # of the time waited so far. Attempts must grow, or overlapping writers could outlast them all.
+
+
+def lock_changed_tables(context: SchemaContext) -> Coro[None]:
+    """Lock the tables whose descriptors a change has replaced. Raises StaleSnapshot after a wait.
+
+    The lock keeps writers out if the change would abort them, and otherwise only other schema changes.
+    """
+    transaction = context.transaction
+    tables = context.loading.changed_tables
+    context.loading.changed_tables = []
+    for old in (each for each in tables if is_lockable(transaction, each)):
+        new = yield from context.schema.table(transaction, old.name)
+        mode = PREFIX_SHARE_UPDATE_EXCLUSIVE if new is not None and keeps_writes_valid(old, new) else PREFIX_EXCLUSIVE
+        if (yield from lock_storage(transaction, old, mode)).is_stale:
+            raise StaleSnapshot
+
+
+def lock_between_writers(transaction: KvTransaction, table: Table) -> Coro[bool]:
+    """Lock a table once it has no open writer, and return whether that took a wait. Raises LockTimeout or Deadlock.
+
+    New writers queue behind a waiting request. The request therefore withdraws from time to time, so that one long
+    transaction does not stop them all. A transaction whose locks are not firm takes none.
+    """
+    locker = transaction.state.locker
+    if locker is None or not locker.is_firm:
+        return False
+    clock = locker.database.context.clock
+    timeout = locker.timeout
+    started_at = clock()
+    waited = 0.0
+    try:
+        while True:
+            locker.timeout = min(max(ATTEMPT_SECONDS_MIN, waited * ATTEMPT_FRACTION), max(timeout - waited, 0.0))
+            try:
+                return (yield from lock_storage(transaction, table, PREFIX_EXCLUSIVE)).is_stale or waited > 0
+            except LockTimeout:
+                if clock() - started_at >= timeout:
+                    raise
+            yield from locker.release_unwanted()
+            yield Sleep(min(locker.timeout, max(started_at + timeout - clock(), 0.0)))
+            waited = clock() - started_at
+    finally:
+        locker.timeout = timeout

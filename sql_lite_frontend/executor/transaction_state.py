@@ -3,10 +3,12 @@
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, tzinfo
+from functools import partial
 from math import inf
 from sys import maxsize
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol, TypeVar
 
+from argosy.sql.executor.generation.restarts import after_restart
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.errors import SqlError
@@ -330,7 +332,8 @@ class TransactionState:
 
     def take_values(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
         """Draw values for this transaction, like `Counters.take`."""
-        values = yield from self.session.counters.take(counter, count, floor)
+        take = partial(self.session.counters.take, counter, count, floor)
+        values = yield from after_restart(self.transaction, counter, take)
         self._reserved_ts = self.session.counters.reserved_ts
         return values
 

@@ -4,6 +4,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from argosy.sql.executor.generation.restarts import lock_restarted_counters
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import APPLICATIONS_VERSION, ROUTINES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
@@ -112,6 +113,8 @@ def _execute_schema_change(
         yield from lock_written_descriptors(context.transaction)
         if isinstance(parsed.statement, CreateTableAs):  # Its query is the user's own.
             state.kept_reads = (SQL_SPACE + table_prefix(CATALOG_TABLE_ID),)
+    if state.session.locker.is_firm:
+        yield from lock_restarted_counters(context.transaction)
     return Result((), count)
 
 

@@ -32,6 +32,9 @@ GIVE_BACK_SECONDS = 1.0  # Closing a connection must not wait long for a cluster
 RESERVATION_WAIT_SECONDS = 1.0  # how long a session waits for another one's reservation before it makes its own
 BLOCKS_MAX = 4_096  # counters for which an engine keeps a block
 
+# Runs before each attempt to change a counter commits, with its snapshot and whether it is a retry. It may raise.
+Guard = Callable[[int, bool], Coro[None]]
+
 
 class Position(NamedTuple):
     """The stored state of a counter. `used` means that `value` is taken, and otherwise it is the next value.
@@ -53,7 +56,7 @@ class Counter:
     """The definition of a counter. `label` names it in errors, and `settable` means that `setval` can change it.
 
     A counter that is purged with a table's rows has that table's `owner` name, and `schema_ts`, the snapshot in which
-    the caller found it. `cache` is the CACHE of a sequence, and otherwise 0.
+    the caller found it. `cache` is the CACHE of a sequence, and otherwise 0. `sequence` is its stored name.
     """
 
     key: bytes
@@ -67,6 +70,7 @@ class Counter:
     owner: str = field(default="", compare=False)
     schema_ts: int = field(default=0, compare=False)
     cache: int = 0
+    sequence: str = field(default="", compare=False)
 
     def decode(self, stored: bytes | None) -> Position:
         """Return the position that the counter's key holds."""
@@ -101,6 +105,7 @@ def sequence_counter(sequence: Sequence) -> Counter:
         sequence.cycle,
         settable=True,
         cache=sequence.cache,
+        sequence=sequence.name,
     )
 
 
@@ -170,7 +175,7 @@ class Counters:
         if len(self._past_stored) > BLOCKS_MAX:
             del self._past_stored[next(iter(self._past_stored))]
 
-    def take(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
+    def take(self, counter: Counter, count: int, floor: int | None = None, guard: Guard | None = None) -> Coro[range]:
         """Return 1 to `count` values that no one else gets. Raises 2200H, Aborted or Unavailable.
 
         `floor` is the highest key of a table that also gets explicit keys. The values are above it, unless it may come
@@ -185,7 +190,7 @@ class Counters:
             if other is None or not (yield from Wait(other, RESERVATION_WAIT_SECONDS)):
                 own = self._in_progress[key] = Signal()
                 try:
-                    return (yield from self._reserve(counter, count, floor))
+                    return (yield from self._reserve(counter, count, floor, guard))
                 finally:
                     own.set()
                     if self._in_progress.get(key) is own:
@@ -223,7 +228,7 @@ class Counters:
         block = self._blocks.get(counter.key)
         return position if block is None else block.unreserved(position)
 
-    def set(self, counter: Counter, value: int, used: bool) -> Coro[None]:
+    def set(self, counter: Counter, value: int, used: bool, guard: Guard | None = None) -> Coro[None]:
         """Move the counter, and invalidate the blocks of all engines. A rollback does not undo this."""
 
         def move(transaction: KvTransaction) -> Coro[None]:
@@ -231,7 +236,7 @@ class Counters:
             transaction.put(counter.key, Position(epoch + 1, value, used).encode())
 
         self._detach(counter.key)
-        yield from self._run(move)
+        yield from self._run(move, guard)
 
     def give_back(self) -> Coro[None]:
         """Return all unused values to their counters, so that the next engine continues without a gap."""
@@ -251,7 +256,7 @@ class Counters:
     def _read(self, counter: Counter) -> Coro[Position]:
         return counter.decode((yield from self._database.get(counter.key)))
 
-    def _reserve(self, counter: Counter, count: int, floor: int | None) -> Coro[range]:
+    def _reserve(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[range]:
         """Reserve a new block, and return its first 1 to `count` values."""
         key, old, attempts = counter.key, self._detach(counter.key), 0
 
@@ -270,7 +275,7 @@ class Counters:
             transaction.put(key, position.encode())
             return _Block(counter, position, values)
 
-        block = yield from self._run(advance)
+        block = yield from self._run(advance, guard)
         if block is None:
             raise Aborted("a concurrent transaction changed the schema; retry the transaction")
         self.reserved_ts = self._database.router.latest_ts
@@ -300,9 +305,19 @@ class Counters:
         doublings = self._reservations.get(counter.key, 0) - EXACT_RESERVATIONS
         return 0 if doublings < 0 else min(SPARE_VALUES_MIN << min(doublings, 16), SPARE_VALUES_MAX)
 
-    def _run(self, body: Callable[[KvTransaction], Coro[T]]) -> Coro[T]:
+    def _run(self, body: Callable[[KvTransaction], Coro[T]], guard: Guard | None) -> Coro[T]:
         """Run a counter's transaction. Its unknown outcome must not be mistaken for that of the statement."""
+        is_retry = False
+
+        def attempt(transaction: KvTransaction) -> Coro[T]:
+            nonlocal is_retry
+            result = yield from body(transaction)
+            if guard is not None:
+                yield from guard(transaction.start_ts, is_retry)
+            is_retry = True
+            return result
+
         try:
-            return (yield from self._database.run(body))
+            return (yield from self._database.run(attempt))
         except OutcomeUnknown as error:
             raise Unavailable(f"a sequence could not be updated, so the statement was not executed: {error}") from error

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
+from argosy.sql.executor.generation.restarts import after_restart
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.lexical import quote_unless_plain
@@ -170,7 +171,9 @@ class SessionCalls:
 
     def _apply_moves(self) -> Coro[None]:
         for sequence, value, used in self._moves[self._moves_done :]:
-            yield from self._state.session.counters.set(sequence_counter(sequence), value, used)
+            counter = sequence_counter(sequence)
+            move = partial(self._state.session.counters.set, counter, value, used)
+            yield from after_restart(self._state.transaction, counter, move)
             self._moves_done += 1
 
     @property

@@ -117,6 +117,7 @@ def change_sequence(name: str, changes: ast.SequenceOptions, state: TransactionS
     sequence = _with_options(old, options)
     if "restart" in options:
         _drop_counter(old, state)
+        state.transaction.delete(sequence_counter_key(old.counter_id))  # No draw may overlap the commit (rule N12).
         sequence = replace(sequence, counter_id=new_counter_id(rng))
     elif sequence.start != old.start and old.restart is None:  # START alone does not move the sequence.
         sequence = replace(sequence, restart=old.start)

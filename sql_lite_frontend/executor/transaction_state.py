@@ -17,7 +17,7 @@ from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.settings import SETTINGS, TRANSACTION_SETTINGS, checked_value, default_value, seconds_of
 from argosy.sql.base.stacks import Stack
-from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath
+from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, is_temporary
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.locks import StaleSnapshot
@@ -332,6 +332,7 @@ class TransactionState:
 
     def take_values(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
         """Draw values for this transaction, like `Counters.take`."""
+        self.require_writable(counter.sequence or counter.owner)
         take = partial(self.session.counters.take, counter, count, floor)
         values = yield from after_restart(self.transaction, counter, take)
         self._reserved_ts = self.session.counters.reserved_ts
@@ -395,9 +396,9 @@ class TransactionState:
         mode = self.modes.settings.get("transaction_read_only")
         return self.session.read_only if mode is None else mode == "on"
 
-    def require_writable(self) -> None:
-        """Raise 25006 if the transaction is read-only."""
-        if self.read_only:
+    def require_writable(self, name: str = "") -> None:
+        """Raise 25006 if the transaction is read-only, unless `name` is that of a temporary table or sequence."""
+        if self.read_only and not is_temporary(name):
             raise SqlError("25006", "cannot write in a read-only transaction", hint="use BEGIN READ WRITE")
 
     # -- Savepoints --------------------------------------------------------------------------------------------------

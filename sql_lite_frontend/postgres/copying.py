@@ -193,13 +193,14 @@ class CopyIn:
 
     def start(self) -> Coro[None]:
         """Look up the table in the open transaction. Raises SqlError."""
-        return self._transactions.within(self._start, writes=True)
+        return self._transactions.within(self._start, writes=not self._transactions.session_state.temporary_schema)
 
     def _start(self, state: TransactionState) -> Coro[None]:
         name = self._statement.table
         assert name is not None, "COPY FROM names a table"
         schema = yield from state.current_schema()
         name = yield from state.resolve(schema, name)
+        state.require_writable(name.name)
         table = yield from _find_table(name, state)
         if table is None:
             if kind := (yield from schema.kind_of(state.transaction, name.name)):
@@ -284,15 +285,15 @@ class CopyIn:
         rows, self._rows, self._bytes = self._rows, [], 0
         within = self._transactions.within
         if is_large and not self.count:
-            yield from within(partial(prepare_load, self._table.name, self._engine), writes=True)
+            yield from within(partial(prepare_load, self._table.name, self._engine))
         self._rows_max = INSERT_ROWS if rows else self._rows_max
         try:
             for start in range(0, len(rows), INSERT_ROWS):
-                yield from within(partial(self._insert_batch, rows[start : start + INSERT_ROWS]), writes=True)
+                yield from within(partial(self._insert_batch, rows[start : start + INSERT_ROWS]))
             if is_last and self._checks_at_end:
-                yield from within(_run_postponed_checks, writes=True)
+                yield from within(_run_postponed_checks)
             if is_last and self._table.triggers:
-                yield from within(partial(fire_for_statement, self._table, "INSERT", False), writes=True)
+                yield from within(partial(fire_for_statement, self._table, "INSERT", False))
         except SqlError as error:
             error.offset, error.fields["context"] = None, f"COPY {self._table.name}"
             name_table(error, self._table.name)

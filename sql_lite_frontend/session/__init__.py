@@ -11,6 +11,7 @@ utility.py       dispatch of the statements without a cached plan
 schema_changes.py  dispatch of schema changes, and CREATE TABLE ... AS
 versions.py      the statements that need a later cluster version
 loading.py       running the statements that write unpublished storage
+temporary.py     transactions that write temporary tables
 joining.py       key-value calls in the open transaction
 result.py        streaming results, and translation of key-value errors to SQL errors
 executemany.py   validation and batching of parameter rows

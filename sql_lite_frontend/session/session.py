@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, TypeVar
 
+from argosy.sql.session.temporary import prepare_temporary_commit, require_writable_targets
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.base.datatypes.parameters import check_parameter
@@ -130,6 +131,8 @@ class Session:
         )
         writes = not isinstance(executed_statement, READ_ONLY_STATEMENTS)
         body = partial(self._execute_statement, parsed, params)
+        if self.session_state.temporary_schema and isinstance(statement, ast.Write | ast.WithWrites):
+            return translate_errors(self._write_checking_targets(statement, body), text)
         if writes and may_create_storage(statement):
             return translate_errors(self._run_with_storage(statement, body), text)
         return translate_errors(self._run_in_transaction(body, writes), text)
@@ -306,6 +309,20 @@ class Session:
             return (yield from self._run_in_transaction(body))
         return (yield from run_alone(statement, body, self._run_in_transaction, self._engine, self.progress))
 
+    def _write_checking_targets(
+        self, statement: ast.Write | ast.WithWrites, body: Callable[[TransactionState], Coro[T]]
+    ) -> Coro[T]:
+        """Run a write, which even a read-only transaction allows if its tables are temporary."""
+
+        def checked(state: TransactionState) -> Coro[T]:
+            yield from require_writable_targets(statement, state)
+            return (yield from body(state))
+
+        run = partial(self._run_in_transaction, writes=False, commits=True)
+        if self.state is None and may_create_storage(statement):
+            return run_alone(statement, checked, run, self._engine, self.progress)
+        return run(checked)
+
     def require_not_failed(self) -> None:
         """Raise 25P02 if the open transaction has failed."""
         if self.failed:
@@ -370,6 +387,8 @@ class Session:
         """Run the deferred checks, and tell the commit what it has to validate."""
         if state.deferred_checks:
             yield from run_statement(_run_deferred_checks, state)
+        if self.session_state.temporary_schema:
+            yield from prepare_temporary_commit(state)
         if state.is_read_committed:
             next_snapshot(state.transaction)  # The last statement's own reads are no dependencies.
             if state.rechecks:

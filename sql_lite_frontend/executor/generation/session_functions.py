@@ -218,7 +218,6 @@ class SessionCalls:
         """Return the next value of a sequence."""
         drawn = self._sequence(name)
         if drawn.used == len(drawn.values):
-            self._state.require_writable()
             raise _Wait(partial(self._draw, drawn))
         drawn.used += 1
         self._current_values[drawn.sequence.counter_id] = self._last_value = drawn.values[drawn.used - 1]
@@ -226,9 +225,9 @@ class SessionCalls:
 
     def setval(self, name: str, value: int, used: bool = True) -> int:
         """Move a sequence, so that `nextval` returns the value after `value` or, unless `used`, `value` itself."""
-        self._state.require_writable()
         drawn = self._sequence(name)
         sequence = drawn.sequence
+        self._state.require_writable(sequence.name)
         if not sequence.minimum <= value <= sequence.maximum:
             limits = f"{sequence.minimum} to {sequence.maximum}"
             raise SqlError("22003", f"{value} is out of range for sequence {sequence.name} ({limits})")

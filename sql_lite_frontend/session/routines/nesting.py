@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple, TypeVar
 
+from argosy.sql.session.temporary import require_writable_targets
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row
@@ -97,7 +98,7 @@ def execute_inside(
     if is_definition or isinstance(statement, ast.Write | ast.WithWrites):
         if not is_volatile:
             raise SqlError("0A000", "a function that is not VOLATILE cannot change the database")
-        state.require_writable()
+        yield from require_writable_targets(statement, state)
         require_commit(state, is_definition)
 
     def body(state: TransactionState) -> Coro[Output]:

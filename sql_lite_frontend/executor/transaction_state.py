@@ -8,7 +8,6 @@ from math import inf
 from sys import maxsize
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol, TypeVar
 
-from argosy.sql.executor.generation.restarts import after_restart
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.errors import SqlError
@@ -20,6 +19,7 @@ from argosy.sql.base.stacks import Stack
 from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, is_temporary
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.locks import StaleSnapshot
 from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.spill.workspace import Workspace

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, TypeVar
 
-from argosy.sql.session.temporary import prepare_temporary_commit, require_writable_targets
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.base.datatypes.parameters import check_parameter
@@ -37,6 +36,7 @@ from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.routines.runner import Runner
 from argosy.sql.session.statement_runs import run_statement
+from argosy.sql.session.temporary import prepare_temporary_commit, require_writable_targets
 from argosy.sql.session.utility import execute_utility
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.index import run_backfill

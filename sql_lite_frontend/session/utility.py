@@ -4,7 +4,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from argosy.sql.executor.generation.restarts import lock_restarted_counters
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import APPLICATIONS_VERSION, ROUTINES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
@@ -13,6 +12,7 @@ from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
+from argosy.sql.executor.generation.restarts import lock_restarted_counters
 from argosy.sql.executor.generation.session_functions import SessionCalls
 from argosy.sql.executor.locks import (
     TABLE_MODES,

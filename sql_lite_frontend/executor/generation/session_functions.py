@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
-from argosy.sql.executor.generation.restarts import after_restart
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.lexical import quote_unless_plain
@@ -19,6 +18,7 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
 from argosy.sql.executor.generation.keys import require_sequence
+from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.routines.frames import Frame, in_frame, require_commit
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.functions.session import SESSION_FUNCTIONS

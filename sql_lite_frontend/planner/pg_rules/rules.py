@@ -64,6 +64,7 @@ class PostgresRules(DialectRules):
     reads_sequences_as_tables = converts_values_by_column = needs_postgres_version = shortens_names = True
     allows_null_default = alters_any_relation = drops_shared_constraints = retypes_by_assignment = True
     alters_in_passes = True
+    cascades_despite_other_keys = True
     plan_table_function = staticmethod(plan_function_item)
     comparable = staticmethod(operators.comparable)
     in_sort_order = staticmethod(in_sort_order)

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple, TypeVar
 
-from argosy.sql.session.temporary import require_writable_targets
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row
@@ -25,6 +24,7 @@ from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_planned
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.statement_runs import run_statement
+from argosy.sql.session.temporary import require_writable_targets
 from argosy.sql.session.utility import execute_utility
 from argosy.sql.storage.key_encoding import table_key
 from argosy.txn.client.revalidation import next_snapshot

@@ -64,7 +64,7 @@ def add_primary_key(context: SchemaContext, table: Table, columns: tuple[ast.Col
 
 def _drop_primary_key(context: SchemaContext, table: Table, action: changes.DropMember) -> Coro[None]:
     """Replace the primary key with a hidden row id, which rewrites the table."""
-    references = yield from references_through(context, table, table.primary_index)
+    references = yield from references_through(context, table, table.primary_index, action.cascade)
     subject = f"drop the primary key of table {table.name}"
     yield from drop_references(context, references, action.cascade, subject, action.member.location)
     yield from _name_referenced_columns(context, table)

@@ -102,16 +102,21 @@ def _drop_named_index(context: SchemaContext, name: ast.TableName, statement: Dr
 
 def drop_index(context: SchemaContext, table: Table, index: Index, cascade: bool, location: int) -> Coro[Table]:
     """Drop a secondary index. Raises 2BP01 if a foreign key needs it, unless `cascade` drops that key."""
-    references = yield from references_through(context, table, index)
+    references = yield from references_through(context, table, index, cascade)
     yield from drop_references(context, references, cascade, f"drop index {index.name}", location)
     table = yield from context.current(table)
     discard_storage(context, table.index_prefix(index))
     return context.save(table, replace(table, indexes=tuple(each for each in table.indexes if each.id != index.id)))
 
 
-def references_through(context: SchemaContext, table: Table, index: Index) -> Coro[list[Reference]]:
-    """Return the foreign keys whose parent columns only this index keeps unique."""
+def references_through(context: SchemaContext, table: Table, index: Index, cascade: bool) -> Coro[list[Reference]]:
+    """Return the foreign keys whose parent columns only this index keeps unique.
+
+    A foreign key names no index. Where CASCADE ignores the other indexes on those columns, it belongs to the first.
+    """
     keys = [each for each in table.readable_indexes if each.unique and set(each.columns) == set(index.columns)]
+    if cascade and context.rules.cascades_despite_other_keys:
+        keys = keys[:1]
     if [each.id for each in keys] != [index.id]:
         return []
     names = {table.columns[each].name for each in index.columns}

@@ -154,12 +154,13 @@ class CatalogDependency(Revalidation):
         self._version, self._ts = version, state.start_ts
 
     def has_changed(self, transaction: KvTransaction, key: bytes, ts: int) -> Coro[bool]:
-        """Return whether a descriptor at `ts` differs from the attempt's. This rarely needs a request."""
+        """Return whether a descriptor at `ts` differs from the statement's. This rarely needs a request."""
+        since_ts = min(self._ts, transaction.start_ts)  # A nested statement may have had a later snapshot.
         pin = self._pinned.current
-        if not 0 < self._ts < ts or (pin is not None and pin.value == self._version and ts <= pin.until_ts):
+        if not 0 < since_ts < ts or (pin is not None and pin.since_ts <= since_ts and ts <= pin.until_ts):
             return False
-        snapshots = [transaction.database.read_at(each) for each in (self._ts, ts)]
-        if (yield from self._pinned.read(snapshots[1].state)) == self._version:
+        snapshots = [transaction.database.read_at(each) for each in (since_ts, ts)]
+        if not (yield from _differs(lambda each: self._pinned.read(each.state), snapshots)):
             return False
         return (yield from _differs(partial(_stored, key), snapshots))
 

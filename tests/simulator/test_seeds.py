@@ -26,6 +26,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "blobs": 1,
     "bulk": 1,
     "sql": 1,
+    "sql-code": 2,
     "sql-keys": 1,
     "turns": 3,
     "sql-schema": 1,

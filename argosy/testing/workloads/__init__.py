@@ -19,6 +19,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     registers   registers.py        every kind of operation on single keys; linearizable
     sets        sets.py             inserts into spans that are being scanned; no element is lost
     sql         sql/                transfers between SQL rows, while indexes are built and dropped
+    sql-code    sql/                stored code that waits for locks while its table changes; no row is lost
     sql-keys    sql/                foreign keys and generated keys; no orphan, and no value is generated twice
     sql-locks   sql/                advisory locks whose leases end; one holder at a time, and its writes are fenced
     sql-mixed   sql/                rows, jobs, keys and guards in one transaction; each order ships at most once
@@ -124,6 +125,12 @@ def _create_sql_watch_workload(rng: Random, clock: Callable[[], float]) -> Workl
     return TableWatchWorkload(rng, clock)
 
 
+def _create_sql_code_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.waiting_code import WaitingCodeWorkload
+
+    return WaitingCodeWorkload(rng, clock)
+
+
 WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     **{
         each.name: each
@@ -159,4 +166,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-temp": _create_sql_temp_workload,
     "sql-mixed": _create_sql_mixed_workload,
     "sql-watch": _create_sql_watch_workload,
+    "sql-code": _create_sql_code_workload,
 }

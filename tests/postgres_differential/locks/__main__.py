@@ -16,10 +16,12 @@ from tests.postgres_differential.locks.connections import PostgresConnections
 from tests.postgres_differential.locks.differences import documented_difference
 from tests.postgres_differential.locks.generator import Generator
 from tests.postgres_differential.locks.lockstep import run_steps
+from tests.postgres_differential.locks.stored_code import StoredCodeGenerator
 from tests.sql.support.interleavings import SETUP, read_scripts, run_script, steady_cluster
 
 SCRIPTS = Path(__file__).parents[2] / "sql/postgres/locks/read_committed.txt"
 SEEDS = 250
+STORED_CODE_EVERY = 3
 FAILED_SEEDS_MAX = 5
 SETTINGS = {"fsync": "off", "jit": "off", "autovacuum": "off", "log_min_messages": "fatal"}
 # PostgreSQL visits rows in the order of their keys, as Argosy does, and soon reorders a queue that has a cycle.
@@ -42,7 +44,7 @@ def check_scripts(url):
 
 
 def is_failure(run):
-    return bool(run.difference) and not documented_difference(run)
+    return bool(run.damage or (run.difference and not documented_difference(run)))
 
 
 def shrink(execute, steps, run):
@@ -56,19 +58,27 @@ def shrink(execute, steps, run):
     return run
 
 
+def generators(seeds):
+    for seed in seeds:
+        yield seed, Generator(seed)
+        if seed % STORED_CODE_EVERY == 0:
+            yield seed, StoredCodeGenerator(seed)
+
+
 def check_seeds(theirs, seeds, deadline):
     """Compare the seeds, and print a script for each failure. Returns whether there was none."""
     counts, failed = Counter(), []
-    for seed in seeds:
-        generator = Generator(seed)
-        execute, steps = partial(run_steps, steady_cluster(), theirs, generator.setup()), generator.steps()
-        run = execute(steps)
+    for seed, generator in generators(seeds):
+        execute = partial(run_steps, steady_cluster(), theirs, generator.setup(), invariants=generator.invariants)
+        run = execute(generator.steps())
         counts.update(interleavings=1, statements=len(run.history), waits=sum(each.has_waited for each in run.history))
         counts["deadlocks"] += sum(each.theirs == "40P01" for each in run.history)
         if is_failure(run):
             failed.append(seed)
             run = shrink(execute, [(each.name, each.text) for each in run.history], run)
-            click.echo("\n".join((f"\nSeed {seed}, with PostgreSQL's answers", *run.script, run.difference)))
+            click.echo(
+                "\n".join((f"\nSeed {seed}, with PostgreSQL's answers", *run.script, run.difference + run.damage))
+            )
         elif run.difference:
             counts[f"ended at a documented difference ({documented_difference(run)})"] += 1
         if time.monotonic() > deadline or len(failed) >= FAILED_SEEDS_MAX:

@@ -13,6 +13,7 @@ HELD_UP = (WAITS, "55P03")
 DEADLOCK, DUPLICATE, NO_ROWS = "40P01", "23505", "no rows"
 WRITE = r"^(INSERT|UPDATE|DELETE)"
 ROW_LOCK = rf"{WRITE}| FOR "
+TABLE_LOCK = r"^(LOCK|ALTER TABLE|CREATE INDEX)"
 REMOVES_PARENT = r"^DELETE FROM p|^UPDATE p SET (id|u) "
 EXCLUSIVE_CLAUSE = r" FOR (NO KEY )?UPDATE"
 
@@ -22,7 +23,7 @@ def _is(statement, pattern):
 
 
 def _table(statement):
-    found = re.search(r"(?:FROM|INTO|UPDATE|TABLE) (\w)\b", statement.text)
+    found = re.search(r"(?:FROM|INTO|UPDATE|TABLE|INDEX ON) (\w)\b", statement.text)
     return found and found[1]
 
 
@@ -110,10 +111,10 @@ def duplicate_keys(run, statement):
 
 def tables_without_locked_rows(run, statement):
     """A statement conflicts with LOCK TABLE only through the rows that it locks in that table."""
-    if _is(statement, "^LOCK"):
+    if _is(statement, TABLE_LOCK):
         pairs = [(statement, each) for each in _held(run, statement, ROW_LOCK)]
     else:
-        pairs = [(each, statement) for each in _held(run, statement, "^LOCK") if _is(statement, ROW_LOCK)]
+        pairs = [(each, statement) for each in _held(run, statement, TABLE_LOCK) if _is(statement, ROW_LOCK)]
     return _stops_on_postgres(statement) and any(
         rows.ours in (NO_ROWS, WAITS, DUPLICATE) or _table(rows) != _table(lock) for lock, rows in pairs
     )
@@ -129,7 +130,7 @@ def for_update_and_share_mode(run, statement):
 
 def queue_of_a_table(run, statement):
     """A LOCK TABLE that waits holds back other statements, or lets them pass, by other rules."""
-    waiting = [each for each in run.active if each.name != statement.name and _is(each, "^LOCK") and each.has_waited]
+    waiting = [each for each in run.active if each.name != statement.name and _is(each, TABLE_LOCK) and each.has_waited]
     is_held_up = statement.ours in (*HELD_UP, DEADLOCK) or _stops_on_postgres(statement)
     return is_held_up and any(_table(each) == _table(statement) or each.name in statement.blockers for each in waiting)
 
@@ -167,7 +168,7 @@ def advisory_lock_in_both_modes(run, statement):
 
 def nowait_and_skip_locked(run, statement):
     """PostgreSQL waits despite them for a table's lock, and in FOR KEY SHARE for a row that was updated twice."""
-    holder = f"^LOCK|{WRITE}" if _is(statement, "KEY SHARE") else "^LOCK"
+    holder = f"^LOCK|{WRITE}" if _is(statement, "KEY SHARE") else TABLE_LOCK
     return _is(statement, " FOR .*(NOWAIT|SKIP)") and statement.theirs == WAITS and _held(run, statement, holder)
 
 

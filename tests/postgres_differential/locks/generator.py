@@ -12,6 +12,8 @@ TABLES = ("p", "c")
 class Generator:
     """The steps of one seed. No statement changes the column `born`, so it identifies a row whose key has changed."""
 
+    invariants = ()  # queries that must find no row at the end, even after a documented difference
+
     def __init__(self, seed):
         self._rng, self._born = Random(seed), 10
         self._pick = lambda *choices: self._rng.choice(choices)
@@ -30,9 +32,7 @@ class Generator:
     def steps(self):
         """Return the steps. Each seed uses only some kinds of statement, so that those meet often."""
         rng, names, steps, savepoints = self._rng, "abcd"[: self._rng.randint(2, 4)], [], {}
-        kinds = [self._select, self._locking_select, self._join, self._insert, self._upsert, self._update]
-        kinds += [self._update_key, self._delete, self._lock_table, self._advisory]
-        kinds = [self._pick(self._update, self._update_key, self._delete), *rng.sample(kinds, rng.randint(1, 4))]
+        kinds = self._kinds()
         for _ in range(rng.randint(10, 30)):
             name, chance = rng.choice(names), rng.random()
             if name not in savepoints and chance < 0.75:
@@ -48,6 +48,12 @@ class Generator:
                 text = rng.choice(kinds)()
             steps.append((name, text))
         return steps
+
+    def _kinds(self):
+        kinds = [self._select, self._locking_select, self._join, self._insert, self._upsert, self._update]
+        kinds += [self._update_key, self._delete, self._lock_table, self._advisory]
+        write = self._pick(self._update, self._update_key, self._delete)
+        return [write, *self._rng.sample(kinds, self._rng.randint(1, 4))]
 
     def _key(self):
         return self._pick(1, 1, 1, 2, 2, 3, 4)

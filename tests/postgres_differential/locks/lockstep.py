@@ -4,6 +4,8 @@ import re
 from dataclasses import dataclass, field
 from itertools import chain
 
+from argosy.sql.executor.spill.workspace import Workspace
+from argosy.sql.integrity.check import check_databases
 from tests.postgres_differential.locks.generator import TABLES
 from tests.sql.support.interleavings import END_SECONDS, WAITS, SimulatedConnections, format_rows
 
@@ -47,6 +49,7 @@ class Run:
     deadlocked: set[str] = field(default_factory=set)
     script: list[str] = field(default_factory=list)
     difference: str = ""
+    damage: str = ""
 
 
 def _matching_rows_query(text):
@@ -113,7 +116,16 @@ def _endings(connections, names):
         yield from ((name, "COMMIT"), (name, UNLOCK))
 
 
-def run_steps(cluster, theirs, setup, steps):
+def _find_damage(ours, invariants):
+    report = ours.cluster.run(check_databases(ours.cluster.core, Workspace()))
+    found = [f"In Argosy's table {each.table}, {each.problem}" for each in (*report.damaged, *report.unchecked)]
+    for text in invariants:
+        if (rows := ours.send("z", text, END_SECONDS)) != format_rows([]):
+            found.append(f"After all have committed, Argosy finds {rows} for {text}")
+    return "\n".join(found)
+
+
+def run_steps(cluster, theirs, setup, steps, invariants=()):
     """Run the steps and commit all connections. A step of a connection that is waiting is left out."""
     ours, run, names = SimulatedConnections(cluster), Run(script=[f"z: {setup}"]), sorted({name for name, _ in steps})
     for each in (ours, theirs):
@@ -129,5 +141,6 @@ def run_steps(cluster, theirs, setup, steps):
         for name, text in _endings(each, names):
             each.send(name, text, END_SECONDS)
             _settle(ours)
+    run.damage = _find_damage(ours, invariants)
     ours.close()
     return run

@@ -9,5 +9,8 @@
 - `row_locks`: locks of rows and tables, and READ COMMITTED.
 - `notifications`: LISTEN and NOTIFY.
 - `temporary`: temporary tables.
-- `connections`: the PostgreSQL sessions of the last four, which also need the `postgres` extra.
+- `triggers`: functions and triggers that keep a ledger.
+- `waiting_code`: stored code that waits for locks while the schema changes.
+- `connections`: the PostgreSQL sessions of the last six, which also need the `postgres` extra.
+- `watchers`: the copies that `table_watches` and `waiting_code` keep.
 """

@@ -23,6 +23,9 @@ LENIENCIES = (
     Leniency("uniqueness at the end of a statement", r"UPDATE t\d SET", "23505"),
     Leniency("schema change with pending checks", "", "55006 .* pending trigger events"),
     Leniency("ON CONFLICT with a deferrable constraint", "ON CONFLICT +DO NOTHING", "55000"),
+    Leniency("new type of a column that is in use", " TYPE ", "0A000 cannot alter type of a column used"),
+    Leniency("foreign key from numeric to an integer", "^ALTER", "42804 foreign key .* cannot be implemented"),
+    Leniency("PostgreSQL's internal error for a foreign key of enums", " TYPE label", "XX000 could not find cast"),
 )
 
 

@@ -17,6 +17,7 @@ FIRST_VERSION: Final = 1
 OPERATIONS_VERSION: Final = 7  # the cluster version that has session lists and leader preferences
 APPLICATIONS_VERSION: Final = 8  # the one that has composite types, domains and notifications
 ROUTINES_VERSION: Final = 9  # the one that has schemas, temporary tables, functions and triggers
+NORMALIZED_KEYS_VERSION: Final = 10  # the one in whose SQL keys the jsonb values 1 and 1.0 can be equal
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments
@@ -38,7 +39,7 @@ class VersionRange(NamedTuple):
 
 # Each range must include the highest version of the previous release.
 WIRE_VERSIONS: Final = VersionRange(1, 2)
-CLUSTER_VERSIONS: Final = VersionRange(1, 9)
+CLUSTER_VERSIONS: Final = VersionRange(1, 10)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

@@ -1,10 +1,12 @@
 """Reading and writing of JSON text.
 
 A JSON value is the text as it was written. A JSONB value is the canonical text that PostgreSQL prints: no duplicate
-keys, keys ordered by length and then by bytes, and a space after each comma and colon. Both compare as text.
+keys, keys ordered by length and then by bytes, and a space after each comma and colon.
+Argosy's dialect compares both as text.
 """
 
 import json
+import re
 from decimal import Decimal, DecimalException
 
 from argosy.sql.base.errors import SqlError
@@ -13,6 +15,7 @@ from argosy.sql.base.rows import Value
 DEPTH_MAX = 100
 EXPONENT_MAX = 1_000  # A number is written without an exponent, so this bounds its length.
 NULL = "null"
+_STRING_OR_NUMBER = re.compile(r'"(?:[^"\\]++|\\.)*+"|(-?[0-9]++)(\.[0-9]++)?')
 
 
 def _read_number(text: str) -> Decimal:
@@ -81,3 +84,13 @@ def to_json(text: str) -> str:
 def to_jsonb(text: str) -> str:
     """Return the canonical form of JSON text. Raises 22P02."""
     return dump(load(text), canonical=True)
+
+
+def normalize_numbers(text: str) -> str:
+    """Return the one text that all equal JSONB values share, in which 1.50 is 1.5 and -0.0 is 0."""
+    return _STRING_OR_NUMBER.sub(_shortest, text) if "." in text or "-0" in text else text
+
+
+def _shortest(token: re.Match[str]) -> str:
+    text = token[0].rstrip("0").removesuffix(".") if token[2] else token[0]
+    return "0" if text == "-0" else text

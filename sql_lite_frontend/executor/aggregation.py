@@ -186,7 +186,12 @@ def compile_aggregate_input(aggregate: plan.Aggregate, fields: Sequence[Field]) 
 def accumulator_factory(aggregate: plan.Aggregate) -> Callable[[], Accumulator]:
     """Return the function that creates an accumulator for `aggregate`."""
     return functions.accumulator_factory(
-        aggregate.name, aggregate.distinct, aggregate.separator, aggregate.order, aggregate.accumulator
+        aggregate.name,
+        aggregate.distinct,
+        aggregate.separator,
+        aggregate.order,
+        aggregate.accumulator,
+        aggregate.distinct_keys,
     )
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from heapq import merge
+from itertools import groupby
 from operator import itemgetter
 
 from argosy.sql.base.arrays import ELEMENTS_MAX, accumulate, too_many_elements
@@ -75,15 +76,18 @@ def _sorted_by(rows: list[Value], position: int, descending: bool, nulls_first: 
     return nulls + others if nulls_first else others + nulls
 
 
-def ordered(make: Callable[[], Count], order: Sequence[tuple[bool, bool]]) -> Collector:
+def ordered(make: Callable[[], Count], order: Sequence[tuple[bool, bool]], distinct_keys: bool = False) -> Collector:
     """Return an accumulator that sorts the results of `with_sort_keys` and then passes their values to `make()`.
 
-    `order` holds, for each key, whether it is descending and whether NULL comes first.
+    `order` holds, for each key, whether it is descending and whether NULL comes first. With `distinct_keys`, only
+    the first of the values with equal keys is passed on.
     """
 
     def finish(rows: list[Value]) -> Value:
         for position, (descending, nulls_first) in reversed(list(enumerate(order, 1))):
             rows = _sorted_by(rows, position, descending, nulls_first)
+        if distinct_keys:
+            rows = [next(equal) for _, equal in groupby(rows, lambda row: row[1:])]
         inner = make()
         inner.update([row[0] for row in rows])
         return inner.result()

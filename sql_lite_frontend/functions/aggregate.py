@@ -306,6 +306,7 @@ def accumulator_factory(
     separator: str | None,
     order: Sequence[tuple[bool, bool]] = (),
     accumulator: Callable[[], Count] | None = None,
+    distinct_keys: bool = False,
 ) -> Callable[[], Count]:
     """Return a function that creates the state of an aggregate for one group.
 
@@ -316,4 +317,4 @@ def accumulator_factory(
     if accumulator is None and PLANNED_AGGREGATES[name].has_separator:
         plain = partial(Collector, _join_with_separators) if separator is None else partial(plain, separator)
     make: Callable[[], Count] = (lambda: DistinctAggregate(plain())) if distinct else plain
-    return partial(ordered, make, order) if order else make
+    return partial(ordered, make, order, distinct_keys) if order else make

@@ -13,6 +13,7 @@ from math import prod
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.inet import INET_ORDER
+from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import canonical_float
 from argosy.sql.base.limits import SPANS_MAX
@@ -176,11 +177,17 @@ def _constrain_scan(scan: plan.Scan, index: Index) -> plan.Scan:
     equal: list[tuple[Expression, ...]] = []
     bounds: dict[str, plan.Bound] = {}
     fixed_width = True
-    for position in index.key_columns:
+    for position, normalize in zip(index.key_columns, scan.table.normalizers(index), strict=False):
         field = scan.key_expression(position)
         assert isinstance(field, Field), "indexed expressions must have been replaced by fields"
         fixed_width = fixed_width and field.type in FIXED_WIDTH_CODES and len(equal) < EXACT_COLUMNS_MAX
-        equality = _best_equality(residual, field, SPANS_MAX // prod(map(_span_count, equal)))
+        max_spans = SPANS_MAX // prod(map(_span_count, equal))
+        if normalize is not None:
+            if not (values := _normalized_values(residual, field, max_spans, normalize)):
+                break
+            equal.append(values)
+            continue
+        equality = _best_equality(residual, field, max_spans)
         if equality is not None:
             equal.append(equality[0])
             _consume_conjunct(residual, equality[1], field, fixed_width)
@@ -189,12 +196,36 @@ def _constrain_scan(scan: plan.Scan, index: Index) -> plan.Scan:
             side = "low" if name[0] == ">" else "high"
             if side not in bounds:
                 further = _further_bounds(scan, index.key_columns[len(equal) :], residual, name, value)
-                bounds[side] = plan.Bound(value, name.endswith("="), further if index.is_plain else ())
+                bounds[side] = plan.Bound(
+                    value, name.endswith("="), further if index.is_plain and not index.normalized else ()
+                )
                 _consume_conjunct(residual, conjunct, field, fixed_width)
         break
     span = plan.Span(tuple(equal), **bounds)
     condition = scan.condition if span.has_subquery else conjoin(*residual)
     return replace(scan, span=span, index=index, condition=condition, original_condition=scan.condition)
+
+
+def _normalized_values(
+    conjuncts: Sequence[Expression], field: Field, max_spans: int, normalize: Converter
+) -> tuple[Expression, ...]:
+    """Return the keys that an equality of either dialect allows for a normalized column. The conjunct must stay."""
+
+    def as_field(part: Expression) -> Expression | None:
+        is_key = isinstance(part, Operation) and part.name == plan.NORMALIZED and part.arguments[0] is field
+        return field if is_key else None
+
+    def as_key(value: Expression) -> Expression:
+        if plan.is_subquery_values(value):
+            return Operation(plan.SUBQUERY_VALUES, (value,), field.type, False, lambda all: list(map(normalize, all)))
+        return (
+            value
+            if value == plan.NULL
+            else fold(Operation(plan.NORMALIZED, (value,), field.type, value.nullable, normalize))
+        )
+
+    equality = _best_equality([nodes.substitute(each, as_field) for each in conjuncts], field, max_spans)
+    return () if equality is None else tuple(map(as_key, equality[0]))
 
 
 def _further_bounds(

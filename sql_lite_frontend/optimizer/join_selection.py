@@ -117,7 +117,7 @@ def _add_left_lookup(node: plan.Join) -> plan.Join:
 def _index_prefix_pairs(pairs: list[KeyPair], scan: plan.Scan, index: Index) -> list[KeyPair]:
     """Return the pairs of (expression, column) whose columns form a prefix of `index`, in index order."""
     prefix_pairs: list[KeyPair] = []
-    for position in index.key_columns:
+    for position in index.key_columns[: min(index.normalized, default=None)]:
         field = scan.fields[position]
         matching_pair = next((pair for pair in pairs if pair[1] is field and pair[0].type is field.type), None)
         if matching_pair is None:

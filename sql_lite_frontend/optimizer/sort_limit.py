@@ -1,6 +1,7 @@
 """The rules for MIN and MAX on key columns, sort elimination and limit pushdown."""
 
 from dataclasses import replace
+from itertools import takewhile
 
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, is_volatile
@@ -97,7 +98,9 @@ def scan_direction(scan: plan.Scan, ordering: Ordering) -> bool | None:
         for position, values in zip(scan.index.entry_columns, scan.span.equal, strict=False)
         if plan.is_single(values)
     }
-    positions = [position for position in scan.index.entry_columns if position not in fixed]
+    unordered = {scan.index.columns[offset] for offset in scan.index.normalized}
+    varying = (position for position in scan.index.entry_columns if position not in fixed)
+    positions = list(takewhile(lambda position: position not in unordered, varying))
     sort_keys = [
         (each, key) for each, key in ordering if not any(each == scan.key_expression(position) for position in fixed)
     ]

@@ -19,6 +19,7 @@ from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 
 NULL = Constant(None, Type.NULL)  # As a value of a span, it selects the rows in which the column is NULL.
 # The name of the operation that represents all values of an IN subquery, or all elements of an array, in a span.
+NORMALIZED = "normalized"  # the operation that applies `DataType.normalizer`
 SUBQUERY_VALUES = "all of"
 
 
@@ -232,6 +233,7 @@ class Aggregate:
     `order` holds (descending, NULL first) for each key of ORDER BY. The argument then includes the values of the keys.
     `accumulator` creates the state of a group, if the aggregate is not one of sql_lite_frontend/functions/aggregate.py.
     `copy` distinguishes equal calls whose argument is volatile.
+    `distinct_keys` means that DISTINCT compares the keys of ORDER BY, in which the jsonb values 1 and 1.0 are equal.
     """
 
     name: str
@@ -241,6 +243,7 @@ class Aggregate:
     order: tuple[tuple[bool, bool], ...] = ()
     accumulator: Callable[[], Count] | None = field(default=None, compare=False)
     copy: int = 0
+    distinct_keys: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -455,6 +458,7 @@ class Recursive:
     right: "Node"
     position: int
     fields: tuple[Field, ...]
+    key: Callable[[Row], Row] | None = field(default=None, compare=False)  # as in `SetOperation`
 
 
 @dataclass(frozen=True, slots=True)

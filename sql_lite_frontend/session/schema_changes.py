@@ -35,6 +35,7 @@ from argosy.sql.statements.routines.functions import alter_function, create_func
 from argosy.sql.statements.routines.triggers import change_trigger, create_trigger
 from argosy.sql.statements.schema.comments import set_comment
 from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.schema.key_forms import with_key_forms
 from argosy.sql.statements.schema.removal import drop, truncate
 from argosy.sql.statements.schema.spelling import adopt_references
 from argosy.sql.statements.schema.views import bind_query, create_view, result_columns
@@ -132,6 +133,8 @@ def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bo
     new = None if old is not None else (yield from schema.table(transaction, name))
     if new is not None:
         context.loading.add_storage(table_prefix(new.storage_id))
+        if (formed := (yield from with_key_forms(context, new))) != new:
+            new = context.save(new, formed)
         yield from adopt_references(context, new)
         if statement.on_commit in ("drop", "delete rows"):
             context.state.session.on_commit[new.id] = statement.on_commit

@@ -43,6 +43,7 @@ from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.index_definition import choose_index_name, describe_index
+from argosy.sql.statements.schema.key_forms import with_key_form
 from argosy.sql.statements.schema.storage import add_built_index, duplicate_key_error, unique_entries
 from argosy.sql.statements.schema.writers import lock_between_writers
 from argosy.sql.statements.table import (
@@ -100,6 +101,7 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
         context.state.session.notify(f'relation "{existing[1].name}" already exists, skipping', "42P07")
         return
     index = replace(index, name=(yield from choose_index_name(context, table, index, statement.location)))
+    index = yield from with_key_form(context, table, index)
     is_retry = transaction.priority != transaction.start_ts or context.loading.follows_scan
     if autocommit and not (is_retry or index.method) and (yield from _is_large(context, table)):
         indexed = yield from add_built_index(context, table, index)
@@ -146,6 +148,8 @@ def _is_large(context: SchemaContext, table: Table) -> Coro[bool]:
 
 def _can_resume(existing: Index, wanted: Index) -> bool:
     """Return whether `existing` is an unfinished build of `wanted`."""
+    expressions = tuple(replace(each, declared=None) for each in existing.expressions)
+    existing = replace(existing, expressions=expressions, normalized=())
     return replace(wanted, id=existing.id, building=True, constraint=existing.constraint) == existing
 
 

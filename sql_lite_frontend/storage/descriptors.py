@@ -11,8 +11,9 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple, TypeVar
 
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
-from argosy.sql.base.datatypes.definition import DataType
-from argosy.sql.base.datatypes.user_types import Composite, record_type
+from argosy.sql.base.datatypes.definition import Converter, DataType
+from argosy.sql.base.datatypes.pg_types import data_type
+from argosy.sql.base.datatypes.user_types import Composite, map_fields, record_type
 from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.qualified import bare_name
@@ -77,10 +78,14 @@ class Column:
 
 @dataclass(frozen=True, slots=True)
 class IndexExpression:
-    """An indexed expression, with its source text and the type of its value."""
+    """An indexed expression, with its source text and the type of its value.
+
+    `declared` is set only for a composite value whose keys are normalized, and tells which fields are.
+    """
 
     text: str
     type: Type
+    declared: DataType | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +107,8 @@ class Index:
       and is never read. `operator_classes` holds those that its keys were declared with, if any was.
     - `deferral` is `immediate` or `deferred` for a deferrable UNIQUE constraint. Its index is not `unique`, because it
       can hold duplicates until the constraint is checked.
+    - `normalized` holds the offsets in `columns` whose keys are made with `DataType.normalizer`. Such a column can be
+      searched only for equal values, because its keys are in the order of neither dialect.
     """
 
     id: int
@@ -121,6 +128,7 @@ class Index:
     method: str = ""
     operator_classes: tuple[str, ...] = ()
     deferral: str = ""
+    normalized: tuple[int, ...] = ()
 
     @property
     def declared_unique(self) -> bool:
@@ -231,6 +239,7 @@ class Table:
     - `short_names` means that generated names follow PostgreSQL's rule, whose parser cuts a name after 63 bytes.
     - With `triggers_disabled`, a write to the table neither checks foreign keys nor runs their actions.
     - `triggers` is ordered by name, as they fire.
+    - `normalized_key` is `Index.normalized` for the primary key.
     """
 
     id: int
@@ -250,6 +259,7 @@ class Table:
     short_names: bool = False
     triggers_disabled: bool = False
     triggers: tuple[Trigger, ...] = ()
+    normalized_key: tuple[int, ...] = ()
 
     def __post_init__(self) -> None:
         """Give the table its first storage id, and ids to the columns that have none."""
@@ -284,15 +294,30 @@ class Table:
 
     def row_key(self, values: Items[Value]) -> bytes:
         """Return the key of the row with these values of the primary key."""
+        if self.normalized_key:
+            return self.key_prefix(self.primary_index, values)
         return self.prefix + encode_tuple(values)
 
     def row_keys(self, columns: Items[Items[Value]]) -> list[bytes]:
         """Return the result of `row_key` for each row, given the columns of the primary key."""
+        if self.normalized_key:
+            return list(map(self.row_key, zip(*columns, strict=True)))
         return encode_keys(self.prefix, columns)
 
     def key_prefix(self, index: Index, values: Items[Value]) -> bytes:
         """Return the prefix of the full keys of the entries or rows whose first columns have these values."""
-        return self.index_prefix(index) + encode_tuple(values)
+        return self.index_prefix(index) + encode_tuple(self.key_values(index, values))
+
+    def key_values(self, index: Index, values: Items[Value]) -> Items[Value]:
+        """Return values for the first columns of an index in the form that its keys hold."""
+        return map_fields(self.normalizers(index), values) if index.normalized else values
+
+    def normalizers(self, index: Index) -> list[Converter | None]:
+        """Return the function, or None, that each of `index.entry_columns` passes through on its way into a key."""
+        return [
+            data_type(self.key_column(index, position)).normalizer() if offset in index.normalized else None
+            for offset, position in enumerate(index.entry_columns)
+        ]
 
     @property
     def row_type(self) -> Composite:
@@ -336,7 +361,7 @@ class Table:
     @property
     def primary_index(self) -> Index:
         """The primary key as an index."""
-        return Index(PRIMARY_INDEX_ID, "", self.primary_key, (), unique=True)
+        return Index(PRIMARY_INDEX_ID, "", self.primary_key, (), unique=True, normalized=self.normalized_key)
 
     @property
     def unique_indexes(self) -> tuple[Index, ...]:
@@ -363,7 +388,7 @@ class Table:
         if position < FIRST_EXPRESSION:
             return self.columns[position]
         expression = index.expressions[position - FIRST_EXPRESSION]
-        return Column(expression.text, expression.type, False)
+        return Column(expression.text, expression.type, False, declared=expression.declared)
 
     def key_names(self, index: Index) -> str:
         """Return the indexed columns and expressions, separated by commas."""

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from operator import itemgetter
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.sql.base.datatypes.user_types import map_fields
 from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.expression.nodes import Field
@@ -87,6 +88,7 @@ class IndexEncoder:
         self.index = index
         self._width = len(index.columns)
         self.prefix = table.index_prefix(index)
+        self._normalizers = table.normalizers(index) if index.normalized else None
         self._layout = entry_layout(table, index)
         self._decode: RowDecoder | None = None
         self._has_row_key = set(table.primary_key) <= set(index.columns)
@@ -97,7 +99,7 @@ class IndexEncoder:
 
     def keys(self, entries: Rows) -> list[bytes]:
         """Return the result of `key` for each entry."""
-        if len(entries) < COLUMN_ROWS_MIN:
+        if len(entries) < COLUMN_ROWS_MIN or self._normalizers:
             return list(map(self.key, entries))
         columns = columns_of(entries)
         indexed = columns[: self._width]
@@ -127,12 +129,15 @@ class IndexEncoder:
     def _full_key(self, values: Row) -> bytes:
         indexed = values[: self._width]
         is_unique = self.index.unique and (None not in indexed or self.index.nulls_not_distinct)
-        return self.prefix + encode_tuple(indexed if is_unique else values)
+        return self.prefix + self._encode(indexed if is_unique else values)
+
+    def _encode(self, values: Row) -> bytes:
+        return encode_tuple(map_fields(self._normalizers, values) if self._normalizers else values)
 
     def unique_values(self, entries: Sequence[Row]) -> list[bytes]:
         """Encode the indexed values of those entries that a UNIQUE constraint allows no duplicate of."""
         indexed = (each[: self._width] for each in entries)
-        return [encode_tuple(each) for each in indexed if None not in each or self.index.nulls_not_distinct]
+        return [self._encode(each) for each in indexed if None not in each or self.index.nulls_not_distinct]
 
     def value(self, values: Row) -> bytes:
         """Return the entry's value."""

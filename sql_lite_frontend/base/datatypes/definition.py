@@ -127,6 +127,10 @@ class DataType:
         """Return `fit` with PostgreSQL's rules and errors, for an `explicit` cast or for any other conversion."""
         return self.fit(None)
 
+    def normalizer(self) -> Converter | None:
+        """Return the function that maps equal values of PostgreSQL's dialect to one, if Python tells them apart."""
+        return None
+
     def sort_key(self) -> SortKey | None:
         """Return the order in PostgreSQL's dialect, unless that is the order of the values in Python."""
         return None

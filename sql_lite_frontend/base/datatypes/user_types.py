@@ -90,6 +90,10 @@ class Composite(UserType):
     def postgres_fit(self, explicit: bool = False) -> None:
         return None
 
+    def normalizer(self) -> Converter | None:
+        functions = [each.normalizer() for each in self._kinds]
+        return partial(map_fields, functions) if any(functions) else None
+
     def sort_key(self) -> SortKey | None:
         keys = [each.sort_key() for each in self._kinds]
         if not any(keys):

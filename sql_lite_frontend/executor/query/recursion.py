@@ -28,6 +28,7 @@ class RecursiveUnion:
         self._position = node.position
         self._source, self._step = anchor, step
         self._seen = None if node.all else RowSet(execution.workspace)
+        self._key = node.key
         self._produced = execution.spool()
         self.exhausted = False
 
@@ -39,7 +40,9 @@ class RecursiveUnion:
                 return None
             self._params[self._position], self._produced = self._produced, self._execution.spool()
             self._source = self._step(self._execution)
-        if self._seen is not None:
+        if self._seen is not None and self._key is not None:
+            rows = [row for row in rows if self._seen.add_new([tuple(self._key(row))])]
+        elif self._seen is not None:
             rows = self._seen.add_new(rows)
         self._produced.append(rows)
         return rows

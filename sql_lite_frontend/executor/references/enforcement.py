@@ -223,7 +223,7 @@ def _removed_values(link: Link, changes: Iterable[RowChanges], deleted: bool) ->
         if old_values is not None:
             new_values = [None] * len(old_values) if deleted else map(value_of, change.new_rows)
             pairs = zip(old_values, new_values, strict=True)
-            removed.update((old, new) for old, new in pairs if old != new and None not in old)
+            removed.update((link.normalized(old), new) for old, new in pairs if old != new and None not in old)
     return removed
 
 

@@ -9,12 +9,15 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import cached_property
+from itertools import compress
 from operator import itemgetter
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.base.spans import Span
 from argosy.sql.base.datatypes.builtin.enums import enum_of
+from argosy.sql.base.datatypes.definition import Converter
+from argosy.sql.base.datatypes.user_types import map_fields
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import KEYS_MAX, LOOKUP_SPANS
 from argosy.sql.base.rows import Rows
@@ -95,6 +98,11 @@ def _key_encoder(table: Table, index: Index, positions: Sequence[int], is_mixed:
     return encode
 
 
+def _normalizers(table: Table, index: Index, positions: Sequence[int]) -> list[Converter | None]:
+    functions = table.normalizers(index)
+    return [functions[index.columns.index(each)] for each in positions]
+
+
 def _primary_key_decoder(table: Table, index: Index | None) -> RowDecoder:
     """Return the decoder of the primary keys in the entries of an index."""
     assert index is not None, "only index entries hold keys"
@@ -119,6 +127,7 @@ class Link:
         self._parent_key: KeyEncoder | None = None
         self._parent_index: Index | None = None  # It is set unless the link references the primary key.
         self._is_mixed = False
+        self._normalizers: list[Converter | None] = []  # of the parent's key, by `positions`, if that is normalized
         if parent is not None:
             try:
                 self.parent_positions, index = referenced_key(child, key, parent)
@@ -129,6 +138,13 @@ class Link:
                 self._is_mixed = any(child.columns[own].type is not parent.columns[other].type for own, other in pairs)
                 self._parent_key = _key_encoder(parent, index, self.parent_positions, self._is_mixed)
                 self._parent_index = None if index.is_primary else index
+                if index.normalized:
+                    self._normalizers = _normalizers(parent, index, self.parent_positions)
+                    self.value_of = lambda row: self.normalized(tuple(row[each] for each in self.positions))
+
+    def normalized(self, value: Value) -> Value:
+        """Return a parent's value as `value_of` returns it for its children, in which the jsonb 1.0 may be 1."""
+        return tuple(map_fields(self._normalizers, value)) if self._normalizers else value
 
     def values_to_check(self, values: Iterable[Value]) -> list[Value]:
         """Return the distinct values that need a parent: those without NULL. Raises 23503 against MATCH FULL."""
@@ -237,7 +253,12 @@ class Link:
     def child_index(self) -> Index | None:
         """An index of the child that starts with the foreign key's columns, if there is one."""
         width, columns = len(self.positions), set(self.positions)
-        return next((each for each in self.child.readable_indexes if set(each.columns[:width]) == columns), None)
+        indexes = (each for each in self.child.readable_indexes if set(each.columns[:width]) == columns)
+        return next(filter(self._keeps_children_together, indexes), None)
+
+    def _keeps_children_together(self, index: Index) -> bool:
+        """Return whether an index of the child normalizes each column that the parent's key does."""
+        return all(compress(_normalizers(self.child, index, self.positions), self._normalizers))
 
     @cached_property
     def decode_children(self) -> RowDecoder:
@@ -255,7 +276,7 @@ class Link:
 
         It does so for many values too, unless they are only one part of a large statement's.
         """
-        wanted, value_of, index = set(values), self.value_of, self.child_index
+        wanted, value_of, index = set(map(self.normalized, values)), self.value_of, self.child_index
 
         def select(pairs: KeyValues) -> None:
             if rows := [row for row in self.decode_children(pairs, ()) if value_of(row) in wanted]:

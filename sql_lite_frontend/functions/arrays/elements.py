@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 
 from argosy.sql.base.arrays import SUBSCRIPT_MAX, Array
+from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.functions.arrays.shapes import with_items
@@ -51,33 +52,49 @@ def overlaps(left: Array, right: Array) -> bool:
     return any(each is not None and each in more for each in fewer)
 
 
-def _subscripts_of(array: Array, value: Value) -> Iterator[int]:
+def _subscripts_of(array: Array, value: Value, normalize: Converter | None) -> Iterator[int]:
     if len(array.shape) > 1:
         raise SqlError("0A000", "searching for elements in multidimensional arrays is not supported")
-    return (at for at, each in enumerate(array.items, array.shape[0][0] if array.shape else 1) if each == value)
+    first = array.shape[0][0] if array.shape else 1
+    return (at for at, (_, is_equal) in enumerate(_matches(array, value, normalize), first) if is_equal)
 
 
-def position(array: Array | None, value: Value, start: int | None = -SUBSCRIPT_MAX - 1) -> int | None:
+def position(
+    array: Array | None, value: Value, start: int | None = -SUBSCRIPT_MAX - 1, *, normalize: Converter | None
+) -> int | None:
     """Return the first subscript from `start` whose element is `value`, which may be NULL."""
     if array is None or not array.items:
         return None
     if start is None:
         raise SqlError("22004", "initial position must not be null")
-    return next((each for each in _subscripts_of(array, value) if each >= start), None)
+    return next((each for each in _subscripts_of(array, value, normalize) if each >= start), None)
 
 
-def positions(array: Array | None, value: Value) -> Array | None:
+def positions(array: Array | None, value: Value, normalize: Converter | None) -> Array | None:
     """Return all subscripts whose element is `value`."""
-    return None if array is None else Array(_subscripts_of(array, value))
+    return None if array is None else Array(_subscripts_of(array, value, normalize))
 
 
-def remove(array: Array | None, value: Value) -> Array | None:
+def _matches(array: Array, value: Value, normalize: Converter | None) -> Iterator[tuple[Value, bool]]:
+    """Yield each element with whether it is `value`."""
+    keys = array
+    if normalize is not None and value is not None:
+        keys = array.map(normalize)
+        value = normalize(value)
+    return ((each, key == value) for each, key in zip(array.items, keys.items, strict=True))
+
+
+def remove(array: Array | None, value: Value, normalize: Converter | None) -> Array | None:
     """Return the array without the elements that are `value`."""
-    if array is not None and len(array.shape) > 1:
+    if array is None:
+        return None
+    if len(array.shape) > 1:
         raise SqlError("0A000", "removing elements from multidimensional arrays is not supported")
-    return None if array is None else with_items(array, [each for each in array.items if each != value])
+    return with_items(array, [each for each, is_equal in _matches(array, value, normalize) if not is_equal])
 
 
-def replace(array: Array | None, old: Value, new: Value) -> Array | None:
+def replace(array: Array | None, old: Value, new: Value, normalize: Converter | None) -> Array | None:
     """Return the array with `new` in the place of each element that is `old`."""
-    return None if array is None else Array([new if each == old else each for each in array.items], array.shape)
+    if array is None:
+        return None
+    return Array([new if is_equal else each for each, is_equal in _matches(array, old, normalize)], array.shape)

@@ -34,3 +34,15 @@ def find_nodes(node: object, kind: type[T]) -> list[T]:
     found: list[T] = []
     rewrite(node, lambda each: found.append(each) if isinstance(each, kind) else None)
     return found
+
+
+def without_locations(node: T) -> T:
+    """Return an AST that equals those of the same text in other places."""
+
+    def moved(part: object) -> object:
+        if getattr(part, "location", -1) == -1:
+            return None
+        assert is_dataclass(part) and not isinstance(part, type), "only a node has a location"
+        return without_locations(replace(part, location=-1))
+
+    return rewrite(node, moved)

@@ -42,7 +42,12 @@ def bind_array_agg(node: ast.Call, bind: Callable[[ast.Expression], Expression])
         argument = ordered_input(argument, keys, items)
     order = tuple((each.descending, each.nulls_first) for each in items)
     aggregate = plan.Aggregate(
-        "array_stack" if value.type.element else "array_agg", argument, node.distinct, None, order
+        "array_stack" if value.type.element else "array_agg",
+        argument,
+        node.distinct,
+        None,
+        order,
+        distinct_keys=node.distinct,
     )
     return aggregate, Field("array_agg", value.type.array, True, declared=element_declared(value.declared))
 

@@ -2,12 +2,13 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import partial
 from typing import NamedTuple
 
 from argosy.sql.base.arrays import Array, stack
 from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.datatypes.definition import Mode
-from argosy.sql.base.datatypes.pg_types import named_type
+from argosy.sql.base.datatypes.pg_types import named_type, scalar_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type, TypeInfo
@@ -27,6 +28,7 @@ from argosy.sql.planner.binding.coercion import strict, to_result
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.pg_rules.casts import TEXT, coerce, coerce_to_declared, implicit, is_untyped, type_of, unify
+from argosy.sql.planner.pg_rules.ordering import equality_key
 from argosy.sql.planner.pg_rules.resolution import bind_postgres_call
 
 
@@ -40,6 +42,7 @@ class Polymorphic(NamedTuple):
     result: str
     compute: Callable[..., Value]
     strict: bool = True
+    compares: bool = False  # `compute` takes the normalizer of the elements.
 
 
 POLYMORPHIC = {
@@ -53,10 +56,10 @@ POLYMORPHIC = {
     "array_append": Polymorphic(("ae",), "", shapes.append, strict=False),
     "array_prepend": Polymorphic(("ea",), "", shapes.prepend, strict=False),
     "array_cat": Polymorphic(("aa",), "", shapes.concatenate, strict=False),
-    "array_position": Polymorphic(("ae", "aei"), "int4", elements.position, strict=False),
-    "array_positions": Polymorphic(("ae",), "int4[]", elements.positions, strict=False),
-    "array_remove": Polymorphic(("ae",), "", elements.remove, strict=False),
-    "array_replace": Polymorphic(("aee",), "", elements.replace, strict=False),
+    "array_position": Polymorphic(("ae", "aei"), "int4", elements.position, strict=False, compares=True),
+    "array_positions": Polymorphic(("ae",), "int4[]", elements.positions, strict=False, compares=True),
+    "array_remove": Polymorphic(("ae",), "", elements.remove, strict=False, compares=True),
+    "array_replace": Polymorphic(("aee",), "", elements.replace, strict=False, compares=True),
 }
 CONTAINMENT = {"@>": elements.contains, "<@": elements.is_contained, "&&": elements.overlaps}
 
@@ -74,7 +77,10 @@ def _bind_polymorphic(name: str, args: Arguments, site: Site) -> Expression | No
         first_array(args, site)
     converted, kind = convert_arguments(args, roles, site)
     result = named_type(function.result) if function.result else kind.array
-    return _call(name, converted, result.info, function.compute, function.strict)
+    compute = function.compute
+    if function.compares:
+        compute = partial(compute, normalize=scalar_type(converted[0]).normalizer())
+    return _call(name, converted, result.info, compute, function.strict)
 
 
 def _function(args: Arguments, site: Site) -> Expression | None:
@@ -92,7 +98,7 @@ def _concatenation(args: Arguments, site: Site) -> Expression | None:
 def _containment(args: Arguments, site: Site) -> Expression | None:
     if len(args) != 2 or not any(each.type.element for each in args):
         return None
-    operands = tuple(map(computed_once, convert_arguments(args, "aa", site)[0]))
+    operands = tuple(computed_once(equality_key(each)) for each in convert_arguments(args, "aa", site)[0])
     return strict(site.name, operands, Type.BOOLEAN, CONTAINMENT[site.name])
 
 

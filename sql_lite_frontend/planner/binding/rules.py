@@ -37,6 +37,7 @@ class DialectRules(ABC):
     nulls_first = False  # NULL sorts first in ascending order.
     lists_common_columns_first = False  # The columns of USING and NATURAL precede the others.
     keeps_declared_types = False  # VALUES, set operations and views keep types such as INT4 and NUMERIC(8, 2).
+    normalizes_keys = False  # In a new key or index, the jsonb values 1 and 1.0 are equal.
     reports_column_origins = False  # A result tells which table column each of its columns shows.
     reads_sequences_as_tables = False
     null_generates_key = False  # Inserting NULL into a generated primary key stands for its next value.

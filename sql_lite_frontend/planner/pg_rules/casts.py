@@ -59,6 +59,8 @@ def relabel(value: Expression, declared: DataType | None) -> Expression:
 
 def bare(value: Expression) -> Expression:
     """Undo `relabel` on an operand, so that the optimizer recognizes columns and equal constants."""
+    if composite_of(value):  # Its fields decide how it compares.
+        return value
     if isinstance(value, Constant):
         return Constant(value.value, value.type)
     is_label = isinstance(value, Operation) and value.name == "coalesce" and len(value.arguments) == 1

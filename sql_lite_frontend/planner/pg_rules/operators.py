@@ -210,8 +210,6 @@ def _extreme(args: Arguments, site: Site) -> Expression | None:
     if has_own_order(result):
         keys = tuple(map(in_reversible_order, values))
         return from_sort_order(bind_postgres_call(site.name, keys, site), result)
-    if result.type is Type.JSONB:
-        raise SqlError("0A000", f"{site.name} of jsonb is not supported", site.location, "use CASE")
     compute, nullable = partial(_choose, min if site.name == "least" else max), all(each.nullable for each in values)
     name = f"{site.name}_value"
     return Operation(name, values, result.type, nullable, compute, strict=False, declared=result.declared)

@@ -9,9 +9,10 @@ from argosy.sql.base.datatypes.definition import Converter, SortKey
 from argosy.sql.base.datatypes.pg_types import data_type, scalar_type
 from argosy.sql.base.datatypes.registry import type_info
 from argosy.sql.base.rows import Value
-from argosy.sql.base.types import Type, Typed
+from argosy.sql.base.types import Typed
 from argosy.sql.expression.nodes import Constant, Expression
 from argosy.sql.planner.binding.coercion import strict
+from argosy.sql.planner.plan import NORMALIZED
 
 
 def in_sort_order(value: Expression) -> Expression:
@@ -21,8 +22,9 @@ def in_sort_order(value: Expression) -> Expression:
 
 
 def equality_key(value: Expression) -> Expression:
-    """Return the sort key of a jsonb or of an array of them, in which 1 equals 1.0. Returns any other value itself."""
-    return in_sort_order(value) if Type.JSONB in (value.type, value.type.element) else value
+    """Return an expression in which each jsonb is normalized, so that 1 equals 1.0. It is `value` for most types."""
+    normalize = data_type(value).normalizer()
+    return value if normalize is None else _apply(SortKey(NORMALIZED, value.type, normalize), value)
 
 
 def _apply(key: SortKey, value: Expression) -> Expression:
@@ -32,8 +34,8 @@ def _apply(key: SortKey, value: Expression) -> Expression:
 
 
 def has_own_order(typed: Typed) -> bool:
-    """Return whether a type has a sort key. A plain jsonb does not count, because its equality needs the key too."""
-    return typed.type is not Type.JSONB and scalar_type(typed).sort_key() is not None
+    """Return whether a type has a sort key."""
+    return scalar_type(typed).sort_key() is not None
 
 
 def _reversible_key(typed: Typed) -> SortKey:

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from dataclasses import replace
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
@@ -10,10 +11,27 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
+from argosy.sql.parser.utility.trees import without_locations
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import assignment_cast, cast, ordered_input, strict
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.subquery import ClauseBinder
+
+
+def _is_ordered_by_element(node: ast.Call) -> bool:
+    """Return whether a call is of `json_agg` or `jsonb_agg`, and sorts by the value that it collects."""
+    if node.name not in ("json_agg", "jsonb_agg"):
+        return False
+    element = node.arguments[0]
+    if isinstance(element, ast.Call) and element.name == "case":  # This is its FILTER.
+        element = element.arguments[1]
+    return [_before_json(each.expression) for each in node.order_by] == [_before_json(element)]
+
+
+def _before_json(value: ast.Expression) -> object:
+    while isinstance(value, ast.Call) and value.name in ("json_element", "to_jsonb"):
+        value = value.arguments[0]
+    return without_locations(value.reference if isinstance(value, ast.WholeRow) else value)
 
 
 class AggregateBinder:
@@ -78,7 +96,8 @@ class AggregateBinder:
             keys = [self.row_binder.bind(each.expression) for each in node.order_by]
             argument = ordered_input(argument, keys, node.order_by)
         order = tuple((each.descending, each.nulls_first) for each in node.order_by)
-        aggregate = plan.Aggregate(name, argument, node.distinct, separator, order, accumulator)
+        by_keys = node.distinct and node.dialect is Dialect.POSTGRES and _is_ordered_by_element(node)
+        aggregate = plan.Aggregate(name, argument, node.distinct, separator, order, accumulator, distinct_keys=by_keys)
         return self.field(aggregate, Field(name, result.type, name != "count", declared=result.declared))
 
     def field(self, aggregate: plan.Aggregate, result: Field) -> Field:

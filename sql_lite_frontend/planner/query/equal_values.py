@@ -1,8 +1,12 @@
 """Grouping and DISTINCT for values that are equal although their texts differ, as the jsonb values 1 and 1.0 are."""
 
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 
-from argosy.sql.expression.nodes import Expression, Field, is_volatile
+from argosy.sql.base.datatypes.user_types import map_fields
+from argosy.sql.base.rows import Row
+from argosy.sql.expression.nodes import Expression, Field, Operation, is_volatile
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.rules import DialectRules
 
@@ -32,3 +36,9 @@ def distinct_rows(source: plan.Node, rules: DialectRules) -> plan.Node:
     groups = plan.GroupBy(source, values, (), tuple(map(replace, source.fields)))
     node = by_equality(groups, rules)
     return plan.Distinct(source) if node is groups else node
+
+
+def row_equality_key(fields: Sequence[Field], rules: DialectRules) -> Callable[[Row], Row] | None:
+    """Return the function by whose results rows are equal, or None if they compare as they are."""
+    keys = [each.function if isinstance(each, Operation) else None for each in map(rules.equality_key, fields)]
+    return partial(map_fields, keys) if any(keys) else None

@@ -12,6 +12,7 @@ from argosy.sql.planner.binding.argosy_operations import bind_call
 from argosy.sql.planner.binding.coercion import cast, unify_types
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
+from argosy.sql.planner.query.equal_values import row_equality_key
 from argosy.sql.planner.query.outputs import apply_column_aliases
 from argosy.sql.planner.query.set_operations import apply_order_and_limit, balanced_union, unify_operands
 from argosy.sql.planner.subquery import ClauseBinder
@@ -45,7 +46,9 @@ def plan_recursive(context: PlanContext, query: ast.RecursiveQuery, outer_scope:
         first, *rest = unify_operands([anchor, *steps], rules, site)
         produced = column_types(balanced_union([first, *rest]))
         if produced == types:
-            node = plan.Recursive(query.name, query.all, first, balanced_union(rest), position, fields)
+            node = plan.Recursive(
+                query.name, query.all, first, balanced_union(rest), position, fields, row_equality_key(fields, rules)
+            )
             return apply_order_and_limit(context, node, names, query)
         types = produced
     hint = "cast the columns of its first SELECT to their final types"

@@ -2,13 +2,11 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import partial
 
-from argosy.sql.base.datatypes.user_types import map_fields
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter, is_literal, substitute
+from argosy.sql.expression.nodes import Expression, Field, Parameter, is_literal, substitute
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
@@ -16,7 +14,7 @@ from argosy.sql.planner.binding.coercion import cast, coerce_number, unify_types
 from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
-from argosy.sql.planner.query.equal_values import distinct_rows
+from argosy.sql.planner.query.equal_values import distinct_rows, row_equality_key
 from argosy.sql.planner.query.outputs import finish_query, output_field, resolve_ordinal
 from argosy.sql.planner.subquery import ClauseBinder
 
@@ -150,8 +148,7 @@ def balanced_union(operands: Sequence[plan.Node]) -> plan.Node:
 
 def _left_deep_tree(operands: Sequence[plan.Node], query: ast.SetOperation, rules: DialectRules) -> plan.Node:
     node = operands[0]
-    keys = [each.function if isinstance(each, Operation) else None for each in map(rules.equality_key, node.fields)]
-    key = partial(map_fields, keys) if any(keys) else None
+    key = row_equality_key(node.fields, rules)
     for side in operands[1:]:
         node = replace(_set_operation_node(query.operator, query.all, node, side), key=key)
     return node if key is None or query.all else distinct_rows(node, rules)

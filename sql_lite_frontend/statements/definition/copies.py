@@ -11,6 +11,7 @@ from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.index_definition import choose_index_name, suffix_columns
+from argosy.sql.statements.schema.key_forms import with_key_form
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Column, Commentable, Index, Table, View
 
 _SEQUENCE_OPTIONS = ("start", "increment", "minimum", "maximum", "cycle", "cache")
@@ -70,6 +71,7 @@ def copy_indexes_and_comments(context: SchemaContext, statement: CreateTableLike
             names = [each.name for each in table.columns]
             moved = {at: names.index(each.name) for at, each in enumerate(source.columns) if not each.hidden}
             copy = replace(_moved(index, moved, table), comment=index.comment * has_comments)
+            copy = yield from with_key_form(context, table, copy)
             copy = replace(copy, name=(yield from choose_index_name(context, table, copy, like.source.location)))
             table = context.save(table, replace(table, indexes=(*table.indexes, copy), next_index_id=copy.id + 1))
         if has_comments:

@@ -1,6 +1,7 @@
 """The statements on indexes, views and comments, DROP and TRUNCATE, and what all schema changes share.
 
 index_definition.py  the descriptor of a new index
+key_forms.py    the choice of the key columns that are normalized
 context.py      the state and the helpers that all of them share
 storage.py      new storage for a table or an index, and filling it
 spelling.py     names that are written in another case than they were defined in

@@ -11,6 +11,7 @@ from argosy.sql.executor.references.uniqueness import find_duplicates
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.schema.key_forms import with_key_form, with_key_forms
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_writes import allocate_id, mark_dropped
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key
@@ -27,7 +28,7 @@ def with_new_storage(context: SchemaContext, table: Table) -> Coro[Table]:
     context.loading.add_storage(table_prefix(storage_id))
     context.state.schedule(new_storage=context.state.pending.new_storage | {storage_id})
     indexes = tuple(replace(each, building=False) for each in table.indexes)
-    return replace(table, storage_id=storage_id, past_layouts=(), indexes=indexes)
+    return (yield from with_key_forms(context, replace(table, storage_id=storage_id, past_layouts=(), indexes=indexes)))
 
 
 def discard_storage(context: SchemaContext, prefix: bytes) -> None:
@@ -56,6 +57,7 @@ def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[
             # The entries of an abandoned build stay until they are reclaimed, so no other index may get this id.
             index = replace(index, id=UNPUBLISHED_INDEX_IDS + (yield from allocate_id(transaction)))
             context.loading.add_storage(table.index_prefix(index))
+    index = yield from with_key_form(context, table, index)
     encoder, entry_values = IndexEncoder(table, index), compile_entries(table, index, index.source_columns)
 
     def add_entries(rows: Rows) -> Coro[None]:

@@ -61,6 +61,9 @@ class ArrayOf(DataType):
     def postgres_fit(self, explicit: bool = False) -> Converter | None:
         return _over_elements(self.element.postgres_fit(explicit))
 
+    def normalizer(self) -> Converter | None:
+        return _over_elements(self.element.normalizer())
+
     def sort_key(self) -> SortKey | None:
         key = self.element.sort_key()
         if key is None:

@@ -1,4 +1,4 @@
-"""JSON and JSONB, whose values are `str`. A JSONB has one text for each value (sql_lite_frontend/base/json_text.py)."""
+"""JSON and JSONB, whose values are `str`. A JSONB has a canonical text (sql_lite_frontend/base/json_text.py)."""
 
 import re
 from collections.abc import Callable
@@ -13,6 +13,7 @@ from argosy.sql.base.datatypes.definition import (
     CatalogEntry,
     Conversion,
     Conversions,
+    Converter,
     DataType,
     Mode,
     Reader,
@@ -61,6 +62,9 @@ class Jsonb(Json):
         if "\\u0000" in text and _JSON_NUL.search(text):
             raise SqlError("22P05", "unsupported Unicode escape sequence", hint="\\u0000 cannot be converted to text")
         return _read_json(json_text.to_jsonb, text)
+
+    def normalizer(self) -> Converter | None:
+        return json_text.normalize_numbers
 
     def sort_key(self) -> SortKey:
         # At the top level, an empty array precedes even null.

@@ -512,6 +512,7 @@ class ColumnDef:
     generated: Expression | None = None
     generated_text: str = ""
     rowid_type: bool = False
+    collation: str = ""
 
 
 @dataclass(frozen=True, slots=True)

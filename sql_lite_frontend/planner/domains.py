@@ -24,17 +24,15 @@ def bind_domain_check(domain: Domain, text: str) -> tuple[Field, Expression]:
 
 
 @lru_cache(256)
-def _validator(storage: Type, declared: DataType | None) -> Validator | None:
+def validator(storage: Type, declared: DataType | None) -> Validator | None:
     """Return a function that raises 23502 or 23514 for an invalid value, or None if all values are valid."""
     if not isinstance(declared, Domain | Composite):
         return None
     if storage is not declared.storage:
-        return _for_elements(_validator(declared.storage, declared))
+        return _for_elements(validator(declared.storage, declared))
     if isinstance(declared, Domain):
         return _for_domain(declared)
-    fields = [
-        (at, check) for at, each in enumerate(declared.members) if (check := _validator(each.type, each.declared))
-    ]
+    fields = [(at, check) for at, each in enumerate(declared.members) if (check := validator(each.type, each.declared))]
 
     def validate(row: Value) -> None:
         for position, check in fields if row is not None else ():
@@ -55,7 +53,7 @@ def _for_elements(check: Validator | None) -> Validator | None:
 
 
 def _for_domain(domain: Domain) -> Validator | None:
-    inner, tests = _validator(domain.base.type, domain.base.declared), []
+    inner, tests = validator(domain.base.type, domain.base.declared), []
     for name, text in sorted(domain.checks):
         field, condition = bind_domain_check(domain, text)
         tests.append((name, compile_projection((condition,), (field,))))
@@ -75,9 +73,7 @@ def _for_domain(domain: Domain) -> Validator | None:
 
 def within_domains(value: Expression, target: Typed) -> Expression:
     """Return a value of the base type of `target`, with the checks of all domains in that type."""
-    if not isinstance(target.declared, Domain | Composite) or not (
-        validate := _validator(target.type, target.declared)
-    ):
+    if not isinstance(target.declared, Domain | Composite) or not (validate := validator(target.type, target.declared)):
         return value
 
     def checked(same: Value) -> Value:

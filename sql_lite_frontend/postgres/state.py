@@ -7,6 +7,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError, shown
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import default_value
+from argosy.sql.base.text_formats.dates import YearFirst
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.transaction_state import SessionState, TransactionState
 from argosy.sql.postgres.advisory import AdvisoryLocks
@@ -38,7 +39,7 @@ CUSTOM_SETTINGS_MAX = 256
 NOTICES_MAX = 1_000  # per statement
 SAVED_SETTINGS_BYTES_MAX = 32 << 20  # the older values that the savepoints of one transaction keep
 _ENTRY_BYTES = 40
-_TRANSACTION_MODES = ("transaction_read_only", "transaction_isolation")
+_TRANSACTION_MODES = ("transaction_read_only", "transaction_isolation", "transaction_deferrable")
 _AT_COMMIT = "="  # No name starts with this.
 
 
@@ -88,7 +89,7 @@ class PostgresState(SessionState):
 
     def setting(self, name: str) -> str:
         """Return the value of a setting outside a transaction, or the default of a pragma."""
-        value = self.settings.get(name)
+        value = self.settings.get(f"default_{name}" if name == "transaction_deferrable" else name)
         return default_value(name) if value is None else value
 
     def path_inputs(self, state: TransactionState | None) -> tuple[str, str, str]:
@@ -184,8 +185,10 @@ class PostgresState(SessionState):
         return [(display_name(name), value, self.reset_values[name]) for name, value in values]
 
     def zone(self, state: TransactionState | None) -> tzinfo:
-        """Return the zone that TimeZone names."""
-        return zone_of((state or self).setting("timezone"))
+        """Return the zone that TimeZone names, with the order of DateStyle."""
+        setting = (state or self).setting
+        zone = zone_of(setting("timezone"))
+        return YearFirst(zone) if setting("datestyle").endswith("YMD") else zone
 
     def notify(self, message: str, sqlstate: str = "00000") -> None:
         """Queue a notice for the client."""

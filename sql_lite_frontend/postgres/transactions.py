@@ -236,8 +236,10 @@ class Transactions(Session):
             self._settings.saved_bytes = 0
             self.usage.transactions += 1
 
-    def set_modes(self, read_only: bool | None, isolation: str) -> None:
-        """Apply an access mode and an isolation level, if they are given. Raises 25001 if it is too late for one."""
+    def set_modes(self, read_only: bool | None, isolation: str, deferrable: bool | None = None) -> None:
+        """Apply the modes of a transaction that are given. Raises 25001 if it is too late for one."""
+        if deferrable is not None:
+            self._settings.assign("transaction_deferrable", "on" if deferrable else "off", True, self.state)
         if isolation:
             self._settings.set_config("transaction_isolation", isolation, True, self.state)
         state = self.state
@@ -245,8 +247,19 @@ class Transactions(Session):
             raise SqlError("25001", "transaction read-write mode must be set before any query")
         self._set_access_mode(read_only)
 
+    def _restore_access_mode(self, savepoint: str) -> None:
+        """Undo a SET TRANSACTION READ ONLY since a savepoint. Unlike other settings, it does not outlast RELEASE."""
+        state = self.state
+        if state is None or not state.read_only:
+            return
+        if (saved := next((each for each in reversed(state.savepoints) if each.name == savepoint), None)) is not None:
+            mode = saved.modes.settings.get("transaction_read_only")
+            self._set_access_mode(self._settings.read_only if mode is None else mode == "on")
+
     def use_savepoint(self, statement: ast.Savepoint | ast.Release | ast.RollbackTo) -> Coro[None]:
         """Execute SAVEPOINT, RELEASE or ROLLBACK TO in an explicit transaction."""
+        if isinstance(statement, ast.Release):
+            self._restore_access_mode(statement.name)
         try:
             yield from self._execute_subtransaction_stmt(statement)
         except SqlError as error:

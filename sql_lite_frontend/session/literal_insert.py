@@ -113,8 +113,7 @@ def _convert(cells: Sequence[ast.Constant], target: Type) -> list[Value]:
 
 
 def _convert_postgres(cells: Sequence[ast.Constant], column: Column, state: TransactionState) -> list[Value]:
-    is_zoned = Type.TIMESTAMPTZ in (column.type, column.type.element)
-    read = text_decoder(column, state.environment().zone) if is_zoned else text_decoder(column)
+    read = text_decoder(column, state.session.zone(state))
     target = value_type(column)
     return [
         None

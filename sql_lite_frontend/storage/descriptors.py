@@ -44,6 +44,7 @@ class Column:
     - `default_source` is the text of a constant `default` in PostgreSQL's dialect, which only pg_get_expr shows.
     - `domain` is the domain of the column or of its elements. `type` and `declared` are then those of its base type.
       With `inherits_default`, the default is a copy of the domain's.
+    - `collation` is the name after COLLATE, or empty. Only the catalog shows it, because all order by code point.
     """
 
     name: str
@@ -64,6 +65,7 @@ class Column:
     default_source: str = ""
     domain: DataType | None = None
     inherits_default: bool = False
+    collation: str = ""
 
     @property
     def full_type(self) -> TypeInfo:

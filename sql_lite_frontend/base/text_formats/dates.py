@@ -1,6 +1,7 @@
-"""The text formats of PostgreSQL's dates and times, with DateStyle `ISO, MDY`, and its names for time zones."""
+"""The text formats of PostgreSQL's dates and times, with DateStyle `ISO`, and its names for time zones."""
 
 import re
+from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import lru_cache
 from typing import cast
@@ -35,6 +36,29 @@ _PLAIN_TIMESTAMP = re.compile(
 )
 _OFFSET = re.compile(r"([-+]) ?(\d{1,2}?)(?::(\d\d?)(?::(\d\d?))?|(\d\d))?", re.ASCII)
 _POSIX_ZONE = re.compile(r"(?:[a-z]{3,}|<[^>]*>)?([-+]?)(\d{1,2})(?::(\d\d)(?::(\d\d))?)?", _FLAGS)
+
+
+@dataclass(frozen=True)
+class YearFirst(tzinfo):
+    """The zone of a session with DateStyle YMD. Every reader of text gets the zone, which thus carries the order."""
+
+    zone: tzinfo
+
+    def utcoffset(self, value: datetime | None) -> timedelta | None:
+        """Return the offset at a local time."""
+        return self.zone.utcoffset(value)
+
+    def dst(self, value: datetime | None) -> timedelta | None:
+        """Return the share of summer time in that offset."""
+        return self.zone.dst(value)
+
+    def tzname(self, value: datetime | None) -> str | None:
+        """Return the abbreviation."""
+        return self.zone.tzname(value)
+
+    def fromutc(self, value: datetime) -> datetime:
+        """Return the local time."""
+        return self.zone.fromutc(value.replace(tzinfo=self.zone))
 
 
 def out_of_range(subject: str = "timestamp") -> SqlError:
@@ -117,7 +141,17 @@ def _read_clock(match: re.Match[str], text: str) -> timedelta:
     return clock
 
 
-def _read_parts(type_name: str, text: str) -> tuple[datetime, timedelta, tzinfo | None]:
+def _date_fields(match: re.Match[str], is_year_first: bool) -> tuple[str, str, str]:
+    """Return the year, the month and the day. A name always is the month, and beside it a long number is the year."""
+    year, month, day = match.group("year", "month", "day")
+    if not is_year_first or match.start("year") < match.start("day"):
+        return year, month, day
+    if month.isdigit():
+        return month, day, year
+    return (day, month, year) if len(year) <= 2 else (year, month, day)
+
+
+def _read_parts(type_name: str, text: str, session_zone: tzinfo) -> tuple[datetime, timedelta, tzinfo | None]:
     """Return the midnight of the date in `text`, its time of day and its zone. Raises 22007 or 22008."""
     stripped = temporal.with_year_before_time(text.strip(SPACE))
     if stripped.lower() == "epoch":
@@ -128,44 +162,47 @@ def _read_parts(type_name: str, text: str) -> tuple[datetime, timedelta, tzinfo 
     match = next(filter(None, (each.fullmatch(stripped) for each in patterns)), None)
     if match is None or not (match["month"].isdigit() or match["month"].lower() in temporal.MONTH_NUMBERS):
         raise invalid_input(type_name, text, "22007")
-    year, month = int(match["year"]), temporal.MONTH_NUMBERS.get(match["month"].lower()) or int(match["month"])
-    if len(match["year"]) <= 2:
+    year_text, month_text, day_text = _date_fields(match, isinstance(session_zone, YearFirst))
+    year, month = int(year_text), temporal.MONTH_NUMBERS.get(month_text.lower()) or int(month_text)
+    if len(year_text) <= 2:
         year += 2000 if year < 70 else 1900
     try:
-        day = datetime(-year if (match["era"] or "").lower() == "bc" else year, month, int(match["day"]))
+        day = datetime(-year if (match["era"] or "").lower() == "bc" else year, month, int(day_text))
     except ValueError:
         raise _field_out_of_range(text) from None
     return day, _read_clock(match, text), _read_zone(type_name, text, match["zone"])
 
 
-def read_moment(type_name: str, text: str) -> datetime:
+def read_moment(type_name: str, text: str, session_zone: tzinfo = UTC) -> datetime:
     """Read a timestamp, which is aware if the text has a time zone."""
     try:
         if _PLAIN_TIMESTAMP.fullmatch(text):
             return datetime.fromisoformat(text)
     except ValueError:
         pass  # The general reader accepts 24:00:00, and has the right errors.
-    day, clock, zone = _read_parts(type_name, text)
+    day, clock, zone = _read_parts(type_name, text, session_zone)
     try:
         return day + clock if zone is None else temporal.localize(day + clock, zone)
     except OverflowError:
         raise out_of_range() from None
 
 
-def read_date(text: str) -> date:
+def read_date(text: str, zone: tzinfo = UTC) -> date:
     """Read a date. A time and a zone are ignored."""
-    return (read_moment("date", text) if len(text) <= len("2024-02-29") else _read_parts("date", text)[0]).date()
+    return (
+        read_moment("date", text, zone) if len(text) <= len("2024-02-29") else _read_parts("date", text, zone)[0]
+    ).date()
 
 
-def read_timestamp(text: str) -> datetime:
+def read_timestamp(text: str, zone: tzinfo = UTC) -> datetime:
     """Read a timestamp without time zone. A zone is ignored."""
-    value = read_moment("timestamp", text)
+    value = read_moment("timestamp", text, zone)
     return value if value.tzinfo is None else value.replace(tzinfo=None, fold=0)
 
 
 def read_timestamptz(zone: tzinfo, text: str) -> datetime:
     """Read a timestamp with time zone. `zone` applies if the text has none."""
-    value = read_moment("timestamp with time zone", text)
+    value = read_moment("timestamp with time zone", text, zone)
     try:
         return from_local(zone, value) if value.tzinfo is None else value.astimezone(UTC)
     except OverflowError:

@@ -32,6 +32,12 @@ class _StandardTime(tzinfo):
         offset, summer = self._zone.utcoffset(value), self._zone.dst(value)
         return None if offset is None else offset - (summer or timedelta())
 
+    def fromutc(self, value: datetime) -> datetime:
+        """Return the local time. The inherited method assumes that the standard offset never changes."""
+        local = self._zone.fromutc(value.replace(tzinfo=self._zone))
+        summer = local.dst()
+        return (local - summer if summer else local).replace(tzinfo=self)
+
     def dst(self, value: datetime | None) -> timedelta:
         """Return zero."""
         return timedelta()

@@ -1,16 +1,18 @@
 """The functions that return rows. Each returns an iterable of tuples, which is read one batch at a time."""
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from datetime import tzinfo
 from itertools import count
 
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array, quote_element
+from argosy.sql.base.datatypes.builtin.records import RowValue, format_record
 from argosy.sql.base.datatypes.pg_types import text_decoder
+from argosy.sql.base.datatypes.user_types import Composite, base_type, composite_of, map_fields
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
-from argosy.sql.base.types import JSON_TYPES, Type, Typed
+from argosy.sql.base.types import JSON_TYPES, Typed
 
 _SEPARATORS = re.compile(r"[\s,:]*")
 
@@ -87,34 +89,39 @@ def json_keys(name: str, text: str) -> Iterator[Row]:
     return (each[:1] for each in json_members(name, False, text))
 
 
-def _array_text(source: str, are_documents: bool) -> str:
+def _array_text(source: str, element: Typed) -> str:
     """Rewrite a JSON array in the text format of arrays."""
     parts = []
     for value, each in _json_parts("", "[", source):
-        if value is None or (isinstance(value, list) and not are_documents):
-            parts.append("NULL" if value is None else _array_text(each, False))
+        if isinstance(value, list) and element.type not in JSON_TYPES:
+            parts.append(_array_text(each, element))
         else:
-            parts.append(quote_element(value if isinstance(value, str) and not are_documents else each))
+            text = _column_text(each, element)
+            parts.append("NULL" if text is None else quote_element(text))
     return "{" + ",".join(parts) + "}"
 
 
-def _column_text(source: str, kind: Type) -> str | None:
+def _column_text(source: str, column: Typed) -> str | None:
     """Return the text from which a column of a record reads a member of a JSON object."""
+    kind = column.type
     if source == json_text.NULL:
         return None
     if kind.element and source[0] == "[":
-        return _array_text(source, kind.element in JSON_TYPES)
-    return str(json_text.load(source)) if source[0] == '"' and kind not in JSON_TYPES else source
+        return _array_text(source, base_type(column)._replace(type=kind.element))
+    if source[0] == '"' and kind not in JSON_TYPES:
+        return str(json_text.load(source))
+    if not kind.element and (row := composite_of(column)):
+        return format_record(_field_texts("populate_composite", source, row))
+    return source
 
 
-def json_records(name: str, columns: Mapping[str, Typed], text: str | None, zone: tzinfo) -> Iterator[Row]:
-    """Yield a row for an object or, in a function named `…set`, for each object of an array.
+def _field_texts(name: str, source: str, row: Composite) -> list[str | None]:
+    members: dict[str, str] = dict(json_members(name, False, source))
+    return [_column_text(members.get(each.name, json_text.NULL), each) for each in row.members]
 
-    `columns` maps the keys to anything that has a column's type.
-    """
-    readers = {key: text_decoder(each, zone) for key, each in columns.items()}
-    is_set = name.endswith("set")
-    for (each,) in json_elements(name, False, text or "[]") if is_set else [(text or "{}",)]:
-        members: dict[str, str] = dict(json_members(name, False, each))
-        texts = {key: _column_text(members.get(key, json_text.NULL), column.type) for key, column in columns.items()}
-        yield tuple(None if part is None else readers[key](part) for key, part in texts.items())
+
+def json_records(name: str, row: Composite, text: str | None, zone: tzinfo) -> Iterator[RowValue]:
+    """Yield a record for an object or, in a function named `…set`, for each object of an array."""
+    readers = [text_decoder(each, zone) for each in row.members]
+    for (each,) in json_elements(name, False, text or "[]") if name.endswith("set") else [(text or "{}",)]:
+        yield map_fields(readers, _field_texts(name, each, row))

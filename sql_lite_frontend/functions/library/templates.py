@@ -107,6 +107,8 @@ class Patterns:
         name = code.upper()
         if overrides is not None and name not in overrides:
             raise SqlError("22023", f"the pattern {code} does not apply to a TIME or an INTERVAL")
+        if overrides is not None and name == "RM" and not overrides[name]:
+            return ""
         if name in self._words:
             word = self._words[name](value).rstrip() if token["fill"] else self._words[name](value)
             return word.upper() if code.isupper() else word.lower() if code.islower() else word
@@ -121,12 +123,18 @@ _PATTERNS = Patterns(NUMBERS, WORDS)
 _format_time = _PATTERNS.format
 
 
-def _format_interval(value: Interval, template: str) -> str:
+def interval_fields(value: Interval) -> tuple[datetime, dict[str, int]]:
+    """Return the time of day and the overrides with which `Patterns.format` writes an interval."""
     months, days, micros = value.parts
     sign, clock = -1 if micros < 0 else 1, datetime.combine(date.min, temporal.micros_to_time(abs(micros)))
     numbers = {name: sign * NUMBERS[name][1](clock) for name in ("HH", "HH12", "MI", "SS", "MS", "US")}
     numbers |= {"YYYY": int(months / 12), "MM": months - 12 * int(months / 12), "DD": days, "AM": 0, "PM": 0}
-    return _format_time(clock, template, numbers | {"HH24": sign * (abs(micros) // 3_600_000_000)})
+    return clock, numbers | {"HH24": sign * (abs(micros) // 3_600_000_000)}
+
+
+def _format_interval(value: Interval, template: str) -> str:
+    clock, numbers = interval_fields(value)
+    return _format_time(clock, template, numbers)
 
 
 def _format_number(value: Decimal | float, template: str) -> str:

@@ -123,6 +123,14 @@ def _to_char(zone: tzinfo, value: datetime, template: str) -> Value:
     return _write_template(value.astimezone(zone), template)
 
 
+def _interval_to_char(value: Interval, template: str) -> str:
+    """Write an interval. For RM, negative months count back from December."""
+    clock, numbers = templates.interval_fields(value)
+    months, _, micros = value.parts
+    numbers |= {"RM": months, "A.M.": 0, "P.M.": 0, "FX": 0} | dict.fromkeys(("SSSS", "SSSSS"), int(micros / 1e6))
+    return _write_template(clock.replace(month=(months - (months > 0)) % 12 + 1), template, numbers)
+
+
 def _to_timestamp(zone: tzinfo, text: str, template: str) -> datetime:
     value = read_time(text, template, find_zone)
     return from_local(value.tzinfo or zone, value.replace(tzinfo=None))
@@ -203,7 +211,7 @@ FUNCTIONS = (
     ),
     in_postgres("to_char", "timestamp text", "text", _write_template),
     in_postgres("to_char", "timestamptz text", "text", _to_char, context="zone"),
-    share("to_char", "interval text", "text", "22007"),
+    in_postgres("to_char", "interval text", "text", restated("22007", _interval_to_char)),
     in_postgres("to_date", "text text", "date", lambda text, template: read_time(text, template, find_zone).date()),
     in_postgres("to_timestamp", "text text", "timestamptz", _to_timestamp, context="zone"),
 )

@@ -75,9 +75,9 @@ def _transaction(_: Translator, fields: Node) -> Tagged:
     """Translate transaction control."""
     kind = fields["kind"].removeprefix("TRANS_STMT_")
     if kind in ("BEGIN", "START"):
-        read_only, isolation = _transaction_modes(fields.get("options"))
+        read_only, isolation, deferrable = _transaction_modes(fields.get("options"))
         return ast.TransactionStmt(
-            "begin", read_only, False, isolation
+            "begin", read_only, False, isolation, deferrable
         ), "BEGIN" if kind == "BEGIN" else "START TRANSACTION"
     if kind in _ENDINGS:
         return ast.TransactionStmt(_ENDINGS[kind], chain="chain" in fields), kind
@@ -109,10 +109,11 @@ def _alter_database(translator: Translator, fields: Node) -> Tagged:
     return postgres_ast.AlterDatabase(fields["dbname"], change.name, value), "ALTER DATABASE"
 
 
-def _transaction_modes(nodes: list[Node] | None) -> tuple[bool | None, str]:
+def _transaction_modes(nodes: list[Node] | None) -> tuple[bool | None, str, bool | None]:
     options = _options(nodes)
     level = options.get("transaction_isolation")
-    return _is_on(options.get("transaction_read_only")), "" if level is None else _text(level["arg"])
+    isolation = "" if level is None else _text(level["arg"])
+    return _is_on(options.get("transaction_read_only")), isolation, _is_on(options.get("transaction_deferrable"))
 
 
 def _set_constraints(translator: Translator, fields: Node) -> Tagged:

@@ -13,13 +13,14 @@ TABLE_LOCK_MODES = (
 class TransactionStmt:
     """A transaction control statement. `action` is `begin`, `commit` or `rollback`.
 
-    `read_only` and `isolation` are the modes of BEGIN, if it has them. `chain` is true for AND CHAIN.
+    `read_only`, `isolation` and `deferrable` are the modes of BEGIN, if it has them. `chain` is true for AND CHAIN.
     """
 
     action: str
     read_only: bool | None = None
     chain: bool = False
     isolation: str = ""
+    deferrable: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +50,7 @@ class SetTransaction:
 
     read_only: bool | None
     isolation: str = ""
+    deferrable: bool | None = None
     for_session: bool = False
 
 

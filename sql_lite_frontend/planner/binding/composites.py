@@ -94,6 +94,11 @@ def is_expansion(node: ast.Expression) -> TypeGuard[ast.Call]:
     return isinstance(node, ast.Call) and node.name == FIELD_OF and isinstance(node.arguments[1], ast.Star)
 
 
+def is_written_row(node: ast.Expression) -> bool:
+    """Return whether a node is `ROW(…)` with at least one value."""
+    return isinstance(node, ast.Call) and node.name == ROW and bool(node.arguments)
+
+
 def bind_row(node: ast.Call, binder: "Binder") -> Expression:
     """Bind a call of `ROW`, in which `table.*` and `(value).*` stand for their fields. Raises 54011."""
     values: list[Expression] = []

@@ -32,6 +32,7 @@ from argosy.sql.planner.binding.composites import field_at, is_row_constructor, 
 from argosy.sql.planner.binding.session import call_system_function
 from argosy.sql.planner.binding.site import Site, UntypedParameter
 from argosy.sql.planner.domains import within_domains
+from argosy.sql.planner.pg_rules.date_order import ordered_conversion
 
 TEXT, BOOLEAN = TypeInfo(Type.TEXT, True), TypeInfo(Type.BOOLEAN, True)
 _ROUNDED = "rounded_literal"
@@ -83,6 +84,8 @@ def _apply(
 def _convert(value: Expression, conversion: Conversion, target: TypeInfo, site: Site) -> Expression:
     if conversion.function is None and value.type is target.type:
         return relabel(value, target.declared)
+    if site.source is not None and not conversion.zoned:
+        conversion = ordered_conversion(value, target) or conversion
     arguments = (site.zone(), value) if conversion.zoned else (value,)
     return _apply(
         f"to_{target.declared or target.type}",
@@ -117,6 +120,8 @@ def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
             today, days = coerce(value, TypeInfo(Type.DATE), Mode.EXPLICIT, site), timedelta(_RELATIVE_DAYS[word])
             value = strict(word, (today,), Type.DATE, lambda day: day + days)
         return coerce(value, target, Mode.EXPLICIT, site)
+    if ordered := ordered_conversion(Constant(text, Type.TEXT), target):
+        return _convert(Constant(text, Type.TEXT), ordered, target, site)
     conversion = from_string(target)
     assert conversion.function is not None, "reading text needs a function"
     try:

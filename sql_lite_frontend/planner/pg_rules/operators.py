@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 from functools import partial
-from itertools import compress
+from itertools import chain, compress
 
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.builtin.text import padded_length
@@ -21,6 +21,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, evaluate_once
 from argosy.sql.planner.binding.argosy_operations import COMPARISONS, membership
 from argosy.sql.planner.binding.coercion import strict, to_client_type, to_result
+from argosy.sql.planner.binding.composites import is_row_constructor
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.pg_rules.casts import BOOLEAN, bare, coerce, common_type, implicit, is_untyped, type_of, unify
@@ -115,6 +116,33 @@ def _comparison(args: Arguments, site: Site) -> Expression | None:
                     bound = strict(f"widen{name}", (other,), column.type, partial(_widen, column.type, margin))
                     parts.append(_compare(name, column, bound))
     return nodes.conjoin(*parts)
+
+
+def compare_fields(rows: Arguments, site: Site) -> Expression:
+    """Compare rows such as `ROW(t.*)` field by field. Unlike in a composite value, a NULL is unknown. Raises 42601."""
+    if site.name == "in":
+        tests = (compare_fields((rows[0], each), replace(site, name="=")) for each in rows[1:])
+        return _logic(tuple(tests), replace(site, name="or"))
+    left, right = rows
+    if not (is_row_constructor(left) and is_row_constructor(right)):  # A volatile row is in a variable.
+        return bind_postgres_call(site.name, rows, site)
+    if len(left.arguments) != len(right.arguments):
+        raise SqlError("42601", "unequal number of entries in row expressions", site.location)
+    pairs = [comparable(*each, site) for each in zip(left.arguments, right.arguments, strict=True)]
+    if site.name in ("=", "<>"):
+        parts = tuple(_compare(site.name, *each) for each in pairs)
+        return _logic(parts, replace(site, name="and" if site.name == "=" else "or"))
+    compute = partial(_first_difference, site.name)
+    return Operation(f"fields {site.name}", tuple(chain(*pairs)), Type.BOOLEAN, True, compute, strict=False)
+
+
+def _first_difference(operator: str, *values: Value) -> bool | None:
+    for left, right in zip(values[::2], values[1::2], strict=True):
+        if left is None or right is None:
+            return None
+        if left != right:
+            return bool(left < right) is operator.startswith("<")
+    return operator.endswith("=")
 
 
 def _distinct_from(args: Arguments, site: Site) -> Expression:

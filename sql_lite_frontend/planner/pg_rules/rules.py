@@ -30,6 +30,7 @@ from argosy.sql.planner.arrays import operations as array_operations
 from argosy.sql.planner.arrays import quantified
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding import composites
+from argosy.sql.planner.binding.argosy_operations import COMPARISONS
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.binding.registry import Registry
 from argosy.sql.planner.binding.rules import DialectRules, Pair, rules_of
@@ -77,6 +78,8 @@ class PostgresRules(DialectRules):
         if node.name == composites.FIELD_OF:
             return composites.bind_field(node, binder)
         args = tuple(map(binder.bind, node.arguments))
+        if node.name in (*COMPARISONS, "in") and all(map(composites.is_written_row, node.arguments)):
+            return operators.compare_fields(args, binder.site(node.name, node.location))
         if node.name == "is_null" and args[0].type is RECORD:
             return composites.has_null_fields(args[0], not isinstance(node, ast.AnyNull))
         return resolution.bind_postgres_call(node.name, args, binder.site(node.name, node.location))

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from argosy.sql.base.datatypes.builtin.enums import reference_of
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.user_types import Composite, composite_of
 from argosy.sql.base.errors import SqlError
@@ -71,6 +72,9 @@ def _one_row(value: Value) -> Rows:
 
 
 def _bind(call: ast.Call, clause: ClauseBinder) -> plan.SetCall:
+    for each in call.arguments[1:] if call.name == "with columns" else ():
+        if isinstance(each, ast.Cast) and (reference := reference_of(each)):
+            raise reference.unresolved()
     if (bound := clause.bind_rows(call, in_from=True)) is not None:
         return bound
     if call.name == "with columns":

@@ -1,17 +1,19 @@
 """Records: the rows of a function as single values in the select list, and rows that are read from JSON objects."""
 
-from collections.abc import Sequence
-from functools import partial
+from collections.abc import Iterator, Sequence
+from datetime import tzinfo
 
-from argosy.sql.base.datatypes.builtin.fractions import value_type
+from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.user_types import record_type
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.functions.arrays.sets import json_records
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.composites import make_row, unless_all_null
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site, UnboundCallError
+from argosy.sql.planner.domains import validator
 from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.sets.functions import convert_to_signature
 
@@ -37,8 +39,16 @@ def bind_json_records(args: Arguments, columns: Sequence[ast.Cast], site: Site) 
     types = {each.argument.value: each for each in columns if isinstance(each.argument, ast.Constant)}
     if len(types) < len(columns):
         raise SqlError("42701", "a column name is specified more than once", site.location)
-    fields = tuple(Field(name, each.type, True, declared=value_type(each).declared) for name, each in types.items())
-    return SetCall(site.name, (document, site.zone()), fields, partial(json_records, site.name, types), strict=False)
+    row = record_type(types.items())
+    validate = validator(RECORD, row)
+
+    def records(text: str | None, zone: tzinfo) -> Iterator[Row]:
+        for each in json_records(site.name, row, text, zone):
+            if validate is not None:
+                validate(each)
+            yield (each,)
+
+    return SetCall(site.name, (document, site.zone()), (Field("", RECORD, True, declared=row),), records, strict=False)
 
 
 FUNCTIONS = (form(_without_columns, *JSON_RECORD_FUNCTIONS),)

@@ -167,18 +167,20 @@ class Commands:
     def _control_transaction(self, portal: Portal, statement: ast.TransactionStmt) -> Coro[None]:
         transactions, state, read_only = self._transactions, self._transactions.state, statement.read_only
         isolation = statement.isolation
+        deferrable = statement.deferrable
         if statement.action != "begin":
             if statement.chain:
                 self._require_block(f"{statement.action.upper()} AND CHAIN", transactions.explicit)
                 assert state is not None, "a transaction block is open"
                 read_only, isolation = state.read_only, state.setting("transaction_isolation")
+                deferrable = state.setting("transaction_deferrable") == "on"
             yield from self._end_transaction(portal, statement.action == "commit")
         elif transactions.explicit:
             self._state.warn("there is already a transaction in progress", "25001")
         if statement.action == "begin" or statement.chain:
             transactions.open()
             transactions.explicit = True
-            transactions.set_modes(read_only, isolation)
+            transactions.set_modes(read_only, isolation, deferrable)
 
     def _end_transaction(self, portal: Portal, commit: bool) -> Coro[None]:
         transactions = self._transactions
@@ -202,14 +204,20 @@ class Commands:
     def _set_transaction(self, _: Portal, statement: ast.SetTransaction) -> Coro[None]:
         yield from ()
         if statement.for_session:
-            state, access = self._transactions.state, {None: "", True: "on", False: "off"}[statement.read_only]
-            for name, value in (("read_only", access), ("isolation", statement.isolation)):
+            state = self._transactions.state
+            switch = {None: "", True: "on", False: "off"}
+            modes = {
+                "read_only": switch[statement.read_only],
+                "deferrable": switch[statement.deferrable],
+                "isolation": statement.isolation,
+            }
+            for name, value in modes.items():
                 if value:
                     self._state.set_config(f"default_transaction_{name}", value, False, state)
             return
         if self._is_alone:
             self._state.warn("SET TRANSACTION can only be used in transaction blocks", "25P01")
-        self._transactions.set_modes(statement.read_only, statement.isolation)
+        self._transactions.set_modes(statement.read_only, statement.isolation, statement.deferrable)
 
     def _set_constraints(self, portal: Portal, _: ast.SetConstraints) -> Coro[None]:
         if self._is_alone:

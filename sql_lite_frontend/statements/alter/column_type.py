@@ -21,7 +21,7 @@ from argosy.sql.planner.stored.indexes import bind_index_expressions
 from argosy.sql.statements.alter.constraints import validate_foreign_key
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.alter.shape import find_column, with_column
-from argosy.sql.statements.definition.columns import with_default, with_domain_default
+from argosy.sql.statements.definition.columns import stored_collation, with_default, with_domain_default
 from argosy.sql.statements.definition.sequences import change_sequence
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.removal import parent_column_names
@@ -67,6 +67,7 @@ def _change_column(
     wanted = action.definition
     location = action.column.location
     new = replace(old, type=wanted.type, declared=base_type(wanted).declared, domain=domain_of(wanted))
+    new = replace(new, collation=(yield from stored_collation(wanted, context.state)))
     if old.inherits_default or (new.domain and not old.has_default):
         new = yield from with_domain_default(new, context.state)
         old = replace(old, default=b"", default_text="")

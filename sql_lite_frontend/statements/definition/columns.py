@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import NORMALIZED_KEYS_VERSION
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.user_types import Domain, base_type, domain_of, is_pseudo_type
 from argosy.sql.base.errors import SqlError
@@ -33,6 +34,7 @@ from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.sql.storage.catalog_writes import Rng
 from argosy.sql.storage.row_decoder import encode_constant
 from argosy.sql.storage.versions import require_infinite_times
+from argosy.txn.client.cluster_version import has_cluster_version
 
 # The primary key of a table that declares none. Its name appears only in messages.
 ROW_ID_COLUMN = Column("row id", Type.INTEGER, True, hidden=True)
@@ -49,6 +51,7 @@ def build_column(table: Table, definition: ast.ColumnDef, state: TransactionStat
         declared=base_type(definition).declared,
         generated=definition.generated_text,
         domain=domain_of(definition),
+        collation=(yield from stored_collation(definition, state)),
     )
     if definition.default is not None:
         return (
@@ -58,6 +61,14 @@ def build_column(table: Table, definition: ast.ColumnDef, state: TransactionStat
         return (yield from with_domain_default(column, state))
     options, location = definition.sequence_options, definition.location
     return (yield from with_sequence(table, column, definition.generation, options, state, rng, location))
+
+
+def stored_collation(definition: ast.ColumnDef, state: TransactionState) -> Coro[str]:
+    """Return a column's collation if pg_collation lists it and the cluster version can store it, or else ""."""
+    if definition.collation not in ("C", "POSIX", "ucs_basic"):
+        return ""
+    can_store = yield from has_cluster_version(state.transaction.database, NORMALIZED_KEYS_VERSION, 0.0)
+    return definition.collation if can_store else ""
 
 
 def with_domain_default(column: Column, state: TransactionState) -> Coro[Column]:

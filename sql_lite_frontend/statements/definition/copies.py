@@ -46,7 +46,13 @@ def expand_likes(context: SchemaContext, statement: CreateTableLike) -> Coro[ast
 
 def _column_definition(context: SchemaContext, column: Column, like: Like) -> Coro[ast.ColumnDef]:
     plain = ast.ColumnDef(
-        column.name, column.type, column.not_null, None, like.source.location, column.full_type.declared
+        column.name,
+        column.type,
+        column.not_null,
+        None,
+        like.source.location,
+        column.full_type.declared,
+        collation=column.collation,
     )
     if column.generated and "generated" in like.options:
         expression = parse_stored_expression(column.generated)

@@ -13,13 +13,14 @@ from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
-from argosy.sql.system.builtins import HEAP_OID, INDEX_METHODS, operator_class
+from argosy.sql.system.builtins import COLLATIONS, HEAP_OID, INDEX_METHODS, operator_class
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import (
     NAMESPACES,
     OWNER_OID,
     SCHEMA_OWNER,
     SCHEMA_OWNER_OID,
+    Attribute,
     CatalogObjects,
     Constraint,
     Relation,
@@ -76,6 +77,11 @@ def _classes(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
+def _collation(attribute: Attribute) -> int:
+    of_type = find_type(attribute.type_oid).collation
+    return of_type and COLLATIONS.get(attribute.column.collation, of_type)
+
+
 def _attributes(context: SystemContext) -> Iterator[Row]:
     with_default = {(table, attribute.number) for table, attribute in context.objects.defaults.values()}
     for relation in context.objects.relations.values():
@@ -89,7 +95,8 @@ def _attributes(context: SystemContext) -> Iterator[Row]:
                 attcacheoff=-1, atttypmod=modifier, attndims=int(kind.element is not None), attbyval=kind.by_value,
                 attalign=kind.alignment, attstorage=kind.storage, attnotnull=column.not_null and relation.kind != "i",
                 atthasdef=(relation, number) in with_default, attidentity=identity_code(column) if is_table else "",
-                attgenerated="s" if column.generated and is_table else "", attislocal=True, attcollation=base.collation,
+                attgenerated="s" if column.generated and is_table else "", attislocal=True,
+                attcollation=_collation(attribute),
             )  # fmt: skip
 
 
@@ -112,7 +119,7 @@ def _indexes(context: SystemContext) -> Iterator[Row]:
                 indisready=True,
                 indisvalid=not index.building, indislive=True, indnullsnotdistinct=index.nulls_not_distinct,
                 indkey=vector(numbers),
-                indcollation=vector([find_type(oid).collation for oid in types]),
+                indcollation=vector(list(map(_collation, each.attributes[: len(types)]))),
                 indclass=vector([operator_class(*pair) for pair in zip_longest(types, index.operator_classes)]),
                 indoption=vector([DESCENDING * (offset in index.descending) for offset in range(len(types))]),
                 indexprs=node_tree("KEYS", each.oid) if index.expressions else None,

@@ -98,6 +98,8 @@ def _columns(context: SystemContext) -> Iterator[Row]:
             table, domain = _table(context, relation), attribute.domain
             if domain is not None and domain.element is None:
                 table = dict(table, **_named(context, "domain", bare_name(domain.name), schema_of(domain.name)))
+            if column.collation:
+                table = dict(table, **_named(context, "collation", column.collation, PG_CATALOG))
             yield dict(
                 table | by_type[key] | _identity(context, attribute), column_name=column.name,
                 ordinal_position=number, column_default=None if column.generated else text,
@@ -198,6 +200,15 @@ def _routines(context: SystemContext) -> Iterator[Row]:
 
 
 def _parameters(context: SystemContext) -> Iterator[Row]:
+    modes = {"i": "IN", "v": "IN", "o": "OUT", "t": "OUT", "b": "INOUT"}
+    for oid, routine in context.objects.routines.items():
+        specific = _named(context, "specific", f"{bare_name(routine.name)}_{oid}", schema_of(routine.name))
+        for number, own in enumerate(routine.parameters, 1):
+            yield dict(
+                specific | _type_names(context, context.objects.type_of(own.type_oid)), ordinal_position=number,
+                parameter_mode=modes[own.mode], parameter_name=own.name or None, is_result="NO", as_locator="NO",
+                parameter_default=source_of(own.default) if own.default else None, dtd_identifier=str(number),
+            )  # fmt: skip
     for oid, each in builtins.functions().items():
         for number, type_oid in enumerate(each.arguments, 1):
             yield dict(

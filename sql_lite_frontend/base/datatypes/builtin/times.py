@@ -135,6 +135,9 @@ class _Date(DataType):
             ("date", "timestamptz"): Conversion(Mode.IMPLICIT, _midnight, True),
         }
 
+    def reader(self, zone: tzinfo = UTC) -> Reader:
+        return self.fitted(partial(dates.read_date, zone=zone) if isinstance(zone, dates.YearFirst) else self.read)
+
 
 def _midnight(zone: tzinfo, day: date) -> datetime:
     return dates.from_local(zone, temporal.to_timestamp(day))
@@ -247,6 +250,9 @@ class _Timestamp(WithSeconds):
             ("timestamptz", "date"): Conversion(Mode.ASSIGNMENT, lambda zone, value: local(zone, value).date(), True),
             ("timestamptz", "time"): Conversion(Mode.ASSIGNMENT, lambda zone, value: local(zone, value).time(), True),
         }
+
+    def reader(self, zone: tzinfo = UTC) -> Reader:
+        return self.fitted(partial(dates.read_timestamp, zone=zone) if isinstance(zone, dates.YearFirst) else self.read)
 
 
 def _round_half_up(places: int, value: datetime) -> datetime:

@@ -127,6 +127,7 @@ def _in_list(translator: "Translator", name: str, left: Node, right: Node, locat
 def _between(translator: "Translator", name: str, left: Node, right: Node, location: int) -> ast.Expression:
     orders, width = 2 if name.endswith("SYMMETRIC") else 1, _width(left)
     bounds = right["List"]["items"]
+    width *= all(map(_is_row, bounds))
     if width:
         value = _row(translator, left, width, 4 * orders)
         low, high = (_row(translator, each, width, 2 * orders) for each in bounds)

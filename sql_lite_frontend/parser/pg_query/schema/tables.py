@@ -104,10 +104,11 @@ def _check_storage(node: Node, location: int) -> None:
 def typed_column(translator: Translator, name: str, node: Node) -> ast.ColumnDef:
     """Return a column with the type that a definition gives it."""
     location = translator.location(node)
-    if "collClause" in node:
-        check_collation(strings(node["collClause"]["collname"])[-1], translator.location(node["collClause"]))
+    collation = strings(node["collClause"]["collname"])[-1] if "collClause" in node else ""
+    if collation:
+        check_collation(collation, translator.location(node["collClause"]))
     kind, _, declared = translator.column_type(node["typeName"])
-    return ast.ColumnDef(name, kind, False, None, location, declared)
+    return ast.ColumnDef(name, kind, False, None, location, declared, collation=collation)
 
 
 class TableElements:

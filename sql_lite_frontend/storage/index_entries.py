@@ -74,7 +74,7 @@ def format_stored_key(table: Table, index: Index, stored: bytes, postgres: bool 
     """Format the key columns of a stored row or index entry, as `format_key` does."""
     stored_columns = table.stored_columns(index)
     fields = [
-        Field("", table.key_column(index, each).type, False, position=stored_columns.index(each))
+        Field("", table.key_column(index, each).type, True, position=stored_columns.index(each))
         for each in index.columns
     ]
     (values,) = compile_decoder(entry_layout(table, index), fields, None)([(b"", stored)], ())

@@ -24,6 +24,7 @@ LENIENCIES = (
     Leniency("schema change with pending checks", "", "55006 .* pending trigger events"),
     Leniency("ON CONFLICT with a deferrable constraint", "ON CONFLICT +DO NOTHING", "55000"),
     Leniency("new type of a column that is in use", " TYPE ", "0A000 cannot alter type of a column used"),
+    Leniency("actions that are valid only in the written order", "^ALTER TABLE .*, DROP", "4270[34]"),
     Leniency("foreign key from numeric to an integer", "^ALTER", "42804 foreign key .* cannot be implemented"),
     Leniency("PostgreSQL's internal error for a foreign key of enums", " TYPE label", "XX000 could not find cast"),
 )

@@ -67,6 +67,8 @@ def test_an_index_is_compared_in_both_directions(pg, keys):
     assert damage(pg) == {"stray_entry": 1}
     store_rows(pg, "t", [(2, "changed"), (6, "f")], in_indexes=False)
     assert damage(pg) == {"stray_entry": 2, "missing_entry": 2}
+    pg("REINDEX TABLE t")
+    assert damage(pg) == {}
 
 
 def test_a_row_under_another_key_is_found(pg):

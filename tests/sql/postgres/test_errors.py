@@ -82,3 +82,9 @@ def test_skipped_objects_give_notices(pg):
         'column "x" of relation "p" does not exist, skipping',
         'relation "p_name_key" already exists, skipping',
     ]
+
+
+def test_a_duplicate_key_shows_its_nulls(pg):
+    pg("CREATE TABLE nulls (a int, b numeric, UNIQUE NULLS NOT DISTINCT (a, b))")
+    error = pg.error("INSERT INTO nulls VALUES (NULL, NULL), (NULL, NULL)")
+    assert error.fields["detail"] == "Key (a, b)=(null, null) already exists."

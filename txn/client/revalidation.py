@@ -100,6 +100,8 @@ def _commit_until_decided(transaction: "KvTransaction", find_conflict: bool) -> 
             return (yield from transaction.commit_once(find_conflict or hook is not None))
         except Aborted as error:
             is_excused = state.is_read_committed or (hook is not None and error.key == hook.key[1:])
+            # A coordinator cannot always name the key. The next snapshot shows whether a read has changed.
+            is_excused |= not error.key and state.locks is not None and state.locks.is_firm
             if not (is_excused or (error.is_blocked and state.waits_for_locks)) or (
                 failures and router.now() > deadline
             ):

@@ -2,6 +2,8 @@
 
 import pytest
 
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted
 from tests.sql.support.interleavings import run_script
 from tests.sql.support.postgres_client import simple_query
 
@@ -142,3 +144,15 @@ b: SELECT sum(v) FROM t => 31
 a: UPDATE t SET v = 11 WHERE id = 1
 a: COMMIT => COMMIT"""
     run_script(connect(), script)
+
+
+def test_a_writer_repeats_a_commit_that_was_aborted_without_a_key(connect, monkeypatch, level):
+    def abort_once(*_):
+        monkeypatch.undo()
+        raise Aborted("the coordinator gave way")
+
+    both = connect()
+    both.send("a", f"BEGIN ISOLATION LEVEL {level}; UPDATE t SET v = v + 1")
+    monkeypatch.setattr(KvTransaction, "commit_once", abort_once)
+    assert both.send("a", "COMMIT") == "COMMIT"
+    assert both.send("b", "SELECT sum(v) FROM t") == "32"

@@ -13,6 +13,7 @@ from argosy.sql.parser.schema.changes import Reindex
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.namespaces.creation import schema_exists
 from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.schema.key_forms import with_key_form
 from argosy.sql.statements.schema.storage import add_built_index, discard_storage
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_dependency import find_in_catalog
@@ -28,6 +29,7 @@ class Rebuild(NamedTuple):
 
     table: Table
     indexes: Sequence[Index]
+    is_whole: bool = False  # whether the primary key is rebuilt too if its keys have an outdated form
 
 
 def reindex(context: SchemaContext, statement: Reindex) -> Coro[None]:
@@ -36,6 +38,9 @@ def reindex(context: SchemaContext, statement: Reindex) -> Coro[None]:
         rebuilds = yield from _find_all(context, statement)
     else:
         rebuilds = yield from _find_named(context, statement.kind, statement.target)
+    for position, (table, _, is_whole) in enumerate(rebuilds):
+        if is_whole and (yield from with_key_form(context, table, table.primary_index)) != table.primary_index:
+            rebuilds[position] = Rebuild(table, (table.primary_index,))
     rebuilds = [each for each in rebuilds if each.indexes]
     for each in rebuilds:  # Each lock starts the statement again, so all come before the work.
         context.will_read_all(each.table)
@@ -60,7 +65,7 @@ def _rebuild(context: SchemaContext, table: Table, indexes: Sequence[Index]) -> 
 
 
 def _whole(table: Table) -> Rebuild:
-    return Rebuild(table, table.indexes)
+    return Rebuild(table, table.indexes, is_whole=True)
 
 
 def _find_all(context: SchemaContext, statement: Reindex) -> Coro[list[Rebuild]]:

@@ -73,8 +73,9 @@ class Comparison:
         self._timestamp, self._transaction = timestamp, transaction
         self._before = _Scan(database, None if old is None else old.table, timestamp - 1)
         self._after = _Scan(database, new.table, timestamp)
-        # Stored keys of different columns or types say nothing about each other, so all deletes then come first.
+        # Stored keys of different columns, types or forms say nothing about each other, so all deletes then come first.
         self._keys_match = _key_of(self._old.table) == _key_of(new.table)
+        self._keys_match &= self._old.table.normalized_key == new.table.normalized_key
         self._reports_all = _columns_mislead(self._old.table, new.table)
         old_names = {each.id: each.name for each in self._old.table.visible_columns}
         self._names = [(old_names.get(each.id, ""), each.name) for each in new.table.visible_columns]

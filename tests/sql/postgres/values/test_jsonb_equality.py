@@ -14,7 +14,8 @@ def test_statements_give_the_results_of_postgres(pg, section):
     pg.check_script(section)
 
 
-def test_keys_of_cluster_version_9_keep_their_form_until_they_are_rebuilt(pg, monkeypatch):
+@pytest.mark.parametrize("target", ["INDEX t_pkey", "TABLE t"])
+def test_keys_of_cluster_version_9_keep_their_form_until_they_are_rebuilt(pg, monkeypatch, target):
     def version_9(_):
         yield from ()
         return 9
@@ -30,7 +31,7 @@ def test_keys_of_cluster_version_9_keep_their_form_until_they_are_rebuilt(pg, mo
     assert pg.error("INSERT INTO t VALUES ('1.0')").state == "23505"
     assert pg.error("REINDEX INDEX t_u_key").state == "23505"
     pg("DELETE FROM t WHERE k::text = '1'")
-    pg("REINDEX INDEX t_pkey")
+    pg(f"REINDEX {target}")
     for row in ("'1'", "'3', '2'"):
         assert pg.error(f"INSERT INTO t VALUES ({row})").state == "23505"
 

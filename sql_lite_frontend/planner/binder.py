@@ -19,7 +19,7 @@ from argosy.sql.planner.binding.coercion import (
 )
 from argosy.sql.planner.binding.composites import bind_table_row
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.binding.whole_rows import bind_whole_row
 from argosy.sql.storage.catalog import Table
 
@@ -104,7 +104,9 @@ class Scope:
         if column.table and not self.find_table(column.table if is_exact else find_spelling(column.table, self.tables)):
             return SqlError("42P01", f"{column.table} is not a table or alias in this statement", column.location)
         name = f"{column.table}.{column.name}" if column.table else column.name
-        return SqlError("42703", f"column {name} does not exist", column.location, self._hint_for(column)[:200])
+        may_be_call = column.table and column.dialect is Dialect.POSTGRES  # `t.f` can mean `f(t)`.
+        error = UnboundCallError if may_be_call else SqlError
+        return error("42703", f"column {name} does not exist", column.location, self._hint_for(column)[:200])
 
     def _hint_for(self, column: ast.Column) -> str:
         hint = (

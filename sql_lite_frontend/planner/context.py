@@ -55,6 +55,9 @@ class RoutineBinder(Protocol):
     def bind(self, node: ast.Call, binder: Binder, context: "PlanContext") -> Expression | None:
         """Bind a call that must have one value."""
 
+    def bind_attribute(self, node: ast.Column, binder: Binder, context: "PlanContext") -> Expression | None:
+        """Bind `table.name` as the call `name(table)`."""
+
     def bind_rows(self, node: ast.Call, binder: Binder, context: "PlanContext", in_from: bool) -> plan.SetCall | None:
         """Bind a call in FROM, or else one that returns a set."""
 

@@ -78,6 +78,8 @@ class ClauseBinder:
             expression = self._hook(node)
         if expression is None and self._context.routines is not None and type(node) is ast.Call:
             expression = self._context.routines.bind(node, self.binder, self._context)
+        if expression is None and self._context.routines is not None and type(node) is ast.Column and node.table:
+            expression = self._context.routines.bind_attribute(node, self.binder, self._context)
         if expression is None and isinstance(node, ast.Subquery):
             expression = self.bound_subqueries.get(id(node))
             if expression is None:

@@ -17,6 +17,7 @@ from argosy.sql.planner.binding.site import UnboundCallError
 from argosy.sql.planner.routines.functions import load_functions
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums
 from argosy.sql.session.planned import parameter_types, prepare_statement
+from argosy.sql.session.routines.dependencies import keeping_bodies_valid
 from argosy.sql.statements.alter.statement import alter
 from argosy.sql.statements.definition.copies import copy_indexes_and_comments, expand_likes
 from argosy.sql.statements.definition.sequences import alter_sequence, create_sequence, drop_sequences
@@ -68,7 +69,7 @@ _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
 def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
     """Execute a schema change. Returns the number of rows that CREATE TABLE ... AS stored, and otherwise -1."""
     try:
-        return (yield from _change(parsed, params, context))
+        return (yield from keeping_bodies_valid(context, parsed.statement, _change(parsed, params, context)))
     except UnboundCallError as error:
         stored = (yield from load_functions(context.schema, context.transaction)).bare_names
         called = bare_name(error.message.removeprefix("function ").partition("(")[0].replace(".", SEPARATOR))

@@ -27,7 +27,7 @@ from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, CreateType, TypeChange
 from argosy.sql.parser.schema.namespaces import CreateSchema
 from argosy.sql.parser.schema.routines import CreateFunction, CreateTrigger
-from argosy.sql.parser.utility.postgres_ast import Listen, Notify
+from argosy.sql.parser.utility.postgres_ast import Listen, NoEffect, Notify
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.planned import parameter_types, prepare_statement
@@ -79,6 +79,9 @@ def execute_utility(
         case ast.SetConstraints() as statement:
             yield from set_constraints(statement, schema, state)
             return Result(())
+        case NoEffect() as statement:
+            yield from require_tables(statement, state)
+            return Result(())
         case ast.LockTables() as statement:
             yield from _lock_tables(statement, schema, state)
             return Result(())
@@ -126,6 +129,14 @@ def _use_channel(statement: Listen | Notify, engine: EngineResources, state: Tra
     else:
         state.listen(statement.channel, statement.listens)
     return Result(())
+
+
+def require_tables(statement: NoEffect, state: TransactionState) -> Coro[None]:
+    """Raise 42P01 unless the tables of a statement such as ANALYZE exist."""
+    schema = yield from state.current_schema()
+    for each in statement.tables:
+        if not (yield from schema.kind_of(state.transaction, (yield from state.resolve(schema, each)).name)):
+            raise SqlError("42P01", f'relation "{each.name}" does not exist')
 
 
 def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionState) -> Coro[None]:

@@ -15,6 +15,7 @@ collide with keys of the key-value API.
     0, 7, name                                 a sequence descriptor
     0, 8, parent name, child name              the name of a table with a foreign key that references the parent
     0, 8, table id                             present once a descriptor has used the row type of the table
+    0, 8, 0                                    present once the body of a function has had bound names
     0, 9, prefix                               the lease of a transaction on storage that it has not published yet
     0, 10, counter id                          the counter of a sequence
     0, 14, name                                the descriptor of an enum type

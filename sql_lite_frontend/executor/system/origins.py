@@ -22,6 +22,7 @@ class TypesWithOrigins(tuple[TypeInfo, ...]):
 
     origins: tuple[Origin, ...]
     modifiers: tuple[int, ...]
+    precisions: list[DataType | None]  # as in `numeric_precisions`
 
 
 def compile_with_origins(prepared: plan.PreparedPlan) -> Executable:
@@ -38,14 +39,19 @@ def compile_with_origins(prepared: plan.PreparedPlan) -> Executable:
         outputs, sources = root.fields, _sources(root)
     types = TypesWithOrigins(compiled.column_types)
     types.origins = tuple(_origin(each, sources) for each in outputs)
+    types.precisions = _precisions(outputs, sources)
     types.modifiers = tuple(map(type_modifier, types))
     return replace(compiled, column_types=types)
 
 
 def numeric_precisions(root: plan.Node) -> list[DataType | None]:
     """Return the type of the NUMERIC(p, s) column that each output of a query passes on, or None."""
-    columns = {field: table.columns[position] for field, (table, position) in _sources(root).items()}
-    return [precision_of(columns[each]) if each in columns else None for each in root.fields]
+    return _precisions(root.fields, _sources(root))
+
+
+def _precisions(outputs: tuple[Expression, ...], sources: Sources) -> list[DataType | None]:
+    found = (sources.get(each) if isinstance(each, Field) else None for each in outputs)
+    return [None if each is None else precision_of(each[0].columns[each[1]]) for each in found]
 
 
 def _sources(root: plan.Node) -> Sources:

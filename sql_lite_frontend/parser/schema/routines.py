@@ -30,6 +30,7 @@ class CreateFunction:
     body: str
     options: tuple[tuple[str, object], ...]
     replace: bool
+    binds_names: bool = False  # The body is written as RETURN or BEGIN ATOMIC.
 
 
 @dataclass(frozen=True, slots=True)

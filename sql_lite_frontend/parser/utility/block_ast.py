@@ -39,10 +39,10 @@ class Dynamic:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """A variable that gets a value, or one of its fields."""
+    """A variable that gets a value, or the part of it to which `fields` lead."""
 
     slot: int
-    field: str = ""
+    fields: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -30,6 +30,7 @@ from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.pg_rules.casts import TEXT, coerce, coerce_to_declared, implicit, is_untyped, type_of, unify
 from argosy.sql.planner.pg_rules.ordering import equality_key
 from argosy.sql.planner.pg_rules.resolution import bind_postgres_call
+from argosy.sql.planner.routines.variables import assigned
 
 
 class Polymorphic(NamedTuple):
@@ -178,6 +179,7 @@ def _set_members(document: Expression, parts: Arguments, site: Site) -> Expressi
 
 def _set_elements(args: Arguments, site: Site) -> Expression:
     """Bind the new value of `a` in `SET a[i] = x, …`, given `a` and the parts that `_assignments` reads."""
+    is_variable = site.name == "assign elements"  # PL/pgSQL also converts through text.
     site = replace(site, name="an assignment to an element")
     if args[0].type is Type.JSONB:
         return _set_members(args[0], args[1:], site)
@@ -185,10 +187,11 @@ def _set_elements(args: Arguments, site: Site) -> Expression:
     element, parts = element_of(array), [array]
     for steps, value in _assignments(args[1:]):
         subscripts = bind_postgres_call("array", _subscripts(steps, site), site)
-        parts += (
-            subscripts,
-            coerce_to_declared(value, TypeInfo(element.type, True, element.declared), Mode.ASSIGNMENT, site),
+        target = TypeInfo(element.type, True, element.declared)
+        converted = (
+            assigned(value, target, site) if is_variable else coerce_to_declared(value, target, Mode.ASSIGNMENT, site)
         )
+        parts += (subscripts, converted)
     return _call("set_elements", tuple(parts), TypeInfo(array.type, True, array.declared), shapes.set_elements, False)
 
 
@@ -226,7 +229,7 @@ FUNCTIONS = (
     form(_constructor, "array"),
     form(_subscript, "subscript"),
     form(_slice, "slice"),
-    form(_set_elements, "set elements"),
+    form(_set_elements, "set elements", "assign elements"),
     form(_fill, "array_fill"),
     form(_to_string, "array_to_string"),
     form(_to_json, "array_to_json"),

@@ -1,20 +1,22 @@
 """Binding of the calls of stored functions. A built-in function that fits a call goes first."""
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple, cast
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.enums import reference_of
 from argosy.sql.base.datatypes.builtin.fractions import value_type
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import PgType, pg_type_of
-from argosy.sql.base.datatypes.user_types import base_type, composite_of, record_type
+from argosy.sql.base.datatypes.user_types import Domain, base_type, composite_of, domain_of, record_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, bare_name
-from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.base.types import Type, Typed, TypeInfo
 from argosy.sql.expression.nodes import Expression, Field, Operation, TableCall
 from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.pg_library.overloads import best_candidates
@@ -31,10 +33,12 @@ from argosy.sql.storage.routines import INPUT_MODES
 from argosy.txn.client.transaction import KvTransaction
 
 
-def load_binder(schema: Schema, transaction: KvTransaction, path: SearchPath) -> Coro["CallBinder | None"]:
+def load_binder(
+    schema: Schema, transaction: KvTransaction, path: SearchPath, for_view: bool = False
+) -> Coro["CallBinder | None"]:
     """Return the binder for a statement, or None if there are no functions."""
     functions = yield from load_functions(schema, transaction)
-    return CallBinder(functions, path) if functions.by_id else None
+    return CallBinder(functions, path, for_view) if functions.by_id else None
 
 
 class _Match(NamedTuple):
@@ -42,6 +46,9 @@ class _Match(NamedTuple):
 
     function: Function
     positions: tuple[int, ...]
+
+
+_Candidate = tuple[_Match, tuple[PgType, ...]]
 
 
 def _match(function: Function, names: Sequence[str]) -> _Match | None:
@@ -63,6 +70,39 @@ def _wanted(match: _Match) -> tuple[PgType, ...]:
     return tuple(kind.element or kind if own.mode == "v" else kind for kind, own in kinds)
 
 
+def _is_variadic(match: _Match) -> bool:
+    return any(match.function.routine.parameters[at].mode == "v" for at in match.positions)
+
+
+def _written_type(node: ast.Expression, binder: Binder) -> Typed | None:
+    """Return the type of an argument with any domain, or None if that is unknown. An expression has only the base."""
+    if isinstance(node, ast.Cast) and (reference := reference_of(node)):
+        raise reference.unresolved()
+    if isinstance(node, ast.Cast | ast.Constant):
+        return node
+    field = binder.scope.try_resolve(node) if type(node) is ast.Column else None
+    if isinstance(field, Field) and field.position >= 0 and (table := binder.scope.sources.get(field.table)):
+        return table.columns[field.position].full_type
+    return None
+
+
+def _by_domains(found: list[_Candidate], given: Sequence[Typed | None]) -> list[_Candidate]:
+    """Choose among overloads that have the same base types: the one with the arguments' domains, or else with none."""
+
+    def domains(candidate: _Candidate) -> list[Domain | None]:
+        function, positions = candidate[0]
+        return [domain_of(function.types[at]) for at in positions]
+
+    def is_exact(candidate: _Candidate) -> bool:
+        return all(
+            own is None or domain_of(own) == wanted for own, wanted in zip(given, domains(candidate), strict=True)
+        )
+
+    if any(own is None and len(set(wanted)) > 1 for own, *wanted in zip(given, *map(domains, found), strict=True)):
+        return found
+    return list(filter(is_exact, found)) or [each for each in found if not any(domains(each))] or found
+
+
 def _call(function: Function, environment: Environment, *values: Value) -> Value:
     return call_session("routine", environment, function, values)
 
@@ -74,7 +114,8 @@ def _one_row(compute: Callable[..., Value], *values: Value) -> Rows:
 class CallBinder:
     """The stored functions that one statement can see."""
 
-    def __init__(self, functions: Functions, path: SearchPath) -> None:
+    def __init__(self, functions: Functions, path: SearchPath, for_view: bool) -> None:
+        self._for_view = for_view
         self._functions, self._path = functions, path
 
     def _named(self, node: ast.Call) -> list[Function]:
@@ -92,6 +133,16 @@ class CallBinder:
             hint = "call it in FROM or in the select list"
             raise SqlError("0A000", f"set-returning function {node.name} is not allowed here", node.location, hint)
         return value
+
+    def bind_attribute(self, node: ast.Column, binder: Binder, context: PlanContext) -> Expression | None:
+        """Bind `table.name` as the call `name(table)`, if the table has no such column and a function fits."""
+        if self._for_view:  # The catalog finds the functions that a view needs by the calls in its text.
+            return None
+        call = ast.Call(node.name, (ast.Star(node.table, node.location),), node.location, dialect=node.dialect)
+        if self._named(call) and binder.scope.find_table(node.table) and binder.scope.try_resolve(node) is None:
+            with suppress(UnboundCallError):
+                return self.bind(call, binder, context)
+        return None
 
     def bind_rows(self, node: ast.Call, binder: Binder, context: PlanContext, in_from: bool) -> plan.SetCall | None:
         """Bind a call in FROM, or else one that returns a set."""
@@ -142,6 +193,9 @@ class CallBinder:
             for each in found
             if each[1] != found[0][1] or each[0].function.routine.name == found[0][0].function.routine.name
         ]
+        if len(found) > 1 and all(each[1] == found[0][1] for each in found):
+            found = [each for each in found if not _is_variadic(each[0])] or found
+            found = _by_domains(found, [_written_type(each, binder) for each in nodes])
         if len(found) != 1:
             raise call_error(*(("42725", "is not unique") if found else ("42883", "does not exist")), args, site)
         function, positions = found[0][0]

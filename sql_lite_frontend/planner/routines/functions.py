@@ -10,7 +10,7 @@ from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME, pg_type_of, type_o
 from argosy.sql.base.datatypes.user_types import record_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.names import parse_name, quote_name
-from argosy.sql.base.system.qualified import SearchPath, bare_name
+from argosy.sql.base.system.qualified import SearchPath, bare_name, written_name
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import parse_postgres_expression, parse_stored_program, postgres_source
@@ -19,6 +19,7 @@ from argosy.sql.planner.stored.enums import load_types, references_in, resolve_e
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
 from argosy.sql.storage.catalog import Schema, all_routines
+from argosy.sql.storage.namespaces import RELATIONS, find_name
 from argosy.sql.storage.routines import Routine, Trigger
 from argosy.txn.client.transaction import KvTransaction
 
@@ -111,6 +112,23 @@ def find_type(text: str, path: SearchPath, schema: Schema, transaction: KvTransa
     column = ""
     if like.lower() == "type":
         name, _, column = name.rpartition(".")
+    view = None
+    if like and name:
+        stored = yield from find_name(schema, transaction, path, RELATIONS, written_name(*parse_name(name)))
+        view = yield from schema.view(transaction, stored)
+    if view is None:
+        found = yield from _named_type(name, path, schema, transaction)
+    else:
+        found = record_type((each.name, each) for each in view.columns).info
+    if column:
+        members = {each.name: each for each in getattr(found.declared, "members", ())}
+        if (member := members.get(parse_name(column)[1])) is None:
+            raise SqlError("42703", f"column {column} of {name} does not exist")
+        found = TypeInfo(member.type, True, member.declared)
+    return found._replace(type=found.type.array) if brackets and found.type is not Type.ANY else found
+
+
+def _named_type(name: str, path: SearchPath, schema: Schema, transaction: KvTransaction) -> Coro[TypeInfo]:
     try:
         cast = parse_postgres_expression(f"CAST(NULL AS {name})")
         cast = with_names(cast, (yield from find_uses(uses_in(cast), path, schema, transaction)))
@@ -119,11 +137,5 @@ def find_type(text: str, path: SearchPath, schema: Schema, transaction: KvTransa
         error.offset = None
         raise
     if not isinstance(cast, ast.Cast):
-        raise SqlError("42601", f'invalid type name "{text[:63]}"')
-    found = TypeInfo(cast.type, True, cast.declared)
-    if column:
-        members = {each.name: each for each in getattr(cast.declared, "members", ())}
-        if (member := members.get(parse_name(column)[1])) is None:
-            raise SqlError("42703", f"column {column} of {name} does not exist")
-        found = TypeInfo(member.type, True, member.declared)
-    return found._replace(type=found.type.array) if brackets and found.type is not Type.ANY else found
+        raise SqlError("42601", f'invalid type name "{name[:63]}"')
+    return TypeInfo(cast.type, True, cast.declared)

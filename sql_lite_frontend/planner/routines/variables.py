@@ -6,7 +6,7 @@ from operator import itemgetter
 
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.definition import Mode
-from argosy.sql.base.datatypes.user_types import composite_of
+from argosy.sql.base.datatypes.user_types import composite_of, domain_of
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
@@ -19,6 +19,7 @@ from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.binding.composites import FIELD_OF, field_at, is_expansion, make_row
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.columns import coerce_to_column
+from argosy.sql.planner.domains import within_domains
 from argosy.sql.planner.pg_rules.casts import TEXT, coerce, coerce_to_declared
 from argosy.sql.storage.catalog import Column
 
@@ -123,7 +124,8 @@ def assigned(value: Expression, target: TypeInfo, site: Site) -> Expression:
             for at in range(len(wanted.members))
         )
         types = (TypeInfo(each.type, True, each.declared) for each in wanted.members)
-        return unless_null(value, make_row([assigned(*each, site) for each in zip(fields, types, strict=True)], wanted))
+        row = unless_null(value, make_row([assigned(*each, site) for each in zip(fields, types, strict=True)], wanted))
+        return within_domains(row, target) if domain_of(target) else row
     if target.type is Type.ANY:
         return coerce_to_column(Column(site.name, Type.ANY, False), value, -1)
     try:

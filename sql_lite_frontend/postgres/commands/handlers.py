@@ -11,7 +11,6 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import TypeInfo
-from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import OtherVersion
 from argosy.sql.parser.pg_query.script import parse_script
@@ -40,6 +39,7 @@ from argosy.sql.postgres.statements import (
 from argosy.sql.postgres.templates import TemplateUse, plan_template
 from argosy.sql.postgres.transactions import Transactions
 from argosy.sql.session.result import Result
+from argosy.sql.session.utility import require_tables
 
 SHOW_ALL_COLUMNS = ("name", "setting", "description")
 _SAVEPOINT_COMMANDS = {
@@ -377,15 +377,8 @@ class Commands:
     def _check_tables(self, portal: Portal, statement: pg.NoEffect) -> Coro[None]:
         if statement.refuses_blocks:
             self._refuse_block(portal.command)
-
-        def require_tables(state: TransactionState) -> Coro[None]:
-            schema = yield from state.current_schema()
-            for each in statement.tables:
-                if not (yield from schema.kind_of(state.transaction, (yield from state.resolve(schema, each)).name)):
-                    raise SqlError("42P01", f'relation "{each.name}" does not exist')
-
         if statement.tables:
-            yield from self._transactions.within(require_tables)
+            yield from self._transactions.within(partial(require_tables, statement))
 
     def _change_databases(self, portal: Portal, statement: pg.CreateDatabase | pg.DropDatabase) -> Coro[None]:
         self._refuse_block(portal.command)

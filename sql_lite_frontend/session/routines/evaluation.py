@@ -11,15 +11,16 @@ from typing import NamedTuple, cast
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.fractions import value_type
 from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
-from argosy.sql.base.datatypes.user_types import base_type, composite_of, record_type
+from argosy.sql.base.datatypes.user_types import base_type, composite_of, domain_of, record_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, Typed, TypeInfo
 from argosy.sql.executor.generation.session_functions import SessionCalls
+from argosy.sql.executor.system.origins import TypesWithOrigins
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import compile_scalar
-from argosy.sql.expression.nodes import Expression, Parameter
+from argosy.sql.expression.nodes import Constant, Expression, Parameter
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
 from argosy.sql.parser.pg_query.routines.reader import BODY_CHARS_MAX
@@ -77,9 +78,11 @@ def _only_expression(prepared: plan.PreparedPlan) -> Expression | None:
     root = prepared.root
     if prepared.extra_params > (prepared.environment is not None) or len(prepared.columns) != 1:
         return None
-    if isinstance(root, plan.Project) and isinstance(root.source, plan.Values) and len(root.source.rows) == 1:
-        return None if root.source.fields else root.expressions[0]
-    return root.rows[0][0] if isinstance(root, plan.Values) and len(root.rows) == 1 else None
+    match root:
+        case plan.Project(plan.Values((), (_,)), (value, *_)) | plan.Values(_, ((value, *_),)):
+            # Folding has dropped the declared type of a constant.
+            return Constant(value.value, value.type, root.fields[0].declared) if isinstance(value, Constant) else value
+    return None
 
 
 class Evaluator:
@@ -89,8 +92,15 @@ class Evaluator:
     """
 
     def __init__(
-        self, program: Program, engine: EngineResources, schema: Schema, state: TransactionState, is_volatile: bool
+        self,
+        program: Program,
+        engine: EngineResources,
+        schema: Schema,
+        state: TransactionState,
+        is_volatile: bool,
+        run_block: Callable[[Program, TransactionState], Coro[object]],
     ) -> None:
+        self._run_block = run_block
         self.program, self.engine, self.state, self._is_volatile = program, engine, state, is_volatile
         self.values: list[Value] = [None] * program.slots
         self.types = [UNASSIGNED] * program.slots
@@ -215,6 +225,9 @@ class Evaluator:
             value, is_local = (statement.value, statement.local) if isinstance(statement, ast.Set) else (None, False)
             state.session.set_config(statement.name, value, is_local, state)
             output = Output((), (), [], 0)
+        elif isinstance(statement, Program) and self._is_volatile:
+            yield from self._run_block(statement, state)
+            output = Output((), (), [], 0)
         else:
             output = yield from execute_inside(
                 parsed, values, limit, self.engine, state, self._is_volatile, is_blind and not self._has_seen_changes
@@ -254,15 +267,8 @@ class Evaluator:
     def store(self, target: Target, value: Value, kind: TypeInfo) -> Coro[None]:
         """Convert a value to the type of a variable or a field, and assign it. Raises 22004, 42703 or 55000."""
         slot = target.slot
-        if target.field:
-            if (row := composite_of(self.types[slot])) is None or self.types[slot].type is not RECORD:
-                raise SqlError("55000", f'the field "{target.field}" belongs to a record that is not assigned yet')
-            if (at := row.positions.get(target.field)) is None:
-                raise SqlError("42703", f'the record has no field "{target.field}"')
-            fields, (_, storage, declared) = list(self.values[slot] or (None,) * len(row.members)), row.members[at]
-            is_same = storage is kind.type and declared == kind.declared
-            fields[at] = value if is_same else (yield from self.convert(value, kind, TypeInfo(storage, True, declared)))
-            value = RowValue(fields)
+        if target.fields:
+            value = yield from self._with_field(self.values[slot], self.types[slot], target.fields, value, kind)
         elif slot in self.records:
             self.types[slot] = kind
         elif kind != self.types[slot]:
@@ -273,14 +279,37 @@ class Evaluator:
             )
         self.values[slot] = value
 
+    def _with_field(
+        self, whole: Value, whole_type: TypeInfo, path: Sequence[str], value: Value, kind: TypeInfo
+    ) -> Coro[Value]:
+        """Return a record in which the field at the end of `path` has a new value."""
+        if (row := composite_of(whole_type)) is None or whole_type.type is not RECORD:
+            if whole_type.type is Type.NULL:
+                raise SqlError("55000", f'the field "{path[0]}" belongs to a record that is not assigned yet')
+            raise SqlError("42804", f'cannot assign to the field "{path[0]}" of a value that is not composite')
+        if (at := row.positions.get(path[0])) is None:
+            raise SqlError("42703", f'the record has no field "{path[0]}"')
+        fields = list(whole or (None,) * len(row.members))
+        wanted = TypeInfo(row.members[at].type, True, row.members[at].declared)
+        if path[1:]:
+            fields[at] = yield from self._with_field(fields[at], wanted, path[1:], value, kind)
+        else:
+            fields[at] = value if kind == wanted else (yield from self.convert(value, kind, wanted))
+        if domain_of(whole_type):
+            return (yield from self.convert(RowValue(fields), row.info, whole_type))
+        return RowValue(fields)
+
     def row_storer(self, targets: Sequence[Target], output: Output) -> Callable[[Row | None], Coro[None]]:
         """Return the function that assigns a row to a record, or its columns to variables. What is missing is NULL."""
         first, types = targets[0], list(map(info_of, output.types))
         if (
             len(targets) == 1
-            and not first.field
+            and not first.fields
             and (first.slot in self.records or self.types[first.slot].type is RECORD)
         ):
+            if isinstance(output.types, TypesWithOrigins):
+                pairs = zip(types, output.types.precisions, strict=True)
+                types = [each._replace(declared=precision or each.declared) for each, precision in pairs]
             kind = record_type(zip(output.columns, types, strict=True)).info
             return lambda row: self.store(first, RowValue(row or (None,) * len(types)), kind)
         return partial(self._store_columns, targets, types)

@@ -6,7 +6,7 @@ from itertools import chain
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
 from argosy.sql.base.datatypes.pg_types import named_type, pg_type_of
-from argosy.sql.base.datatypes.user_types import composite_of, record_type
+from argosy.sql.base.datatypes.user_types import composite_of, domain_of, record_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import TypeInfo
@@ -74,7 +74,7 @@ class Interpreter(Evaluator):
             self.types[slot] = self.types[kind] if isinstance(kind, int) else (yield from self.find_type(kind))
         if variable.not_null:
             self.required[slot] = variable.name
-        if variable.value is not None or variable.not_null:
+        if variable.value is not None or variable.not_null or domain_of(self.types[slot]):
             value, given = (None, UNASSIGNED) if variable.value is None else (yield from self.evaluate(variable.value))
             yield from self.store(Target(slot), value, given)
 

@@ -93,7 +93,7 @@ class Runner:
     ) -> "Interpreter":
         from argosy.sql.session.routines.interpreter import Interpreter
 
-        return Interpreter(program, self._engine, schema, state, is_volatile)
+        return Interpreter(program, self._engine, schema, state, is_volatile, self.do)
 
     def execute(self, statement: CachedStatement, values: Row, state: TransactionState) -> Coro[object]:
         """Execute the action of a foreign key."""

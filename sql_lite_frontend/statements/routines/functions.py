@@ -18,6 +18,7 @@ from argosy.sql.planner.stored.paths import find_uses, uses_in
 from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.statements.namespaces.creation import new_name
 from argosy.sql.statements.namespaces.definitions import with_qualified_texts
+from argosy.sql.statements.routines.bound_bodies import BOUND_BODIES_KEY, BOUND_MARK, bound_body
 from argosy.sql.statements.schema.comments import COMMENT_BYTES_MAX
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.views import drop_view, meaning_or_error
@@ -96,6 +97,10 @@ def create_function(context: SchemaContext, statement: routines.CreateFunction) 
     result = (yield from _type_oid(context, statement.result)) if statement.result else 0
     new = Routine(0, name, tuple(parameters), result, statement.returns_set, statement.language, statement.body)
     new = _checked(_with_options(new, statement.options))
+    if statement.binds_names and (body := (yield from bound_body(context, program_of(new)))):
+        new = _checked(replace(new, body=body))
+    if new.body.startswith(BOUND_MARK):
+        context.transaction.put(BOUND_BODIES_KEY, b"")
     old = next((each for each in (yield from overloads(context, name)) if each.input_oids == new.input_oids), None)
     if old is None or not statement.replace:
         new = replace(new, id=(yield from allocate_id(context.transaction)))

@@ -206,7 +206,9 @@ def bind_query(
     query, param_types = yield from resolve_types(query, param_types, context.schema, context.transaction)
     tables, routines = (yield from load_tables(query, context.schema, context.transaction)), None
     if find_nodes(query, ast.Call):
-        routines = yield from load_binder(context.schema, context.transaction, (yield from context.path()))
+        routines = yield from load_binder(
+            context.schema, context.transaction, (yield from context.path()), for_view=True
+        )
     planning = PlanContext(tables, param_types, positions or {}, plan_query, routines)
     planned = plan_query(planning, query, None)
     parts: Meaning = []

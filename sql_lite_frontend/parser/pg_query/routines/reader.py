@@ -7,7 +7,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.names import parse_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import script
-from argosy.sql.parser.pg_query.nodes import unsupported
 from argosy.sql.parser.pg_query.schema.tokens import Token, Tokens, items, tokens_of
 from argosy.sql.parser.utility.block_ast import Dynamic, Names, Sql, Target
 from argosy.sql.parser.utility.postgres_ast import Refused
@@ -76,6 +75,8 @@ class Reader:
         while (word := self.peek()) not in ("", ";") and (
             word not in ends or open_cases or self._tokens[self._index].depth
         ):
+            if (word, self.peek(1)) == ("begin", "atomic"):
+                self._index += find(self._tokens[self._index :], "end")
             open_cases += (word == "case") - (word == "end")
             self._index += 1
         return self._tokens[start : self._index]
@@ -127,9 +128,7 @@ class Reader:
         label, name, *fields = parts if is_labelled else ("", *(parts or [""]))
         if (label, name) not in self.names or any(each.word != "." for each in tokens[1::2]):
             raise syntax_error(f'"{self.source(tokens)[:63]}" is not a known variable')
-        if len(fields) > 1:
-            raise unsupported("assignment to a field of a field", hint="assign the whole field")
-        return Target(self.names[label, name], *fields)
+        return Target(self.names[label, name], tuple(fields))
 
     def target(self, tokens: Tokens) -> Target:
         """Return a `variable` that can be assigned."""

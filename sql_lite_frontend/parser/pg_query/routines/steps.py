@@ -108,7 +108,7 @@ def _assignment(reader: Reader, name: Tokens, rest: Tokens) -> Assign:
         return Assign(target, update)
     (_, change), (_, array) = update.statement.assignments
     assert isinstance(change, ast.Call), "an assignment to an element is a call"
-    output = ast.SelectItem(replace(change, arguments=(array, *change.arguments[1:])), "")
+    output = ast.SelectItem(replace(change, name="assign elements", arguments=(array, *change.arguments[1:])), "")
     reader.uses_tables = used_tables or "select" in text.lower()
     return Assign(target, replace(update, statement=ast.Select((output,), None, dialect=POSTGRES)))
 

@@ -89,6 +89,7 @@ def create_function(translator: Translator, node: Node) -> Tagged:
         body,
         others,
         "replace" in node,
+        binds_names="sql_body" in node and language == "sql",
     )
     return statement, "CREATE FUNCTION"
 

@@ -180,3 +180,19 @@ def test_the_shell_dump_warns_of_the_functions_that_it_leaves_out(tmp_path):
         for command, expected in ((".dump", ["one", "two"]), (".dump v", ["one"])):
             shell = ShellHarness(engine, database.runner, Screen(io.StringIO(), io.StringIO(), interactive=False))
             assert re.findall(r"function (\w+) is not in the dump", shell.run_command(command)) == expected
+
+
+@pytest.mark.parametrize("change", ["RENAME TO u", "RENAME n TO m"])
+def test_a_rename_cannot_break_a_body_with_bound_names(pg, change):
+    pg("CREATE TABLE t AS SELECT 7 AS n")
+    pg("CREATE FUNCTION f() RETURNS int RETURN (SELECT n FROM t)")
+    assert pg.error(f"ALTER TABLE t {change}").state == "0A000"
+    assert pg("SELECT f()") == [(7,)]
+
+
+def test_stored_code_passes_on_values_of_type_any(pg, run):
+    run("CREATE TABLE t (v ANY)")
+    run("INSERT INTO t VALUES (7)")
+    pg("DO $$ DECLARE r record; BEGIN SELECT * INTO r FROM t; RAISE NOTICE '%', r.v; INSERT INTO t SELECT r.v; END $$")
+    assert pg.notices() == ["7"]
+    assert pg("WITH d AS (DELETE FROM t RETURNING v) SELECT v::text FROM d") == [("7",), ("7",)]

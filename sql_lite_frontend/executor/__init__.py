@@ -1,6 +1,7 @@
 """Plan execution: operators that pull batches of rows from their inputs.
 
 builder.py       prepares a statement and compiles its plan into an `Executable`
+executable.py    a compiled statement, and its runs
 operators.py     the `Operator` protocol; filter, projection, UNION ALL and limit
 scan.py          table scans, index scans, point reads and VALUES
 pushed/          scans and aggregations that run at the ranges
@@ -12,13 +13,10 @@ window/          window functions
 spill/           temporary files for rows that do not fit in memory
 subquery.py      correlated and uncorrelated subqueries
 materialize.py   cached scans inside correlated subqueries
-bulk_insert.py   an INSERT of any size into unpublished storage
-write.py         INSERT, UPDATE and DELETE
-write_buffer.py  buffering of a statement's changes, uniqueness checks and index maintenance
+writes/          INSERT, UPDATE and DELETE, with their triggers and cascades
 locks.py         the locks of rows and tables
-upsert.py        ON CONFLICT
 references/      foreign keys
-routines/        the statements that call stored functions or fire triggers
+stored_code.py   the interface to functions and triggers
 generation/      generated keys, and the functions of sequences
 system/          PostgreSQL's system tables and functions
 transaction_state.py  the state of a session and its transaction, and savepoints

@@ -1,20 +1,18 @@
 """Preparation of statements: planning for given parameter types, and compilation into reusable executables."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, fields, is_dataclass, replace
+from dataclasses import fields, is_dataclass, replace
 from functools import partial
 from typing import assert_never
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
+from argosy.sql.executor.executable import CompiledInitPlan, Executable
 from argosy.sql.executor.join import build_join
 from argosy.sql.executor.locks import ROW_MODES
 from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
 from argosy.sql.executor.operators import (
-    ExecutionContext,
     OperatorFactory,
     build_limit,
     compile_map,
@@ -27,17 +25,12 @@ from argosy.sql.executor.query.row_locks import build_lock
 from argosy.sql.executor.query.sets import build_lateral, build_project_set
 from argosy.sql.executor.query.single_rows import input_for
 from argosy.sql.executor.query.sort import build_sort
-from argosy.sql.executor.routines.isolation import isolated
-from argosy.sql.executor.routines.writer import InterleavedWriter
 from argosy.sql.executor.scan import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
-from argosy.sql.executor.spill.workspace import Workspace
-from argosy.sql.executor.subquery import CompiledInitPlan, build_apply, run_init_plans
+from argosy.sql.executor.subquery import build_apply
 from argosy.sql.executor.system.scan import build_system_scan
 from argosy.sql.executor.window.operator import build_window
-from argosy.sql.executor.write import WriteExecutor
-from argosy.sql.expression.compiler import ParamRows
+from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.expression.nodes import Expression, Parameter, split_conjuncts, walk
-from argosy.sql.functions.environment import Environment
 from argosy.sql.optimizer.joins.estimates import TableRows
 from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.parser import ast
@@ -50,79 +43,7 @@ from argosy.sql.planner.query.outputs import with_result_types
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.with_writes import plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
-from argosy.sql.storage.catalog_dependency import dependency_of
-from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
-
-
-@dataclass(frozen=True, slots=True)
-class Executable:
-    """A compiled statement that can be executed many times.
-
-    - `factory` creates the root operator. For a write it creates the source operator, whose rows `writer` consumes.
-    - `bulk_rows` maps all parameter rows of an `executemany` to the rows of its VALUES list.
-    - `bulk_batches` does the same for an upsert, split into batches that are each written like one statement.
-    - `column_types` describes the result columns.
-    - `point_span` computes the key that is read first, if the plan starts with a single key of a table or index.
-    - `point_plan` is set if the whole query is a read of one row by key.
-    - `first_lock` holds the table and the mode if the statement locks the row at `point_span` whenever that exists.
-    """
-
-    prepared: plan.PreparedPlan
-    factory: OperatorFactory
-    init_plans: tuple[CompiledInitPlan, ...] = ()
-    writer: WriteExecutor | None = None
-    bulk_rows: Callable[[ParamRows], Rows] | None = None
-    bulk_batches: Callable[[ParamRows], Iterator[Rows]] | None = None
-    column_types: tuple[TypeInfo, ...] = ()
-    point_span: SpanEvaluator | None = None
-    point_plan: PointPlan | None = None
-    first_lock: tuple[Table, int] | None = None
-
-    @property
-    def reads_before_effects(self) -> bool:
-        """Whether a run that its first read ends has done nothing. A value of a sequence would be lost, for example."""
-        writers = (self.writer is not None and self.writer.draws_values) or any(each.writer for each in self.init_plans)
-        return not (writers or self.prepared.uses_session)
-
-    def first_key(self, params: Row) -> bytes | None:
-        """Return the key that the plan reads first, if the parameters determine it."""
-        if self.point_span is None:
-            return None
-        try:
-            return self.point_span.point_key(params)
-        except SqlError:  # Execution reports the error, provided that this plan is still current then.
-            return None
-
-    def start(
-        self,
-        transaction: SqlTransaction,
-        params: Row,
-        environment: Callable[[], Environment] | None = None,
-        workspace: Workspace | None = None,
-    ) -> Coro[ExecutionContext]:
-        """Create the execution context for `params`, evaluating all uncorrelated subqueries first.
-
-        `environment` is called only if the plan reads the clock or is random.
-        """
-        for table in self.prepared.tables:
-            dependency_of(transaction).open(table)
-        execution = ExecutionContext(transaction, params, {}, workspace or Workspace())
-        extra_params = self.prepared.extra_params
-        if (position := self.prepared.environment) is not None:
-            assert environment is not None, "a plan that reads the clock or is random needs an environment"
-            execution.params = (*params, *(None,) * (position - len(params)), environment())
-            extra_params -= len(execution.params) - len(params)
-        if self.prepared.extra_params:
-            execution = yield from run_init_plans(self.init_plans, extra_params, execution)
-        return execution
-
-    def with_environment(self, param_rows: ParamRows, environment: Callable[[], Environment]) -> ParamRows:
-        """Return the parameter rows for `bulk_rows` or `bulk_batches`, with the environment if the plan needs it."""
-        if self.prepared.environment is None:
-            return param_rows
-        extra = (environment(),)
-        return [each + extra for each in param_rows]
 
 
 def prepare(
@@ -144,8 +65,9 @@ def prepare(
     table_rows = TableRows(table_sizes or {})
     root = optimize(query_plan.root, table_rows)
     init_plans = tuple(replace(each, query=optimize(each.query, table_rows)) for each in context.init_plans)
-    writes = (each for each in (root, *(each.query for each in init_plans)) if isinstance(each, plan.Write))
-    if runs_code := context.calls_routines or any(each.table.triggers for each in writes):
+    parts = (*(each.query for each in init_plans), root)
+    targets = tuple(each.table for each in parts if isinstance(each, plan.Write))
+    if runs_code := context.calls_routines or any(each.triggers for each in targets):
         context.environment(session=True)
     environment = None if context.environment_parameter is None else context.environment_parameter.position
     return plan.PreparedPlan(
@@ -161,6 +83,9 @@ def prepare(
         calls_routines=context.calls_routines,
         runs_code=runs_code,
         tables=tuple(filter(None, tables.values())),
+        targets=targets,
+        calls_table_function=context.calls_table_function,
+        calls_stable_reader=context.calls_stable_reader,
     )
 
 
@@ -184,13 +109,9 @@ def _uninstrumented(_: plan.Node, factory: OperatorFactory) -> OperatorFactory:
 def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninstrumented) -> Executable:
     """Compile a plan. `instrument` can wrap the operator factory of each node."""
 
-    def build(part: plan.Root) -> tuple[OperatorFactory, WriteExecutor | None]:
+    def build(part: plan.Root) -> tuple[OperatorFactory, WritePlan | None]:
         factory = build_operator(part.source if isinstance(part, plan.Write) else part, instrument)
-        if prepared.runs_code:
-            factory = isolated(factory, prepared, is_last=part is prepared.root)
-        if not isinstance(part, plan.Write):
-            return factory, None
-        return factory, (InterleavedWriter if prepared.runs_code else WriteExecutor)(part)
+        return factory, WritePlan(part) if isinstance(part, plan.Write) else None
 
     init_plans = tuple(CompiledInitPlan(each.kind, each.position, *build(each.query)) for each in prepared.init_plans)
     root = prepared.root
@@ -261,8 +182,8 @@ def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
         return replace(executable, bulk_rows=bulk_rows)
     if len(root.source.rows) > 1 or not _can_batch_upsert(root.table, root.conflict.update):
         return executable
-    assert executable.writer is not None, "the executable of an INSERT must have a writer"
-    bulk_batches = executable.writer.split_batches
+    assert executable.writer is not None and executable.writer.conflicts is not None, "the plan is that of an upsert"
+    bulk_batches = executable.writer.conflicts.split_batches
     return replace(executable, bulk_batches=lambda param_rows: bulk_batches(bulk_rows(param_rows)))
 
 
@@ -295,9 +216,13 @@ def _build_node(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
         case plan.Join():
             return build_join(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
         case plan.Lateral():
-            return build_lateral(node, build_operator(node.source, instrument), build_operator(node.query, instrument))
+            return build_lateral(
+                node, input_for(node, build_operator(node.source, instrument)), build_operator(node.query, instrument)
+            )
         case plan.Apply():
-            return build_apply(node, build_operator(node.source, instrument), build_operator(node.query, instrument))
+            return build_apply(
+                node, input_for(node, build_operator(node.source, instrument)), build_operator(node.query, instrument)
+            )
         case plan.SetOperation():
             return build_set_operation(
                 node, build_operator(node.left, instrument), build_operator(node.right, instrument)

@@ -76,6 +76,16 @@ class Operator(Protocol):
 OperatorFactory = Callable[[ExecutionContext], Operator]
 
 
+def all_rows(source: Operator, execution: ExecutionContext, label: str) -> Coro[Rows]:
+    """Return all rows of an operator. Raises 53200, which names them by `label`, if they do not fit in memory."""
+    rows = Rows()
+    memory = execution.workspace.hold(label, execution.transaction)
+    while (batch := (yield from source.next())) is not None:
+        yield from memory.hold(batch)
+        rows += batch
+    return rows
+
+
 # -- streaming operators ---------------------------------------------------------------------------------------------
 
 

@@ -6,9 +6,7 @@ Cardinality and data errors (SQLSTATE classes 21 and 22) are stored as the resul
 used, because a CASE may never use it.
 """
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import ELEMENTS_MAX, Array, accumulate
@@ -23,37 +21,10 @@ from argosy.sql.expression.compiler import BatchFunction, InSet, compile_project
 from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import plan
 
-if TYPE_CHECKING:
-    from argosy.sql.executor.write import WriteExecutor
-
 DEFERRED_ERROR_CLASSES = ("21", "22")  # SQLSTATE classes of errors that are stored as a result
 # Equal values of these types can differ in a way that a subquery sees: 1.0 and 1.00, or '1 day' and '24 hours'.
 INEXACT_TYPES = (Type.NUMERIC, Type.EXACT_REAL, Type.REAL, Type.INTERVAL, Type.ANY)
 COPIED_VALUES_MAX = 1 << 16  # A plain set is faster to search, but it is built without a pause and has no reservation.
-
-
-@dataclass(frozen=True, slots=True)
-class CompiledInitPlan:
-    """An uncorrelated subquery that runs before its statement. Its result becomes the parameter at `position`.
-
-    For a write inside WITH, `writer` consumes the rows.
-    """
-
-    kind: str
-    position: int
-    factory: OperatorFactory
-    writer: "WriteExecutor | None" = None
-
-
-def run_init_plans(
-    init_plans: Sequence[CompiledInitPlan], extra_params: int, execution: ExecutionContext
-) -> Coro[ExecutionContext]:
-    """Evaluate the uncorrelated subqueries, and return a context whose parameters include their results."""
-    params = [*execution.params, *(None,) * extra_params]
-    extended = execution.with_params(params)
-    for each in init_plans:
-        params[each.position] = yield from evaluate_subquery(each.kind, each.factory(extended), extended)
-    return extended
 
 
 def evaluate_subquery(kind: str, source: Operator, execution: ExecutionContext) -> Coro[Value]:

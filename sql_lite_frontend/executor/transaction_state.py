@@ -23,6 +23,7 @@ from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.locks import StaleSnapshot
 from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.spill.workspace import Workspace
+from argosy.sql.executor.writes.numbers import CommandNumbers
 from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.parser import ast
 from argosy.sql.storage.catalog import Schema
@@ -39,7 +40,8 @@ from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction
 
 if TYPE_CHECKING:
-    from argosy.sql.executor.routines import frames as routines
+    from argosy.sql.executor.stored_code import CodeRunner
+    from argosy.sql.executor.writes.command import Command
 
 T = TypeVar("T")
 DrawnValues = tuple[Mapping[int, int], int | None, int]
@@ -85,7 +87,7 @@ class SessionState:
     calls: ConnectionCalls | None = None
     backend: Any = None  # the `Backend` of a PostgreSQL session, for its system tables and functions
     temporary_schema: str = ""  # It has a name from the session's first temporary object on.
-    code: "routines.CodeRunner | None" = None  # The session sets it.
+    code: "CodeRunner | None" = None  # The session sets it.
     on_commit: dict[int, str] = field(default_factory=dict)  # the clauses of temporary tables, by table id
 
     def claim_temporary_schema(self, transaction: KvTransaction) -> Coro[Namespace]:
@@ -204,6 +206,7 @@ class SqlSavepoint(NamedTuple):
     deferred_count: int
     undo_count: int
     table_count: int
+    command_number: int
 
 
 class TransactionState:
@@ -216,10 +219,8 @@ class TransactionState:
        but never changed otherwise, so a savepoint needs only its identity and length.
     4. Under READ COMMITTED, `rechecks` holds the checks that have passed and that the commit repeats, and `kept_reads`
        the prefixes under which the reads of the present statement are dependencies (docs/internals/locks.md).
-    5. While it `postpones_checks`, the immediate checks of foreign keys join `deferred_checks` too.
-    6. `frames` holds the running statements that call functions or fire triggers, outermost first.
-    7. A query outside BEGIN has an attempt that never `commits`.
-    8. A statement that `continues_copy` inserts a batch of a COPY, and fires no triggers FOR EACH STATEMENT.
+    5. `commands` holds the running statements that write or call stored code, outermost first.
+    6. A query outside BEGIN has an attempt that never `commits`.
     """
 
     def __init__(
@@ -233,7 +234,7 @@ class TransactionState:
         catalog: CatalogDependency,
     ) -> None:
         self.catalog = transaction.state.revalidation = catalog
-        self.is_read_committed = self.has_begun = self.postpones_checks = self.continues_copy = False
+        self.is_read_committed = self.has_begun = False
         self.rechecks: list[object] = []
         self.kept_reads: tuple[bytes, ...] = ()
         self.workspace, self.table_sizes = workspace, table_sizes
@@ -246,7 +247,8 @@ class TransactionState:
         self.modes = DEFAULT_MODES
         self.deferred_checks: list[Any] = []
         self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
-        self.frames: list[routines.Frame] = []
+        self.commands: list[Command] = []
+        self.numbers = CommandNumbers()
         self.depth = self.trigger_depth = 0  # the numbers of running functions, and of the triggers among them
         self.stack: Stack | None = None  # the one on which the statement runs, if it calls functions
         self.commits = not autocommit
@@ -256,7 +258,7 @@ class TransactionState:
         self.savepoints: list[SqlSavepoint] = []
         self._undo_actions: list[Callable[[], None]] = []
         self._write_memory: HeldMemory | None = None
-        self._kept_count = 0
+        self._kept_count = self._kept_bytes = 0
         self._kept_file: RunFile | None = None
 
     def current_schema(self) -> Coro[Schema]:
@@ -321,11 +323,12 @@ class TransactionState:
             memory.add_bytes(size - memory.size)
             yield from memory.settle()
 
-    def keep(self, values: Rows) -> Rows | StoredRows:
-        """Return the values of a check in the form in which they wait. All but the first go to a temporary file."""
+    def keep(self, values: Rows, size: int) -> Rows | StoredRows:
+        """Return events of `size` bytes in the form in which they wait. All but the first go to a temporary file."""
         limits = self.transaction.database.limits
         self._kept_count += len(values)
-        if self._kept_count <= limits.keys:
+        self._kept_bytes += size
+        if self._kept_count <= limits.keys and self._kept_bytes <= limits.size:
             return values
         self._kept_file = self._kept_file or RunFile(limits.open_file)
         return StoredRows(self._kept_file, values)
@@ -412,11 +415,11 @@ class TransactionState:
 
     def atomically(self, body: Coro[T]) -> Coro[T]:
         """Run `body`, and undo all its effects on the transaction if it raises."""
-        savepoint = self._open("")
+        savepoint = self.open_savepoint()
         try:
             return (yield from body)
         except BaseException:
-            self._restore(savepoint)
+            self.restore(savepoint)
             raise
         finally:
             self.transaction.release_savepoint(savepoint.writes)
@@ -426,7 +429,7 @@ class TransactionState:
         if len(self.savepoints) == SAVEPOINTS_MAX:
             message = f"a transaction can have at most {SAVEPOINTS_MAX} savepoints"
             raise SqlError("54000", message, hint="RELEASE the savepoints that are no longer needed")
-        self.savepoints.append(self._open(name))
+        self.savepoints.append(self.open_savepoint(name))
 
     def release(self, name: str) -> None:
         """Remove a savepoint and all later ones, and keep the changes. Raises 3B001."""
@@ -437,7 +440,7 @@ class TransactionState:
     def rollback_to(self, name: str) -> None:
         """Undo the changes since a savepoint, which stays, and remove all later ones. Raises 3B001."""
         del self.savepoints[self._find(name) + 1 :]
-        self._restore(self.savepoints[-1])
+        self.restore(self.savepoints[-1])
 
     def give_up_locks(self, position: int) -> None:
         """Let go of the locks after a `lock_position`, because the transaction must roll back at least that far."""
@@ -450,7 +453,8 @@ class TransactionState:
                 return position
         raise SqlError("3B001", f"savepoint {name} does not exist")
 
-    def _open(self, name: str) -> SqlSavepoint:
+    def open_savepoint(self, name: str = "") -> SqlSavepoint:
+        """Return the present state for `restore`. The caller must release its `writes`."""
         writes, checks = self.transaction.open_savepoint(), self.deferred_checks
         return SqlSavepoint(
             name,
@@ -461,9 +465,12 @@ class TransactionState:
             len(checks),
             len(self._undo_actions),
             len(self.catalog.handles),
+            self.numbers.latest,
         )
 
-    def _restore(self, savepoint: SqlSavepoint) -> None:
+    def restore(self, savepoint: SqlSavepoint) -> None:
+        """Undo all effects on the transaction since a savepoint."""
+        self.numbers.undo_after(savepoint.command_number)
         self.transaction.rollback_to_savepoint(savepoint.writes)
         self.pending, self.modes, self.deferred_checks = savepoint.pending, savepoint.modes, savepoint.deferred_checks
         del self.deferred_checks[savepoint.deferred_count :]

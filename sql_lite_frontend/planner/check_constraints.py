@@ -2,13 +2,14 @@
 
 The catalog stores a condition as source text, which is parsed and bound again for each write plan, just as CREATE TABLE
 did. A condition depends only on its own row, so a valid row stays valid, and an UPDATE evaluates only the constraints
-on columns that it changes. A NULL result is not a violation.
+on columns that it changes, and those of PostgreSQL's dialect that are NOT VALID. A NULL result is not a violation.
 """
 
 from collections.abc import Callable, Container
 from dataclasses import replace
 from datetime import UTC, tzinfo
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type
@@ -16,6 +17,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_filter
 from argosy.sql.expression.nodes import Expression, Field, Operation
 from argosy.sql.parser import ast
+from argosy.sql.parser.stored import stored_dialect
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.domains import within_domains
@@ -62,6 +64,7 @@ def plan_checks(table: Table, changed: Container[int] | None = None) -> plan.Che
             (each, condition)
             for each, condition in conditions
             if any(field.position in changed for field in nodes.referenced_fields(condition))
+            or (not each.validated and stored_dialect(each.text) is Dialect.POSTGRES)
         ]
     return plan.CheckConstraints(fields, tuple(conditions)) if conditions else None
 

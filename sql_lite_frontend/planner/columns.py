@@ -1,6 +1,6 @@
 """The rules for writing to columns: conversion, NOT NULL, constant defaults, and what an update has to maintain."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from argosy.sql.base.datatypes.builtin.fractions import precision_of
@@ -25,9 +25,7 @@ def plan_row_update(
     table: Table, fields: Sequence[Field], assigned: Mapping[int, Expression]
 ) -> tuple[plan.Update, tuple[Expression, ...]]:
     """Plan the assignment of new values to a row that has `fields`. Returns an Update, and the row of its source."""
-    changed = {*assigned, *(position for position, each in enumerate(table.columns) if each.generated)}
-    if table.has_row_trigger("UPDATE", only_before=True):
-        changed = set(range(len(table.columns)))
+    changed = changed_positions(table, assigned)
     indexes = tuple(each for each in table.indexes if not changed.isdisjoint(each.source_columns))
     # The old values of a foreign key show whether it changes, and so whether its parent has to be read.
     keys = (table.positions_of(each.column_ids) for each in table.foreign_keys)
@@ -36,6 +34,13 @@ def plan_row_update(
     row = (*(fields[each] for each in old_positions), *(assigned.get(i, field) for i, field in enumerate(fields)))
     checks = plan_checks(table, changed)
     return plan.Update(table, plan.NO_ROWS, old_positions, indexes, checks, set_positions=tuple(assigned)), row
+
+
+def changed_positions(table: Table, assigned: Iterable[int]) -> set[int]:
+    """Return the positions of the columns that an update may change, given those that it assigns."""
+    if table.has_row_trigger("UPDATE", only_before=True):
+        return set(range(len(table.columns)))
+    return {*assigned, *(position for position, each in enumerate(table.columns) if each.generated)}
 
 
 def before_triggers(table: Table, column: Column, event: str) -> Column:

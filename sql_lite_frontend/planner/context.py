@@ -86,6 +86,8 @@ class PlanContext:
     uses_session: bool = False
     takes_locks: bool = False
     calls_routines: bool = False
+    calls_table_function: bool = False
+    calls_stable_reader: bool = False
     _subquery_count: int = 0
     _trial_count: int = 0
 

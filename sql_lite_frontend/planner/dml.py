@@ -1,7 +1,7 @@
 """Planning of INSERT, UPDATE and DELETE.
 
 The plan computes complete new rows, including defaults, assignment casts and NOT NULL checks. Uniqueness is checked at
-run time, in sql_lite_frontend/executor/write_buffer.py.
+run time, in sql_lite_frontend/executor/writes/store.py.
 """
 
 from collections.abc import Callable, Sequence

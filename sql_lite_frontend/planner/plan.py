@@ -731,9 +731,15 @@ class PreparedPlan:
     calls_routines: bool = False  # whether an expression calls a stored function
     runs_code: bool = False  # whether it does, or writes a table with triggers
     tables: tuple[Table, ...] = ()  # those that it reads or writes
+    targets: tuple[Table, ...] = ()  # the table of each of its writes
+    calls_table_function: bool = False  # whether it calls a volatile function that may use tables
+    calls_stable_reader: bool = False  # whether it calls any other function that may do so
 
     @property
     def write(self) -> Write:
         """The root of a statement that modifies rows."""
         assert isinstance(self.root, Write), "the statement must be a write"
         return self.root
+
+
+NO_PLAN = PreparedPlan(NO_ROWS, (), (), 0)

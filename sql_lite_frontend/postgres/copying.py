@@ -17,10 +17,10 @@ from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyD
 from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options
-from argosy.sql.executor.references.enforcement import run_deferred_checks
-from argosy.sql.executor.routines.triggers import fire_for_statement
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.writes.events import TableEvents
+from argosy.sql.executor.writes.queue import fire_statement_triggers, run_postponed
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.postgres_ast import Copy
 from argosy.sql.planner.columns import column_position
@@ -178,7 +178,7 @@ class CopyIn:
 
     1. Decoded rows wait in `_rows` until it is clear whether the COPY is large. A large one gives an empty table
        unpublished storage, which has no size limit, but aborts concurrent writers as any schema change does.
-    2. In a table that references itself, the foreign keys are checked last, because a parent may follow its child.
+    2. The checks and AFTER triggers of all batches wait in `_events` for the end, as in any other statement.
     3. A COPY that is its whole transaction keeps the data in `_received`, commits itself, and retries after a conflict.
     """
 
@@ -219,11 +219,9 @@ class CopyIn:
         else:
             self._decoder = _TextDecoder(columns, self._options, self._style)
         self._rows, self._bytes = Rows(), 0
-        self._checks_at_end = state.enforces_foreign_keys and any(
-            each.parent == name.name for each in table.foreign_keys
-        )
+        self._events: list[TableEvents] = []
         self._rows_max = self._engine.load_limits.delete_keys // (1 + len(table.indexes))
-        yield from fire_for_statement(table, "INSERT", True, state)
+        yield from fire_statement_triggers(table, "INSERT", True, state)
 
     def feed(self, data: bytes) -> Coro[None]:
         """Take a piece of the data, which may end anywhere."""
@@ -290,26 +288,16 @@ class CopyIn:
         try:
             for start in range(0, len(rows), INSERT_ROWS):
                 yield from within(partial(self._insert_batch, rows[start : start + INSERT_ROWS]))
-            if is_last and self._checks_at_end:
-                yield from within(_run_postponed_checks)
+            if is_last and self._events:
+                yield from within(partial(run_postponed, self._events))
             if is_last and self._table.triggers:
-                yield from within(partial(fire_for_statement, self._table, "INSERT", False))
+                yield from within(partial(fire_statement_triggers, self._table, "INSERT", False))
         except SqlError as error:
             error.offset, error.fields["context"] = None, f"COPY {self._table.name}"
             name_table(error, self._table.name)
             raise
 
     def _insert_batch(self, rows: Rows, state: TransactionState) -> Coro[None]:
-        if loading := state.transaction.loading:
-            yield from loading.checkpoint()
-        batches, state.postpones_checks = [ParameterBatch(self._types, rows)], self._checks_at_end
-        state.continues_copy = True
-        try:
-            self.count += yield from execute_batches(self._insert, batches, self._engine, state)
-        finally:
-            state.postpones_checks = state.continues_copy = False
+        batches = [ParameterBatch(self._types, rows)]
+        self.count += yield from execute_batches(self._insert, batches, self._engine, state, self._events)
         yield from state.workspace.pace(4 * len(rows))
-
-
-def _run_postponed_checks(state: TransactionState) -> Coro[None]:
-    yield from run_deferred_checks((yield from state.current_schema()), state, at_commit=False)

@@ -10,7 +10,7 @@ from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.builder import Executable
+from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec

@@ -103,6 +103,7 @@ class Transactions(Session):
     def _execute_statement(
         self, parsed: CachedStatement, params: tuple[Any, ...], state: TransactionState
     ) -> Coro[Result]:
+        self._settings.own_calls.start_attempt()  # Through a cascade, any write may have run stored code.
         try:
             return self._checked((yield from super()._execute_statement(parsed, params, state)))
         except SqlError as error:
@@ -150,7 +151,14 @@ class Transactions(Session):
 
     def within(self, body: Callable[[TransactionState], Coro[T]], writes: bool = False) -> Coro[T]:
         """Run `body` in the open transaction, or else in one of its own. Raises SqlError."""
-        return translate_errors(self._run_in_transaction(body, writes))
+        calls = self._settings.own_calls
+        calls.start_statement()
+
+        def attempt(state: TransactionState) -> Coro[T]:
+            calls.start_attempt()
+            return body(state)
+
+        return translate_errors(self._run_in_transaction(attempt, writes))
 
     def run_standalone(self, body: Callable[[TransactionState], Coro[T]]) -> Coro[T]:
         """Run and commit `body`, which may create storage, while no transaction is open. Raises SqlError."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import groupby, islice
+from itertools import chain, groupby, islice
 from math import isfinite
 from operator import is_not
 from typing import Any
@@ -12,11 +12,11 @@ from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
-from argosy.sql.executor.bulk_insert import LOAD_BATCH_ROWS
 from argosy.sql.expression.compiler import ParamRows
 from argosy.sql.parser.parameters import Parameters, ParameterSpec
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 
+LOAD_BATCH_ROWS = 2_000
 PYTHON_TYPES = {kind: each for each, kind in SQL_TYPES.items()}
 
 
@@ -49,10 +49,10 @@ def batch_parameters(param_spec: ParameterSpec, rows: Iterable[Parameters]) -> l
     return list(_split_by_type(param_rows, python_types, mixed))
 
 
-def group_parameters(param_spec: ParameterSpec, rows: Iterable[Parameters]) -> list[list[ParameterBatch]]:
-    """Validate any number of rows, and split them into groups that each fit the write buffer of a statement."""
+def batch_load_parameters(param_spec: ParameterSpec, rows: Iterable[Parameters]) -> list[ParameterBatch]:
+    """Validate any number of rows, and split them into batches between which unpublished storage can spill."""
     remaining = iter(rows)
-    return list(iter(lambda: batch_parameters(param_spec, islice(remaining, LOAD_BATCH_ROWS)), []))
+    return list(chain.from_iterable(iter(lambda: batch_parameters(param_spec, islice(remaining, LOAD_BATCH_ROWS)), [])))
 
 
 def _split_by_type(

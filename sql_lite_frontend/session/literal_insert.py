@@ -19,10 +19,11 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.builder import Executable, compile_bulk_plan, prepare
-from argosy.sql.executor.operators import ExecutionContext
+from argosy.sql.executor.builder import compile_bulk_plan, prepare
+from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.writes.command import Command
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Parameter
 from argosy.sql.parser import ast
@@ -31,8 +32,6 @@ from argosy.sql.planner.binding.coercion import adapt_literal, assignment_cast
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.insert_rows import target_positions
-from argosy.sql.session.loading import respect_fence
-from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.storage.catalog import Column, Schema, Table
 
@@ -45,9 +44,7 @@ def _is_literal_insert(statement: Statement | None) -> TypeGuard[ast.Insert]:
     return width > 0 and all(len(row) == width and set(map(type, row)) == {ast.Constant} for row in statement.rows)
 
 
-def insert_literals(
-    statement: Statement | None, schema: Schema, engine: EngineResources, state: TransactionState
-) -> Coro[Result | None]:
+def insert_literals(statement: Statement | None, schema: Schema, state: TransactionState) -> Coro[Result | None]:
     """Execute the statement if it is an INSERT of literals. Returns None, having done nothing, if it needs a plan."""
     if not _is_literal_insert(statement):
         return None
@@ -65,14 +62,9 @@ def insert_literals(
         rows = yield from state.workspace.map_rows(lambda part, _: bulk_rows(part), param_rows, ())
     except SqlError:
         return None
-    yield from respect_fence(schema, table.name, engine)
-    if loading := state.transaction.loading:
-        yield from loading.checkpoint()
     source = InMemoryScan(rows[start : start + BATCH_ROWS] for start in range(0, len(rows), BATCH_ROWS))
-    execution = ExecutionContext(state.transaction, (), workspace=state.workspace)
-    written = yield from compiled.writer.execute(source, execution, schema, state)
-    state.table_sizes.note_write(table, written.count)
-    return Result((), written.count, None, None, (), written.last_row_id)
+    written = yield from compiled.run((), Command(state, schema, compiled.prepared), source)
+    return Result((), written.row_count, None, None, (), written.last_row_id)
 
 
 def _bind(

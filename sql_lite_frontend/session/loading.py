@@ -141,7 +141,7 @@ def delete_all_rows(name: ast.TableName, state: TransactionState, engine: Engine
     if state.enforces_foreign_keys and (yield from schema.referencing(transaction, table.name)):
         return None
     yield from respect_fence(schema, table.name, engine)
-    state.catalog.open(table).removes_keys = True
+    state.catalog.open(table).removals += 1
     count = yield from transaction.count(table.prefix, prefix_end(table.prefix))
     if count * (1 + len(table.indexes)) <= engine.load_limits.delete_keys:
         return None

@@ -1,6 +1,6 @@
 """Execution of queries, INSERT, UPDATE and DELETE through cached plans."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Any
 
@@ -9,10 +9,9 @@ from argosy.sql.base.datatypes.builtin.enums import UnresolvedTypeError
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Rows
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.builder import (
-    Executable,
     compile_bulk_plan,
     compile_plan,
     load_named_tables,
@@ -20,48 +19,53 @@ from argosy.sql.executor.builder import (
     prepare,
     table_names,
 )
-from argosy.sql.executor.bulk_insert import bulk_insert, is_bulk_insert
-from argosy.sql.executor.generation.session_functions import SessionCalls
+from argosy.sql.executor.executable import Executable
+from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.locks import lock_and_read, reading_at
 from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.executor.write import WriteExecutor
+from argosy.sql.executor.writes.command import Command
+from argosy.sql.executor.writes.events import EventQueue, TableEvents
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, OtherVersion, ParameterSpec
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import UnboundCallError
-from argosy.sql.planner.plan import PreparedPlan, Write
+from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.stored.enums import resolve_types
 from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
 from argosy.sql.planner.stored.views import expand_views, load_views
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.literal_insert import insert_literals
-from argosy.sql.session.loading import respect_fence
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version
-from argosy.sql.session.with_writes import WithWritesRun
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 from argosy.sql.statements.schema.spelling import with_stored_names
 from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.key_encoding import VERSION_BYTES
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
 
 PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete | ast.WithWrites
 LONG_PLANNING_CHARS = 8 << 10  # Planning takes a few microseconds for each character.
-Plans = list[tuple[Executable, WriteExecutor]]
 
 
 def execute_planned(
-    parsed: CachedStatement, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
+    parsed: CachedStatement,
+    params: tuple[Any, ...],
+    engine: EngineResources,
+    state: TransactionState,
+    reader: SqlTransaction | None = None,
 ) -> Coro[Result]:
-    """Execute a statement. If its plan is cached and the catalog version is pinned, its first request is for rows."""
+    """Execute a statement. If its plan is cached and the catalog version is pinned, its first request is for rows.
+
+    A query of code that is not volatile reads through the `reader` of its caller.
+    """
     transaction = state.transaction
     cache_key = state.session.plan_key(parsed.plan_key or (parsed.text, tuple(map(type, params))), state)
-    if not transaction.loading and (pinned := state.catalog.pinned_schema(transaction.state)):
+    if not (transaction.loading or reader) and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
         if presumed is not None and presumed.reads_before_effects:
             state.presume_schema(*pinned)
@@ -76,7 +80,7 @@ def execute_planned(
             binder = partial(Binder, param_types=parameter_types(params), param_positions=parsed.param_spec.positions)
             write = write_sqlite_sequence(parsed.statement, binder, params, state, engine.rng)
             return Result((), (yield from state.atomically(write)))
-        if (result := (yield from insert_literals(parsed.statement, schema, engine, state))) is not None:
+        if (result := (yield from insert_literals(parsed.statement, schema, state))) is not None:
             return result
         if creates_non_finite(parsed):
             yield from require_postgres_version(engine)
@@ -84,22 +88,9 @@ def execute_planned(
         compiled = schema.cache_plan(cache_key, (yield from build_plan(parsed, parsed.statement, types, schema, state)))
     if compiled.prepared.takes_locks:
         state.allow_row_locks()
-    if type(parsed.statement) is ast.WithWrites:
-        return (yield from _run_with_writes(compiled, params, schema, engine, state))
-    if compiled.writer is not None and len(schema.version or b"") > VERSION_BYTES:
-        yield from respect_fence(schema, compiled.prepared.write.table.name, engine)
-    if compiled.writer is not None and (loading := transaction.loading):
-        yield from loading.checkpoint()
-        if not compiled.prepared.runs_code and is_bulk_insert(compiled.prepared.root, state, loading):
-            written = yield from state.atomically(bulk_insert(compiled, params, schema, state))
-            return Result((), written.count, None, None, (), written.last_row_id)
-    if compiled.prepared.uses_session:
-        return (
-            yield from SessionCalls(schema, state, compiled.prepared).run(
-                partial(_run_to_end, compiled, params, schema, state)
-            )
-        )
-    return (yield from _run(compiled, params, schema, state))
+    return (
+        yield from with_calls(partial(_run, compiled, params, schema, state, reader), compiled.prepared, schema, state)
+    )
 
 
 def _run_presumed(
@@ -152,20 +143,24 @@ def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionSt
     return (yield from schema.table(state.transaction, ast.SQLITE_SEQUENCE)) is None
 
 
-def _run(compiled: Executable, params: tuple[Any, ...], schema: Schema, state: TransactionState) -> Coro[Result]:
-    """Execute a write, or a query up to its first batch."""
+def _run(
+    compiled: Executable, params: Row, schema: Schema, state: TransactionState, reader: SqlTransaction | None = None
+) -> Coro[Result]:
+    """Execute a plain query up to its first batch. Any other statement has effects, and so runs to its end."""
+    prepared = compiled.prepared
+    columns = prepared.columns
+    if prepared.targets or prepared.uses_session:
+        outcome = yield from compiled.run(params, Command(state, schema, prepared, reader=reader))
+        returned = outcome.rows if columns or compiled.writer is None else None
+        return Result(columns, outcome.row_count, returned, None, compiled.column_types, outcome.last_row_id)
+    reader = reader or state.transaction
     if compiled.point_plan is not None and (key := compiled.first_key(params)) is not None:
-        for table in compiled.prepared.tables:
+        for table in prepared.tables:
             state.catalog.open(table)
-        found = compiled.point_plan.decode_row(key, (yield from state.transaction.get(key)), params)
-        return Result(compiled.prepared.columns, first_batch=found, column_types=compiled.column_types)
-    execution = yield from compiled.start(state.transaction, params, state.environment, state.workspace)
-    source, columns = compiled.factory(execution), compiled.prepared.columns
-    if compiled.writer is not None:
-        written = yield from compiled.writer.execute(source, execution, schema, state)
-        state.table_sizes.note_write(compiled.prepared.write.table, written.count)
-        returned = written.rows if columns else None
-        return Result(columns, written.count, returned, None, compiled.column_types, written.last_row_id)
+        found = compiled.point_plan.decode_row(key, (yield from reader.get(key)), params)
+        return Result(columns, first_batch=found, column_types=compiled.column_types)
+    execution = yield from compiled.start(reader, params, state)
+    source = compiled.factory(execution)
     if compiled.prepared.takes_locks:  # The statement may have to start again until it has its last lock.
         source = yield from _spooled(source, execution)
     rows = yield from source.next()
@@ -202,47 +197,19 @@ class _OnSnapshot:
         return rows
 
 
-def _run_to_end(compiled: Executable, params: tuple[Any, ...], schema: Schema, state: TransactionState) -> Coro[Result]:
-    """Execute a statement and compute all its rows, because its calls of `nextval` and the like must happen now."""
-    result = yield from _run(compiled, params, schema, state)
-    if compiled.writer is not None:
-        return result
-    rows, memory = (
-        Rows(),
-        state.workspace.hold("the result of a query that uses a sequence or a setting", state.transaction),
-    )
-    while (batch := (yield from result.read())) is not None:
-        yield from memory.hold(batch)
-        rows += batch
-    return Result(result.columns, first_batch=rows, column_types=result.column_types)
-
-
-def _run_with_writes(
-    compiled: Executable, params: tuple[Any, ...], schema: Schema, engine: EngineResources, state: TransactionState
-) -> Coro[Result]:
-    writes = [each.query for each in compiled.prepared.init_plans if isinstance(each.query, Write)]
-    for each in writes if compiled.writer is None else (*writes, compiled.prepared.write):
-        yield from respect_fence(schema, each.table.name, engine)
-    if loading := state.transaction.loading:
-        yield from loading.checkpoint()
-
-    def run() -> Coro[Result]:
-        return state.atomically(WithWritesRun(compiled, schema, state).run(params))
-
-    return (
-        yield from (
-            SessionCalls(schema, state, compiled.prepared).run(run) if compiled.prepared.uses_session else run()
-        )
-    )
-
-
 def execute_batches(
-    parsed: CachedStatement, batches: Sequence[ParameterBatch], engine: EngineResources, state: TransactionState
+    parsed: CachedStatement,
+    batches: Sequence[ParameterBatch],
+    engine: EngineResources,
+    state: TransactionState,
+    postponed: list[TableEvents] | None = None,
 ) -> Coro[int]:
-    """Execute a write for all parameter rows. A plain INSERT ... VALUES is executed as one bulk insert."""
+    """Execute a write for all parameter rows, or for none. A plain INSERT ... VALUES is executed as one statement.
+
+    With `postponed`, the rows are a part of a longer statement, which fires the statement triggers and runs the events.
+    """
     schema = yield from state.current_schema()
-    yield from respect_fence(schema, parsed.statement.table.name, engine)
-    plans: Plans = []
+    plans: list[Executable] = []
     for batch in batches:
         cache_key = state.session.plan_key((parsed.text, batch.param_types), state)
         compiled = schema.plans.get(cache_key)
@@ -253,67 +220,45 @@ def execute_batches(
                 parsed.statement, parsed.param_spec, schema, state, batch.param_types
             )
             compiled = schema.cache_plan(cache_key, compile_bulk_plan(prepared))
-        assert compiled.writer is not None, "executemany requires a statement that writes"
-        plans.append((compiled, compiled.writer))
-        state.table_sizes.note_write(compiled.prepared.write.table, len(batch.param_rows))
+        plans.append(compiled)
     if not plans:
         return 0
-    if plans[0][0].bulk_rows is not None:
-        run = partial(_insert_all, plans, batches, schema, state)
-    else:
-        run = partial(_execute_each, plans, batches, schema, state)
-    if plans[0][0].prepared.uses_session:
-        return (yield from SessionCalls(schema, state, plans[0][0].prepared).run(run))
-    return (yield from (run() if plans[0][0].bulk_rows else state.atomically(run())))
+    events: list[TableEvents] = []
 
-
-def execute_batch_groups(
-    parsed: CachedStatement,
-    groups: Sequence[Sequence[ParameterBatch]],
-    engine: EngineResources,
-    state: TransactionState,
-) -> Coro[int]:
-    """Execute a write for all groups of parameter rows or for none, and let unpublished storage spill in between."""
-    loading = state.transaction.loading
-    assert loading is not None, "only a transaction with unpublished storage takes parameter rows in groups"
-
-    def execute_all() -> Coro[int]:
+    def attempt() -> Coro[int]:
         count = 0
-        for batches in groups:
-            yield from loading.checkpoint()
-            count += yield from execute_batches(parsed, batches, engine, state)
+        events.clear()
+        for compiled, params, source in _statements(plans, batches, state):
+            command = Command(state, schema, compiled.prepared, EventQueue(is_part=postponed is not None))
+            count += (yield from compiled.run(params, command, source)).row_count
+            events.extend(command.queue.pending)
         return count
 
-    return state.atomically(execute_all())
-
-
-def _insert_all(plans: Plans, batches: Sequence[ParameterBatch], schema: Schema, state: TransactionState) -> Coro[int]:
-    """Insert the rows for all parameters like one statement, and return their number."""
-    rows = (
-        each.bulk_rows(each.with_environment(batch.param_rows, state.environment))
-        for (each, _), batch in zip(plans, batches, strict=True)
-        if each.bulk_rows
-    )
-    writer = max((writer for _, writer in plans), key=lambda each: len(each.generated))
-    execution = ExecutionContext(state.transaction, (), workspace=state.workspace)
-    return (yield from writer.execute(InMemoryScan(rows), execution, schema, state)).count
-
-
-def _execute_each(
-    plans: Plans, batches: Sequence[ParameterBatch], schema: Schema, state: TransactionState
-) -> Coro[int]:
-    """Execute a write once per parameter row, or per batch for an upsert, and return the total row count."""
-    count, transaction = 0, state.transaction
-    for (each, writer), batch in zip(plans, batches, strict=True):
-        if each.bulk_batches is not None:
-            for part in each.bulk_batches(each.with_environment(batch.param_rows, state.environment)):
-                execution = ExecutionContext(transaction, (), workspace=state.workspace)
-                count += (yield from writer.execute(InMemoryScan(iter((part,))), execution, schema, state)).count
-            continue
-        for params in batch.param_rows:
-            execution = yield from each.start(transaction, params, state.environment, state.workspace)
-            count += (yield from writer.execute(each.factory(execution), execution, schema, state)).count
+    count = yield from state.atomically(with_calls(attempt, plans[0].prepared, schema, state))
+    if postponed is not None:
+        postponed += events
     return count
+
+
+def _statements(
+    plans: list[Executable], batches: Sequence[ParameterBatch], state: TransactionState
+) -> Iterator[tuple[Executable, Row, Operator | None]]:
+    """Yield the plan of each statement of an `executemany`, with either its parameters or the rows that it inserts."""
+    pairs = zip(plans, batches, strict=True)
+    if plans[0].bulk_rows is not None:
+        rows = (
+            each.bulk_rows(each.with_environment(batch.param_rows, state.environment))
+            for each, batch in pairs
+            if each.bulk_rows
+        )
+        yield max(plans, key=lambda each: len(each.writer.generated if each.writer else ())), (), InMemoryScan(rows)
+        return
+    for each, batch in pairs:
+        if each.bulk_batches is None:
+            yield from ((each, params, None) for params in batch.param_rows)
+        else:
+            parts = each.bulk_batches(each.with_environment(batch.param_rows, state.environment))
+            yield from ((each, (), InMemoryScan(iter((part,)))) for part in parts)
 
 
 def parameter_types(params: tuple[Any, ...]) -> tuple[TypeInfo, ...]:

@@ -9,7 +9,9 @@ from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.executor.builder import compile_plan
-from argosy.sql.executor.bulk_insert import bulk_insert
+from argosy.sql.executor.generation.session_functions import with_calls
+from argosy.sql.executor.writes.command import Command
+from argosy.sql.executor.writes.statement import Outcome
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces, routines
@@ -164,4 +166,9 @@ def _create_table_as(context: SchemaContext, parsed: CachedStatement, params: tu
         context.state,
         param_types,
     )
-    return (yield from bulk_insert(compile_plan(insert), params, context.schema, context.state)).count
+    compiled = compile_plan(insert)
+
+    def attempt() -> Coro[Outcome]:
+        return compiled.run(params, Command(context.state, context.schema, insert))
+
+    return (yield from with_calls(attempt, insert, context.schema, context.state)).row_count

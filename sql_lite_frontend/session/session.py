@@ -14,15 +14,15 @@ from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
-from argosy.sql.executor.builder import Executable
+from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.references.enforcement import recheck_constraints, run_deferred_checks
-from argosy.sql.executor.routines.frames import NeedsCommit
+from argosy.sql.executor.stored_code import NeedsCommit
 from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, SessionState, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Parameters
 from argosy.sql.parser.utility.block_ast import Program
 from argosy.sql.parser.utility.postgres_ast import Listen, Notify
-from argosy.sql.session.executemany import batch_parameters, group_parameters
+from argosy.sql.session.executemany import batch_load_parameters, batch_parameters
 from argosy.sql.session.loading import (
     delete_all_rows,
     deletes_all_rows,
@@ -31,7 +31,7 @@ from argosy.sql.session.loading import (
     reclaim,
     run_alone,
 )
-from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_batch_groups, execute_batches, execute_planned
+from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_batches, execute_planned
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.routines.runner import Runner
@@ -169,11 +169,8 @@ class Session:
             if returning := parsed.statement.returning:
                 message = "RETURNING is not supported in executemany"
                 raise SqlError("0A000", message, returning[0].expression.location)
-            if self._is_loading(parsed.statement):
-                groups = group_parameters(parsed.param_spec, rows)
-                body = partial(execute_batch_groups, parsed, groups, self._engine)
-            else:
-                body = partial(execute_batches, parsed, batch_parameters(parsed.param_spec, rows), self._engine)
+            split = batch_load_parameters if self._is_loading(parsed.statement) else batch_parameters
+            body = partial(execute_batches, parsed, split(parsed.param_spec, rows), self._engine)
         except SqlError as error:
             raise error.with_text(text) from None
         return translate_errors(self._run_in_transaction(body), text)

@@ -13,7 +13,7 @@ from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.restarts import lock_restarted_counters
-from argosy.sql.executor.generation.session_functions import SessionCalls
+from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.locks import (
     TABLE_MODES,
     is_lockable,
@@ -21,6 +21,7 @@ from argosy.sql.executor.locks import (
     lock_written_descriptors,
 )
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.writes.command import Command
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
@@ -65,7 +66,7 @@ def execute_utility(
                 if prepared.takes_locks:
                     state.allow_row_locks()
                 run = partial(_explain_analyze, prepared, params, engine, schema, state)
-                lines = yield from (SessionCalls(schema, state, prepared).run(run) if prepared.uses_session else run())
+                lines = yield from with_calls(run, prepared, schema, state)
             else:
                 lines = yield from _explain(prepared, params, engine)
             return Result(("plan",), first_batch=[(shown(line),) for line in lines], column_types=(TEXT,))
@@ -167,12 +168,14 @@ def _explain_analyze(
     range_notes = yield from locate_scans(prepared, engine.database, params)
     profiler, started = Profiler(engine.now), engine.now()
     executable = compile_plan(prepared, profiler.instrument)
-    execution = yield from executable.start(state.transaction, params, state.environment, state.workspace)
-    source = executable.factory(execution)
-    if executable.writer is None:
-        count = yield from count_rows(source)
+    if prepared.targets:
+        outcome = yield from executable.run(params, Command(state, schema, prepared))
+        count = max(outcome.row_count, len(outcome.rows))
     else:
-        count = (yield from executable.writer.execute(source, execution, schema, state)).count
+        with Command(state, schema, prepared) as command:
+            count = yield from count_rows(
+                executable.factory((yield from executable.start(command.reader, params, state)))
+            )
     elapsed = engine.now() - started
 
     def note(node: Any) -> str:

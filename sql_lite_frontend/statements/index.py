@@ -15,7 +15,7 @@ In a unique index, two rows with the same value map to the same key. Such rows c
 beyond the last batch may have no entries yet. To preserve the invariant, an entry is written only if no other row's
 entry is at its key, and is deleted only together with its own row. The entry's value identifies that row, since it
 contains the whole primary key. A write that changes only the primary key does both. The write reads the existing entry
-(sql_lite_frontend/executor/write_buffer.py), so a concurrent change to it conflicts. A duplicate is thus detected by
+(sql_lite_frontend/executor/writes/store.py), so a concurrent change to it conflicts. A duplicate is thus detected by
 the write or the batch that comes second and finds the other row's entry. Once the index is ready, every row has its
 entry, and deletes need no such check.
 

@@ -37,13 +37,14 @@ CatalogQuery = Callable[[KvTransaction], Coro[object]]
 class TableHandle:
     """A transaction's dependency on the descriptor of a table.
 
-    At READ COMMITTED, it ends with its statement unless it `is_kept`, which a write or a lock sets. A transaction that
-    `removes_keys` also depends on the foreign keys that refer to the table. Until the table `is_written`, it may gain
+    At READ COMMITTED, it ends with its statement unless it `is_kept`, which a write or a lock sets. A transaction with
+    `removals` also depends on the foreign keys that refer to the table. Until the table `is_written`, it may gain
     indexes. `outdated` holds the descriptors before such changes, which a running statement may still have.
     """
 
     is_kept: bool = False
-    removes_keys: bool = False
+    removals: int = 0  # the writes that have removed keys, or are running and may do so
+    put_count: int = 0  # It tells whether the table may have got new values since some earlier time.
     is_written: bool = False
     outdated: tuple[Table, ...] = ()
 
@@ -185,7 +186,7 @@ class CatalogDependency(Revalidation):
                 raise conflict_error(self.key)
         for position, (name, handle) in enumerate(self.handles.items()):
             if (yield from _concerns(transaction, name, handle, snapshots)) or (
-                handle.removes_keys and (yield from _differs(partial(_foreign_keys_to, name), snapshots))
+                handle.removals and (yield from _differs(partial(_foreign_keys_to, name), snapshots))
             ):
                 raise TableChanged(conflict_error(self.key), position)
 

@@ -485,10 +485,10 @@ SQL_PROBES = (
     ),
     CoverageProbe(
         "sql: statement writes during an index backfill",
-        "argosy.sql.executor.write:WriteExecutor.execute",
-        lambda args, _: any(entries.index.building for entries, *_ in args[0]._writer._indexes),
+        "argosy.sql.executor.writes.statement:WritePlan.execute",
+        lambda args, _: any(entries.index.building for entries, *_ in args[0]._change.encoder._indexes),
     ),
-    CoverageProbe("sql: duplicate key rejected", "argosy.sql.executor.write_buffer:unique_violation"),
+    CoverageProbe("sql: duplicate key rejected", "argosy.sql.executor.references.uniqueness:unique_violation"),
     CoverageProbe("sql: index backfilled in batches", "argosy.sql.statements.index:run_backfill"),
     CoverageProbe(
         "sql: session resumes another's backfill", "argosy.sql.statements.index:_can_resume", _result_is_true

@@ -19,7 +19,7 @@ from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.generation.restarts import after_restart
-from argosy.sql.executor.routines.frames import Frame, in_frame, require_commit
+from argosy.sql.executor.stored_code import require_commit
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.planner.plan import PreparedPlan
@@ -64,9 +64,9 @@ class SessionCalls:
     """The calls of one statement. It has a method for each of SESSION_FUNCTIONS."""
 
     def __init__(self, schema: Schema, state: TransactionState, prepared: PreparedPlan | None = None) -> None:
-        self._prepared = prepared if prepared is not None and prepared.runs_code else None
+        self._calls_routines = prepared is not None and prepared.calls_routines
         self._calls = state.session.calls
-        if self._calls is not None and state.session_functions is not None:
+        if self._calls is not None and (state.session_functions is not None or state.commands):
             self._calls = self._calls.nested()
         self._schema = schema
         self._state = state
@@ -83,7 +83,7 @@ class SessionCalls:
         state = self._state
         self._path = yield from state.search_path(self._schema)
         outer, stack, work = state.session_functions, state.stack, state.atomically(self._run_attempts(attempt))
-        if self._prepared is not None and self._prepared.calls_routines:
+        if self._calls_routines:
             require_commit(state)
             if stack is None:
                 state.stack = state.workspace.new_stack()
@@ -104,12 +104,7 @@ class SessionCalls:
             if self._calls is not None:
                 self._calls.start_attempt()
             try:
-                work = (
-                    attempt()
-                    if self._prepared is None
-                    else in_frame(attempt, self._prepared, self._schema, self._state)
-                )
-                result = yield from self._state.atomically(work)
+                result = yield from self._state.atomically(attempt())
             except _Wait as wait:
                 yield from wait.request()
                 continue
@@ -176,11 +171,6 @@ class SessionCalls:
             yield from after_restart(self._state.transaction, counter, move)
             self._moves_done += 1
 
-    @property
-    def frame(self) -> Frame:
-        """The frame of a statement that runs stored code."""
-        return self._state.frames[-1]
-
     @cached_property
     def system(self) -> "StatementContext":
         """The context of PostgreSQL's system tables and functions."""
@@ -195,7 +185,9 @@ class SessionCalls:
         if name == "routine":
             if self._current_values or self._moves:
                 stack.wait(self._publish())
-            return stack.wait(state.frames[-1].call(*arguments))
+            assert state.session.code is not None, "a session can run functions"
+            function, values = arguments
+            return stack.wait(state.session.code.call(function, values, self._schema, state))
         while True:
             try:
                 return self._call(name, *arguments)
@@ -291,10 +283,16 @@ class SessionCalls:
         return self._state.setting(name.lower())
 
 
+def with_calls(
+    attempt: Callable[[], Coro[T]], prepared: PreparedPlan, schema: Schema, state: TransactionState
+) -> Coro[T]:
+    """Run a statement, with the functions of the session if its plan uses any."""
+    return SessionCalls(schema, state, prepared).run(attempt) if prepared.uses_session else attempt()
+
+
 _FUNCTIONS: dict[str, Callable[..., Value]] = {
     "system_table": lambda calls, *name: calls.system.table(*name),
     "system_function": lambda calls, *call: calls.system.call(*call),
-    "frame": lambda calls: calls.frame,
     "pg_notify": SessionCalls.pg_notify,
     **{name: getattr(SessionCalls, name) for name in SESSION_FUNCTIONS},
 }

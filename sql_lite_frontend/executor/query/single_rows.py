@@ -1,4 +1,4 @@
-"""Filters and projections that take advisory locks.
+"""The input of plan nodes that take advisory locks, or call functions that use tables.
 
 A job queue claims a row with `WHERE pg_try_advisory_lock(id) LIMIT 1`. Evaluating that for a whole batch would lock
 every job in it, so such a node gets its input one row at a time.
@@ -31,8 +31,10 @@ class SingleRows:
         return rows
 
 
-def input_for(node: plan.Filter | plan.Project, source: OperatorFactory) -> OperatorFactory:
-    """Return `source`, or its single rows if the node uses advisory locks or has a `TableCall`."""
+def input_for(node: plan.Filter | plan.Project | plan.Correlated, source: OperatorFactory) -> OperatorFactory:
+    """Return `source`, or its single rows if the node has advisory locks, a `TableCall` or a volatile subquery."""
+    if isinstance(node, plan.Correlated):
+        return (lambda execution: SingleRows(source(execution))) if plan.is_volatile(node.query) else source
     expressions = (node.condition,) if isinstance(node, plan.Filter) else node.expressions
     parts = (part for each in expressions if nodes.is_volatile(each) for part in nodes.walk(each))
     if any(

@@ -20,7 +20,7 @@ from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.datatypes.user_types import map_fields
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import KEYS_MAX, LOOKUP_SPANS
-from argosy.sql.base.rows import Rows
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
 from argosy.sql.planner.plan import table_fields
@@ -31,12 +31,12 @@ from argosy.sql.storage.long_keys import prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.transaction import get_values
 from argosy.txn.client.locks.held import locks_of
-from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.contention.modes import KEY_SHARE
 
 Value = tuple[Any, ...]
 KeyEncoder = Callable[[Value], bytes | None]
-RowSink = Callable[[Rows], None]
+RowSink = Callable[[Rows], Coro[None]]
 NUMBER_CONVERTERS: dict[Type, Callable[[Any], Any]] = {Type.INTEGER: int, Type.NUMERIC: Decimal, Type.REAL: float}
 
 
@@ -146,14 +146,14 @@ class Link:
         """Return a parent's value as `value_of` returns it for its children, in which the jsonb 1.0 may be 1."""
         return tuple(map_fields(self._normalizers, value)) if self._normalizers else value
 
+    def action(self, is_delete: bool) -> str:
+        """Return the action for the children of a parent that is deleted, or else whose key changes."""
+        return self.key.on_delete if is_delete else self.key.on_update
+
     def values_to_check(self, values: Iterable[Value]) -> list[Value]:
-        """Return the distinct values that need a parent: those without NULL. Raises 23503 against MATCH FULL."""
-        distinct = dict.fromkeys(values)
-        if self.key.match_full:
-            for each in distinct:
-                if 0 < each.count(None) < len(each):
-                    raise self.violation(each, "mixes NULL with other values", "MATCH FULL allows all NULLs or none")
-        return [each for each in distinct if None not in each]
+        """Return the distinct values that need a parent. With MATCH FULL, those with only some NULLs do, in vain."""
+        nulls_max = len(self.positions) - 1 if self.key.match_full else 0
+        return [each for each in dict.fromkeys(values) if each.count(None) <= nulls_max]
 
     def violation(self, value: Value, problem: str, hint: str = "") -> SqlError:
         """Return the 23503 error for a child's value."""
@@ -171,6 +171,8 @@ class Link:
 
     def missing_parent(self, value: Value) -> SqlError:
         """Return the error for a child whose value no parent has."""
+        if None in value:
+            return self.violation(value, "mixes NULL with other values", "MATCH FULL allows all NULLs or none")
         hint = "" if self.parent is not None else f"table {self.key.parent} does not exist"
         return self.violation(value, f"is not present in table {self.key.parent}", hint)
 
@@ -198,7 +200,8 @@ class Link:
         return {
             value: key if self._parent_index is None else stored_key(key)
             for value in values
-            if (key := self._parent_key(value)) is not None
+            if None not in value
+            and (key := self._parent_key(value)) is not None
             and not (self._parent_index is None and is_key_too_long(key))
         }
 
@@ -260,6 +263,10 @@ class Link:
         """Return whether an index of the child normalizes each column that the parent's key does."""
         return all(compress(_normalizers(self.child, index, self.positions), self._normalizers))
 
+    def child_key(self, row: Row) -> bytes:
+        """Return the key of a whole row of the child."""
+        return self.child.row_key([row[each] for each in self.child.primary_key])
+
     @cached_property
     def decode_children(self) -> RowDecoder:
         """The decoder for whole rows of the child."""
@@ -278,12 +285,15 @@ class Link:
         """
         wanted, value_of, index = set(map(self.normalized, values)), self.value_of, self.child_index
 
-        def select(pairs: KeyValues) -> None:
+        def select(pairs: KeyValues) -> Coro[None]:
             if rows := [row for row in self.decode_children(pairs, ()) if value_of(row) in wanted]:
-                sink(rows)
+                yield from sink(rows)
 
         if index is None or (len(wanted) > KEYS_MAX and not is_part):
-            yield from scan_table(self.child, transaction, select)
+            page = ScanPage([], self.child.prefix)
+            while page.resume_key is not None:
+                page = yield from transaction.scan_page(page.resume_key, prefix_end(self.child.prefix))
+                yield from select(page.rows)
             return
         encode = _key_encoder(self.child, index, self.positions, self._is_mixed)
         spans = sorted({prefix_span(prefix) for each in wanted if (prefix := encode(each)) is not None})
@@ -292,7 +302,7 @@ class Link:
             if not index.is_primary:
                 keys = [self.child.row_key(each) for each in self._decode_child_keys(pairs, ())]
                 pairs = yield from read_rows(keys, transaction)
-            select(pairs)
+            yield from select(pairs)
 
 
 def _scan_each(spans: list[Span], transaction: KvTransaction) -> Coro[tuple[KeyValues, list[Span]]]:
@@ -345,14 +355,19 @@ class TableLinks:
     to_children: tuple[Link, ...]
 
 
+NO_LINKS = TableLinks((), ())
+
+
 def table_links(table: Table, schema: Schema, transaction: KvTransaction) -> Coro[TableLinks]:
     """Return the links of a table, which are cached with the schema."""
     links: TableLinks | None = schema.links.get(table.name) if schema.caching else None
     if links is None:
+        table = (yield from schema.table(transaction, table.name)) or table  # It may come from an older schema.
         to_parents = []
         for key in table.foreign_keys:
             to_parents.append(Link(table, key, (yield from schema.table(transaction, key.parent))))
         to_children = [Link(*each, table) for each in (yield from schema.referencing(transaction, table.name))]
+        to_children.sort(key=lambda each: each.child.id)  # PostgreSQL follows the order of their creation.
         links = TableLinks(tuple(to_parents), tuple(each for each in to_children if each.problem is None))
         schema.links[table.name] = links
     return links

@@ -9,12 +9,12 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro, Gather
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LOOKUP_SPANS
 from argosy.sql.executor.locks import is_escalated, lock_keys, locks_writes, reading_after_locks
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.executor.write_buffer import WriteBuffer, unique_violation
 from argosy.sql.storage.catalog import Index, Table, all_tables
-from argosy.sql.storage.index_entries import IndexEncoder
+from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key
 from argosy.sql.storage.long_keys import head_of, prefix_span, stored_key
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import NO_KEY_UPDATE
@@ -26,6 +26,19 @@ class UniqueCheck(NamedTuple):
     table_id: int
     index_id: int
     values: Collection[bytes]
+
+
+def unique_violation(table: Table, index: Index, value: bytes) -> SqlError:
+    """Return the error for the row or index entry `value`, whose key another row has."""
+    constraint = "the primary key" if index.is_primary else f"unique index {index.name}"
+    name = index.name or table.primary_key_constraint
+    message = f"duplicate key {format_stored_key(table, index, value)} violates {constraint} of table {table.name}"
+    return SqlError("23505", message).for_postgres(
+        f'duplicate key value violates unique constraint "{name}"',
+        detail=f"Key {format_stored_key(table, index, value, postgres=True)} already exists.",
+        table=table.name,
+        constraint=name,
+    )
 
 
 def find_duplicates(
@@ -50,17 +63,16 @@ def find_duplicates(
     return {each: found[each] for each in distinct if each in found}
 
 
-def check_written(table: Table, buffer: WriteBuffer, state: TransactionState) -> Coro[None]:
-    """Check the entries of a flushed buffer. Raises 23505, unless the constraint is deferred."""
-    for index, values in buffer.unchecked_parts():
-        if locks_writes(state.transaction, table):
-            keys = sorted({stored_key(table.index_prefix(index) + each) for each in values})
-            yield from lock_keys(state.transaction, table, keys, NO_KEY_UPDATE)
-            if not is_escalated(state.transaction, table):  # The commit would validate the reads themselves.
-                state.rechecks.append(UniqueCheck(table.id, index.id, values))
-        with reading_after_locks(state.transaction):
-            waiting = yield from _check(table, index, values, state, at_commit=False)
-        state.deferred_checks.extend(waiting)
+def check_written(table: Table, index: Index, values: list[bytes], state: TransactionState) -> Coro[None]:
+    """Check encoded values whose entries have reached the transaction. Raises 23505, unless that is deferred."""
+    if locks_writes(state.transaction, table):
+        keys = sorted({stored_key(table.index_prefix(index) + each) for each in values})
+        yield from lock_keys(state.transaction, table, keys, NO_KEY_UPDATE)
+        if not is_escalated(state.transaction, table):  # The commit would validate the reads themselves.
+            state.rechecks.append(UniqueCheck(table.id, index.id, values))
+    with reading_after_locks(state.transaction):
+        waiting = yield from _check(table, index, values, state, at_commit=False)
+    state.deferred_checks.extend(waiting)
 
 
 def check_again(checks: list[UniqueCheck], state: TransactionState, at_commit: bool) -> Coro[list[UniqueCheck]]:

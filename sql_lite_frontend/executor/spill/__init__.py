@@ -5,5 +5,5 @@ codec.py       the encoding of a block of rows
 spool.py       temporary files, row sequences and hash partitions
 row_index.py   rows that are looked up by key, and sets of rows
 stored_rows.py rows in the temporary file of a large statement
-changes.py     the changes of a statement that has outgrown the memory
+key_map.py     the keys that a write must remember
 """

@@ -7,7 +7,8 @@ from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.pg_types import type_modifier
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.types import TypeInfo
-from argosy.sql.executor.builder import Executable, compile_plan
+from argosy.sql.executor.builder import compile_plan
+from argosy.sql.executor.executable import Executable
 from argosy.sql.expression.nodes import Expression, Field, Operation
 from argosy.sql.planner import plan
 from argosy.sql.storage.descriptors import Table

@@ -206,6 +206,9 @@ class CallBinder:
             raise SqlError("42601", message, node.location)
         function = function if row is None else replace(function, result=row)
         context.calls_routines = True
+        if self._functions.uses_tables(function.program):
+            context.calls_table_function |= function.routine.volatility == "volatile"
+            context.calls_stable_reader |= function.routine.volatility != "volatile"
         return function, self._operation(function, _arguments(function, positions, args, binder, site), site)
 
     def _operation(self, function: Function, arguments: list[Expression], site: Site) -> Operation:

@@ -1,7 +1,7 @@
 """Binding of column defaults and generated columns, and the sequence names that defaults contain."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text, quote_unless_plain
@@ -9,7 +9,7 @@ from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import written_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.compiler import compile_projection
-from argosy.sql.expression.nodes import Expression
+from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
 from argosy.sql.parser.utility.trees import rewrite
@@ -76,6 +76,18 @@ def bind_default(column: Column, context: PlanContext) -> Expression:
 def _bind_stored(column: Column, text: str, binder: Binder) -> Expression:
     value = binder.bind(resolve_default(rewrite(parse_stored_expression(text), pin_literal), column))
     return rules_of(stored_dialect(text)).to_default(column, value, binder.site("DEFAULT", -1))
+
+
+def with_dependent_columns(table: Table, assigned: Iterable[int]) -> set[int]:
+    """Return the positions of assigned columns, and of the generated ones that an update must compute again."""
+    positions = set(assigned)
+    binder = row_binder(table_fields(table, table.name))
+    for position, column in enumerate(table.columns):
+        if column.generated:
+            inputs = referenced_fields(_bind_stored(column, column.generated, binder))
+            if table.has_row_trigger("UPDATE", only_before=True) or any(each.position in positions for each in inputs):
+                positions.add(position)
+    return positions
 
 
 def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:

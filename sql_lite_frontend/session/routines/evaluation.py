@@ -5,6 +5,7 @@ needs neither a plan's operators nor a snapshot.
 """
 
 from collections.abc import Callable, Hashable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import NamedTuple, cast
 
@@ -19,6 +20,7 @@ from argosy.sql.base.types import Type, Typed, TypeInfo
 from argosy.sql.executor.generation.session_functions import SessionCalls
 from argosy.sql.executor.system.origins import TypesWithOrigins
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.writes.command import Command
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Expression, Parameter
 from argosy.sql.parser import ast
@@ -73,6 +75,20 @@ def _parsed(text: str, statement: Statement, types: Sequence[TypeInfo], key: Has
     )
 
 
+def _with_limit(statement: Statement, limit: int | None) -> Statement:
+    """Return a query that stops after `limit` rows, so that it neither computes nor locks any further ones."""
+    if isinstance(statement, ast.WithWrites) and isinstance(main := _with_limit(statement.statement, limit), ast.Query):
+        return replace(statement, statement=main)
+    if not limit or not (
+        isinstance(statement, ast.SetOperation) or (isinstance(statement, ast.Select) and statement.source)
+    ):
+        return statement
+    rows: ast.Expression = ast.Constant(limit, Type.INTEGER)
+    if statement.limit is not None:
+        rows = ast.Call("least", (statement.limit, rows), dialect=Dialect.POSTGRES)
+    return replace(statement, limit=rows)
+
+
 def _only_expression(prepared: plan.PreparedPlan) -> Expression | None:
     """Return the value of a plan that only computes one, or else None."""
     root = prepared.root
@@ -124,13 +140,14 @@ class Evaluator:
 
     # -- Expressions -------------------------------------------------------------------------------------------------
 
-    def _site(self, sql: Sql) -> Coro[Site]:
+    def _site(self, sql: Sql, limit: int | None) -> Coro[Site]:
         statement, slots = with_parameters(sql, self.types, self.program.conflict)
+        statement = _with_limit(statement, limit)
         types, scalar = [self.types[each] for each in slots], None
         parsed = _parsed(sql.text, statement, types, sql)
         if isinstance(statement, ast.Select) and statement.source is None and not find_nodes(statement, ast.Subquery):
             prepared = yield from self._prepare(parsed)
-            if (value := _only_expression(prepared)) is not None:
+            if (value := _only_expression(prepared)) is not None and not prepared.calls_stable_reader:
                 scalar = Scalar(compile_scalar(value), info_of(value), not prepared.extra_params, prepared)
         is_blind = False
         if (
@@ -165,7 +182,8 @@ class Evaluator:
 
         def attempt() -> Coro[Value]:
             yield from ()
-            return scalar.compute((*params, state.environment()))
+            with Command(state, self.schema, scalar.prepared):
+                return scalar.compute((*params, state.environment()))
 
         value = yield from SessionCalls(self.schema, state, scalar.prepared).run(attempt)
         yield from self.reload()
@@ -173,7 +191,7 @@ class Evaluator:
 
     def evaluate(self, sql: Sql, target: TypeInfo | None = None) -> Coro[tuple[Value, TypeInfo]]:
         """Return the value of an expression and its type, which is `target` if that is given."""
-        site = self._cached(sql) or (yield from self._site(sql))
+        site = self._cached(sql) or (yield from self._site(sql, 2))
         if (scalar := site.scalar) is not None:
             params, kind = [self.values[each] for each in site.slots], scalar.type
             value = scalar.compute(params) if scalar.is_pure else (yield from self._compute(scalar, params))
@@ -209,7 +227,7 @@ class Evaluator:
         """Execute a statement like `execute_inside`. The text of an EXECUTE may have several."""
         if isinstance(source, Dynamic):
             return (yield from self._run_dynamic(source, limit))
-        site = self._cached(source) or (yield from self._site(source))
+        site = self._cached(source) or (yield from self._site(source, limit))
         if site.scalar is not None:
             value, kind = yield from self.evaluate(source)
             return Output(site.scalar.prepared.columns, (kind,), [(value,)], 1)

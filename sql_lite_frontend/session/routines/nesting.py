@@ -13,8 +13,8 @@ from argosy.sql.base.rows import Row
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.locks import StaleSnapshot
-from argosy.sql.executor.routines.frames import require_commit
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, SpillFile, Spool
+from argosy.sql.executor.stored_code import require_commit
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
@@ -103,9 +103,12 @@ def execute_inside(
         yield from require_writable_targets(statement, state)
         require_commit(state, is_definition)
 
+    is_new_command = is_volatile or bool(getattr(statement, "locks", ()))
+    reader = None if is_new_command else state.commands[-1].reader
+
     def body(state: TransactionState) -> Coro[Output]:
         if isinstance(statement, PLANNED_STATEMENTS):
-            result = yield from execute_planned(parsed, values, engine, state)
+            result = yield from execute_planned(parsed, values, engine, state, reader)
         else:
             result = yield from state.atomically(_utility(parsed, values, engine, state))
         return (yield from _read(result, limit, state))
@@ -113,7 +116,7 @@ def execute_inside(
     if is_blind and state.is_read_committed:
         with suppress(StaleSnapshot):
             return (yield from state.atomically(body(state)))
-    return (yield from inside(body, state, is_volatile or bool(getattr(statement, "locks", ()))))
+    return (yield from inside(body, state, is_new_command))
 
 
 def _utility(parsed: CachedStatement, values: Row, engine: EngineResources, state: TransactionState) -> Coro[Result]:
@@ -121,9 +124,9 @@ def _utility(parsed: CachedStatement, values: Row, engine: EngineResources, stat
     result = yield from execute_utility(parsed, values, engine, state)
     schema = yield from state.current_schema()
     transaction = state.transaction
-    for frame in (each for each in state.frames if each.schema is not schema):
-        engine.schemas.retire(frame.schema)
-        for table in frame.tables:
+    for command in (each for each in state.commands if each.schema is not schema):
+        engine.schemas.retire(command.schema)
+        for table in command.tables:
             is_own_change = transaction.range_key(table_key(table.name)) in transaction.state.writes
             if is_own_change and (yield from schema.table(state.transaction, table.name)) != table:
                 message = f'cannot change "{bare_name(table.name)}" because it is being used by active queries'

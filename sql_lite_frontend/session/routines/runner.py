@@ -16,14 +16,13 @@ from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import bare_name, schema_of
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.generation.session_functions import SessionCalls
-from argosy.sql.executor.routines.frames import Firing
+from argosy.sql.executor.stored_code import Firing
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.utility.block_ast import Program
 from argosy.sql.planner.routines.functions import VOID, Function, condition_of, load_functions
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
-from argosy.sql.session.routines.nesting import execute_inside, new_spool
+from argosy.sql.session.routines.nesting import new_spool
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.routines import INPUT_MODES, Routine, Trigger
 
@@ -44,7 +43,7 @@ class _Prepared(NamedTuple):
     condition: Program | None
     values: list[Value]
     types: list[TypeInfo]
-    uses_tables: bool
+    observes_rows: bool
 
 
 def _deeper(work: Coro[Value], state: TransactionState, place: object) -> Coro[Value]:
@@ -95,10 +94,6 @@ class Runner:
 
         return Interpreter(program, self._engine, schema, state, is_volatile, self.do)
 
-    def execute(self, statement: CachedStatement, values: Row, state: TransactionState) -> Coro[object]:
-        """Execute the action of a foreign key."""
-        return _deeper(execute_inside(statement, values, 0, self._engine, state), state, statement.text)
-
     def do(self, program: Program, state: TransactionState) -> Coro[Result]:
         """Execute a DO block."""
         schema = yield from state.current_schema()
@@ -142,8 +137,8 @@ class Runner:
 
     def prepare_trigger(
         self, table: Table, trigger: Trigger, event: str, schema: Schema, state: TransactionState
-    ) -> Coro[tuple[Firing, bool]]:
-        """Return the function that fires a trigger, and whether that may use tables."""
+    ) -> Coro[Firing]:
+        """Return the functions that fire a trigger. The rows of one write share their interpreters."""
         prepared: _Prepared | None = schema.plans.get(key := ("", (trigger.id, event)))
         if prepared is None:
             functions = yield from load_functions(schema, state.transaction)
@@ -153,25 +148,27 @@ class Runner:
             arguments = Array(trigger.arguments, ((0, len(trigger.arguments)),)) if trigger.arguments else None
             about = event, trigger.name, timing, level, FIRST_OBJECT_OID + table.id, name, name, schema_of(table.name)
             values, types = [*about, len(trigger.arguments), arguments], [row, row, *_TRIGGER_TYPES]
-            uses_tables = any(map(functions.uses_tables, filter(None, (function.program, condition))))
-            prepared = schema.cache_plan(key, _Prepared(function, condition, values, types, uses_tables))
+            between_rows = (function.program, condition) if trigger.is_before else (condition,)
+            observes_rows = any(map(functions.uses_tables, filter(None, between_rows)))
+            prepared = schema.cache_plan(key, _Prepared(function, condition, values, types, observes_rows))
         function, condition = prepared.function, prepared.condition
         run = self._interpreter(function.program, schema, state, function.routine.volatility == "volatile")
-        test = None if condition is None else self._interpreter(condition, schema, state)
+        test = None if condition is None else self._interpreter(condition, schema, state, is_volatile=False)
         run.types[: len(prepared.types)], run.result_type = prepared.types, prepared.types[0]
         if test is not None:
             test.types[:2], test.result_type = prepared.types[:2], named_type("bool").info
-        return partial(self._fire, prepared, run, test), prepared.uses_tables
+        return Firing(partial(self._test, test), partial(self._fire, prepared, run), prepared.observes_rows)
 
-    def _fire(
-        self, trigger: _Prepared, run: "Interpreter", test: "Interpreter | None", old: Row | None, new: Row | None
-    ) -> Coro[Row | None]:
-        """Fire a trigger. The rows of one statement share the interpreters of its function and of its condition."""
-        if test is not None:
-            test.values[:2] = new, old
-            yield from test.start()
-            if not test.result:
-                return new or old
+    def _test(self, test: "Interpreter | None", old: Row | None, new: Row | None) -> Coro[bool]:
+        if test is None:
+            return True
+        test.values[:2] = new, old
+        yield from test.start()
+        return bool(test.result)
+
+    def _fire(self, trigger: _Prepared, run: "Interpreter", old: Row | None, new: Row | None) -> Coro[Row | None]:
+        if run.schema is not run.state.catalog.newest:
+            yield from run.reload()
         run.values[: len(trigger.types)] = new, old, *trigger.values
         run.state.trigger_depth += 1
         try:

@@ -1,12 +1,22 @@
-"""Rewriting a table: an INSERT ... SELECT from its old storage into new, unpublished storage."""
+"""Rewriting a table: a copy of its rows into new, unpublished storage.
+
+The copy is planned like an INSERT ... SELECT. It runs beneath the row operation, and so has no events (rule S10).
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.builder import compile_plan, prepare
-from argosy.sql.executor.bulk_insert import bulk_insert
+from argosy.sql.executor.executable import Executable
+from argosy.sql.executor.generation.keys import KeyGenerator
+from argosy.sql.executor.generation.session_functions import with_calls
+from argosy.sql.executor.references.uniqueness import check_written
+from argosy.sql.executor.writes.change import RowChange
+from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.parser import ast
+from argosy.sql.planner.plan import Insert
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.storage import discard_storage, with_new_storage
 from argosy.sql.storage.catalog import Table
@@ -38,13 +48,36 @@ def rewrite_table(
         new,
         columns=tuple(replace(each, manual_key=each.name in copied) for each in new.columns),
         checks=tuple(each for each in new.checks if each.validated),
-        foreign_keys=(),
-        triggers=(),
+        triggers=(),  # The plan would leave NOT NULL to the row operation.
     )
     compiled = compile_plan(prepare(insert, {old.name: old, TARGET.name: target}, (), {}))
-    yield from bulk_insert(compiled, (), context.schema, context.state)
+    yield from with_calls(partial(_copy_rows, context, compiled), compiled.prepared, context.schema, context.state)
     discard_storage(context, table_prefix(old.storage_id))
     return context.save(old, new)
+
+
+def _copy_rows(context: SchemaContext, compiled: Executable) -> Coro[None]:
+    state = context.state
+    insert = compiled.prepared.root
+    assert isinstance(insert, Insert), "the copy has the plan of an INSERT"
+    table = insert.table
+    source = compiled.factory((yield from compiled.start(state.transaction, (), state)))
+    generators = [KeyGenerator(table, each, context.schema, state) for each in insert.generated]
+    change = RowChange(table, insert)
+    store = RowStore(table, state)
+    count = 0
+    while (rows := (yield from source.next())) is not None:
+        if count:
+            state.session.progress(count, None)
+        for generator in generators:
+            rows = yield from generator.fill(rows, store)
+        rows = change.checked_rows(rows)
+        change.encoder.write(store, old_rows=[], new_rows=rows)
+        yield from store.flush()
+        for index, values in change.encoder.deferrable_values(rows):
+            yield from check_written(table, index, values, state)
+        count += len(rows)
+        yield from state.workspace.pace(len(rows))
 
 
 def save_layout(context: SchemaContext, old: Table, new: Table) -> Coro[Table]:

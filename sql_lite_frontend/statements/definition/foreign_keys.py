@@ -8,7 +8,7 @@ from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import FOREIGN_KEYS_MAX
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.references.enforcement import enforces_foreign_keys, run_deferred_checks
+from argosy.sql.executor.references.enforcement import run_deferred_checks
 from argosy.sql.executor.references.links import Link, referenced_key, scan_table, table_links
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.transaction_state import TransactionState
@@ -55,7 +55,7 @@ def add_foreign_key(table: Table, definition: ast.ForeignKeyDef, state: Transact
     stored_name = yield from Schema(caching=False).spelling(state.transaction, parent_name)
     parent = yield from _parent_of(table, replace(key, parent=stored_name), state.transaction)
     key = key if parent is None else with_parent_spelling(key, parent)
-    if enforces_foreign_keys(state):
+    if state.enforces_foreign_keys:
         if parent is not None:
             referenced_key(table, key, parent, location)
         elif kind := (yield from Schema(caching=False).kind_of(state.transaction, parent_name)):

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor.routines.triggers import fire_for_statement
+from argosy.sql.executor.writes.queue import fire_statement_triggers
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import Drop, Truncate
 from argosy.sql.statements.definition.foreign_keys import has_references
@@ -157,5 +157,5 @@ def _fire_truncate(context: SchemaContext, names: list[ast.TableName], is_before
     loading = context.loading
     noted = loading.scanned_tables, loading.changed_tables  # The triggers' statements start their own.
     for name in names:
-        yield from fire_for_statement((yield from context.table(name)), "TRUNCATE", is_before, context.state)
+        yield from fire_statement_triggers((yield from context.table(name)), "TRUNCATE", is_before, context.state)
     loading.scanned_tables, loading.changed_tables = noted

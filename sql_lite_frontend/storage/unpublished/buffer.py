@@ -39,12 +39,6 @@ class LoadBuffer:
             each.undo_in_part(found)
         return found
 
-    def copy(self) -> "LoadBuffer":
-        """Return a buffer with the same content, which later writes to this one do not change."""
-        other = LoadBuffer(self.spilled)
-        other.writes = dict(self.writes)
-        return other
-
     def overlay(
         self, page: ScanPage, start: bytes, end: bytes, limit: int, reverse: bool, hidden: Sequence[UndoLog]
     ) -> ScanPage:

@@ -93,13 +93,6 @@ class UnpublishedStorage:
         """Return those `keys` that are not in unpublished storage."""
         return [] if self._covers(keys) else [key for key in keys if not key.startswith(self._prefixes)]
 
-    def swap_buffer(self, buffer: LoadBuffer | None) -> LoadBuffer:
-        """Read through another buffer from now on, and return the present one. Without one, return a copy of it."""
-        if buffer is None:
-            return self._buffer.copy()
-        buffer, self._buffer = self._buffer, buffer
-        return buffer
-
     # -- Writes and savepoints ---------------------------------------------------------------------------------------
 
     def write(self, changes: Changes) -> None:

@@ -18,6 +18,7 @@ def evaluations(run, monkeypatch):
         return original(kind, source, execution)
 
     monkeypatch.setattr(subquery, "evaluate_subquery", recording)
+    monkeypatch.setattr("argosy.sql.executor.executable.evaluate_subquery", recording)
     return kinds
 
 

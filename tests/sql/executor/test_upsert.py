@@ -3,8 +3,8 @@
 import pytest
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor import write_buffer
 from argosy.sql.executor.operators import BATCH_ROWS
+from argosy.sql.executor.writes import store
 from tests.sql.support.sync_session import expect_error
 
 
@@ -141,9 +141,9 @@ def test_upsert_enforces_all_constraints(table):
 
 def test_uniqueness_check_skips_keys_known_to_be_absent(table, monkeypatch):
     key_counts = []
-    original = write_buffer.get_values
+    original = store.get_values
     monkeypatch.setattr(
-        write_buffer,
+        store,
         "get_values",
         lambda transaction, keys: key_counts.append(len(keys)) or original(transaction, keys),
     )

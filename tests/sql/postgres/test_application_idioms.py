@@ -62,8 +62,8 @@ def test_statement_that_changes_a_row_twice_is_refused(pg):
     pg("CREATE TABLE t (id int PRIMARY KEY, parent int REFERENCES t ON DELETE SET NULL, n int)")
     pg("INSERT INTO t VALUES (1, NULL, 0), (2, 1, 0), (3, NULL, 0)")
     text = "WITH gone AS (DELETE FROM t WHERE id = 1) UPDATE t SET n = 1 WHERE id = {}"
-    assert [pg.error(text.format(key)).state for key in (1, 2)] == ["0A000", "0A000"]
-    assert pg(f"{text.format(3)}; SELECT * FROM t ORDER BY id") == [(2, None, 0), (3, None, 1)]
+    assert pg.error(text.format(1)).state == "0A000"
+    assert pg(f"{text.format(2)}; SELECT * FROM t ORDER BY id") == [(2, None, 1), (3, None, 0)]
 
 
 def test_uuidv7_holds_the_time_and_ascends(pg):

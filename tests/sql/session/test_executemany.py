@@ -6,7 +6,7 @@ from decimal import Decimal
 import pytest
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor.write import WriteExecutor
+from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.session import executemany
 from argosy.sql.storage.catalog import Schema
 from tests.txn.support.write_limit import limit_writes
@@ -91,8 +91,8 @@ def test_upsert_updates_rows_written_by_earlier_parameter_rows(run, monkeypatch,
     rows = [row + (row[1],) * conflict.count("?") for row in rows]
     text = f"INSERT INTO t (k, n) VALUES (?, ?) ON CONFLICT {conflict}"
     calls = []
-    original = WriteExecutor.execute
-    monkeypatch.setattr(WriteExecutor, "execute", lambda *args: calls.append(args) or original(*args))
+    original = WritePlan.execute
+    monkeypatch.setattr(WritePlan, "execute", lambda *args: calls.append(args) or original(*args))
     run.execute_many(text, rows)
     assert len(calls) == statements
     bulk_result = run("SELECT k, n FROM t")

@@ -22,10 +22,11 @@ CREATE = "CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER UNIQUE)"
 @pytest.fixture(autouse=True)
 def small_limits(run, monkeypatch):
     monkeypatch.setattr(run.engine, "load_limits", LoadLimits(5_000, 1_000, 10, 20))
-    monkeypatch.setattr("argosy.sql.executor.write_buffer.SpilledChanges", None)  # No statement may outgrow the memory.
+    monkeypatch.setattr(
+        "argosy.sql.executor.writes.store.require_large_transactions", None
+    )  # No statement may outgrow the memory.
     monkeypatch.setattr(run.engine.database, "limits", run.engine.database.limits._replace(keys=100))
-    for module in ("executor.bulk_insert", "session.executemany"):
-        monkeypatch.setattr(f"argosy.sql.{module}.LOAD_BATCH_ROWS", 20)
+    monkeypatch.setattr("argosy.sql.session.executemany.LOAD_BATCH_ROWS", 20)
     yield
     assert run.wait(find_keyspace_error(run.engine.database.begin())) == ""
 

@@ -21,9 +21,10 @@ COUNTS = {
     "sql.base.limits": """BATCH_ROWS SORT_RUN_ROWS LOOKUP_KEYS LOOKUP_SPANS LOOKUP_ROWS LOOKUP_CACHE_SIZE FEW_LOOKUPS
         KEYS_MAX SPANS_MAX WORK_PER_STEP COLUMN_ROWS_MIN""",
     "sql.executor.aggregation": "LONG_COLLECTION",
-    "sql.executor.bulk_insert": "LOAD_BATCH_ROWS",
+    "sql.executor.writes.store": "UNLOCKED_BATCH_KEYS",
+    "sql.session.executemany": "LOAD_BATCH_ROWS",
     "sql.executor.pushed.operators": "FEW_GROUPS",
-    "sql.executor.references.enforcement": "HASHED_ROWS_MAX",
+    "sql.executor.writes.actions": "HASHED_ROWS_MAX",
     "sql.executor.spill.row_index": "BUCKET_BITS",
     "sql.executor.spill.spool": "CACHED_BLOCKS",
     "sql.executor.spill.workspace": "FIRST_SLICE_ROWS",

@@ -81,10 +81,6 @@ class SpilledWrites(PagedWrites):
         found.update([(key, recent[key]) for key in keys if key in recent])
         return found
 
-    def copy(self) -> "SpilledWrites":
-        """Return a buffer with the same content, which later writes to this one do not change."""
-        return SpilledWrites(RunSet(self.stored.file, self.stored.runs), dict(self.recent))
-
     def on_change(self, keys: Iterable[bytes]) -> None:
         """Note that `keys` are about to be written to `recent`."""
         if self._order is not None:

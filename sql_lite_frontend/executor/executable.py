@@ -1,0 +1,140 @@
+"""A compiled statement, and its runs."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Rows
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.operators import (
+    ExecutionContext,
+    Operator,
+    OperatorFactory,
+    all_rows,
+)
+from argosy.sql.executor.scan import (
+    InMemoryScan,
+    PointPlan,
+    SpanEvaluator,
+)
+from argosy.sql.executor.subquery import evaluate_subquery
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.writes.command import Command
+from argosy.sql.executor.writes.queue import EventRunner
+from argosy.sql.executor.writes.statement import Outcome, WritePlan
+from argosy.sql.expression.compiler import ParamRows
+from argosy.sql.functions.environment import Environment
+from argosy.sql.planner import plan
+from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.transaction import SqlTransaction
+
+
+@dataclass(frozen=True, slots=True)
+class CompiledInitPlan:
+    """An uncorrelated subquery that runs before its statement. Its result becomes the parameter at `position`.
+
+    For a write inside WITH, `writer` consumes the rows, and the result holds those of RETURNING.
+    """
+
+    kind: str
+    position: int
+    factory: OperatorFactory
+    writer: WritePlan | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Executable:
+    """A compiled statement that can be executed many times.
+
+    - `factory` creates the root operator. For a write it creates the source operator, whose rows `writer` consumes.
+    - `bulk_rows` maps all parameter rows of an `executemany` to the rows of its VALUES list.
+    - `bulk_batches` does the same for an upsert, split into batches that are each written like one statement.
+    - `column_types` describes the result columns.
+    - `point_span` computes the key that is read first, if the plan starts with a single key of a table or index.
+    - `point_plan` is set if the whole query is a read of one row by key.
+    - `first_lock` holds the table and the mode if the statement locks the row at `point_span` whenever that exists.
+    """
+
+    prepared: plan.PreparedPlan
+    factory: OperatorFactory
+    init_plans: tuple[CompiledInitPlan, ...] = ()
+    writer: WritePlan | None = None
+    bulk_rows: Callable[[ParamRows], Rows] | None = None
+    bulk_batches: Callable[[ParamRows], Iterator[Rows]] | None = None
+    column_types: tuple[TypeInfo, ...] = ()
+    point_span: SpanEvaluator | None = None
+    point_plan: PointPlan | None = None
+    first_lock: tuple[Table, int] | None = None
+
+    @property
+    def reads_before_effects(self) -> bool:
+        """Whether a run that its first read ends has done nothing. A value of a sequence would be lost, for example."""
+        writers = (self.writer is not None and self.writer.draws_values) or any(each.writer for each in self.init_plans)
+        return not (writers or self.prepared.uses_session)
+
+    def first_key(self, params: Row) -> bytes | None:
+        """Return the key that the plan reads first, if the parameters determine it."""
+        if self.point_span is None:
+            return None
+        try:
+            return self.point_span.point_key(params)
+        except SqlError:  # Execution reports the error, provided that this plan is still current then.
+            return None
+
+    def start(
+        self, reader: SqlTransaction, params: Row, state: TransactionState, command: Command | None = None
+    ) -> Coro[ExecutionContext]:
+        """Open the tables, run the uncorrelated subqueries and the writes inside WITH, and return the context."""
+        prepared = self.prepared
+        for table in prepared.tables:
+            state.catalog.open(table)
+        if not prepared.extra_params:
+            return ExecutionContext(reader, params, {}, state.workspace)
+        values = [*params, *(None,) * (len(prepared.param_types) + prepared.extra_params - len(params))]
+        execution = ExecutionContext(reader, values, {}, state.workspace)
+        if prepared.environment is not None:
+            values[prepared.environment] = state.environment()
+        for each in self.init_plans:
+            source = each.factory(execution)
+            if each.writer is not None:
+                assert command is not None, "a write needs a command"
+                returned = (yield from each.writer.execute(source, execution, command)).rows
+                source = InMemoryScan(iter([returned] if returned else []))
+            values[each.position] = yield from evaluate_subquery(
+                "rows" if each.writer else each.kind, source, execution
+            )
+        return execution
+
+    def run(
+        self,
+        params: Row,
+        command: Command,
+        source: Operator | None = None,
+    ) -> Coro[Outcome]:
+        """Execute the statement to its end, as a command that has not begun yet.
+
+        `source` replaces the rows of a write's plan.
+        """
+        state = command.state
+        with command:
+            execution = yield from self.start(command.reader, params, state, command)
+            source = source or self.factory(execution)
+            if self.writer is not None:
+                outcome = yield from self.writer.execute(source, execution, command)
+            else:
+                label = "the result of a query that writes, or uses a function, a sequence or a setting"
+                outcome = Outcome(-1, (yield from all_rows(source, execution, label)))
+            if (command.queue.pending or command.queue.unchecked) and not command.queue.is_part:
+                command.stop_tracking()
+                yield from EventRunner(command).run()
+        if outcome.last_row_id is not None:
+            state.session.last_row_id = outcome.last_row_id
+        return outcome
+
+    def with_environment(self, param_rows: ParamRows, environment: Callable[[], Environment]) -> ParamRows:
+        """Return the parameter rows for `bulk_rows` or `bulk_batches`, with the environment if the plan needs it."""
+        if self.prepared.environment is None:
+            return param_rows
+        extra = (environment(),)
+        return [each + extra for each in param_rows]

@@ -1,0 +1,50 @@
+"""The interface between the executor and stored code, which the session runs."""
+
+from collections.abc import Callable
+from typing import NamedTuple, Protocol
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.rows import Row, Value
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.planner.routines.functions import Function
+from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.routines import Trigger
+
+
+class Firing(NamedTuple):
+    """A trigger for one event. Its functions take the old and the new values of the visible columns.
+
+    `applies` evaluates WHEN, and `run` returns the row that the trigger gives. It `observes_rows` if it has code that
+    runs between two rows of the statement and may use tables.
+    """
+
+    applies: Callable[[Row | None, Row | None], Coro[bool]]
+    run: Callable[[Row | None, Row | None], Coro[Row | None]]
+    observes_rows: bool
+
+
+class NeedsCommit(Exception):
+    """The signal that a statement outside BEGIN must start again, in a transaction that can do what its code does."""
+
+    def __init__(self, creates_storage: bool) -> None:
+        self.creates_storage = creates_storage
+
+
+def require_commit(state: TransactionState, creates_storage: bool = False) -> None:
+    """Raise NeedsCommit unless the attempt will commit, and if need be will publish new storage."""
+    if not state.commits or (creates_storage and state.autocommit and not state.transaction.loading):
+        raise NeedsCommit(creates_storage)
+
+
+class CodeRunner(Protocol):
+    """The interpreter. Each method runs inside the present statement."""
+
+    def call(self, function: Function, values: Row, schema: Schema, state: TransactionState) -> Coro[Value]:
+        """Return the result of a function, or the rows of one that returns a set."""
+        ...
+
+    def prepare_trigger(
+        self, table: Table, trigger: Trigger, event: str, schema: Schema, state: TransactionState
+    ) -> Coro[Firing]:
+        """Return the functions that fire a trigger."""
+        ...

@@ -1,0 +1,81 @@
+"""The compiled form of a change to rows: generated columns, checks and the encoder."""
+
+from argosy.sql.base.datatypes.builtin.records import RowValue
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Rows
+from argosy.sql.executor.writes.encoder import RowEncoder
+from argosy.sql.planner import plan
+from argosy.sql.planner.check_constraints import compile_checks
+from argosy.sql.planner.columns import changed_positions, null_violation
+from argosy.sql.planner.stored.defaults import compile_generated_columns, with_dependent_columns
+from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.index_entries import tuple_getter
+
+
+class RowChange:
+    """An insert, an update or a delete of the rows of a table, compiled once.
+
+    A *source row* has the old values at `old_positions`, then the complete new row, and then any other values. An
+    insert has no old values, and a delete no new row. `assigned` has the ids of the columns that count for UPDATE OF.
+    """
+
+    def __init__(self, table: Table, change: plan.Write | plan.OnConflictUpdate) -> None:
+        self.table = table
+        self.old_positions = () if isinstance(change, plan.Insert) else change.old_positions
+        self.has_deferrable_keys = any(each.deferral for each in change.indexes)
+        self.assigned: list[int] = []
+        self._skips_invalid = moves_rows = False
+        if isinstance(change, plan.Insert):
+            self.event = "INSERT"
+            self.frees_keys = False
+            self._skips_invalid = change.conflict is not None and change.conflict.alternative == "ignore"
+        elif isinstance(change, plan.Delete):
+            self.event = "DELETE"
+            self.frees_keys = True
+        else:
+            self.event = "UPDATE"
+            moves_rows = not changed_positions(table, change.set_positions).isdisjoint(table.primary_key)
+            self.frees_keys = moves_rows or any(each.unique for each in change.indexes)
+            if table.triggers:
+                self.assigned = [table.columns[each].id for each in with_dependent_columns(table, change.set_positions)]
+        self.encoder = RowEncoder(table, change.indexes, self.old_positions, moves_rows)
+        if not isinstance(change, plan.Delete):
+            self._generate = compile_generated_columns(table)
+            self._check = compile_checks(table, change.checks)
+        # The plan checks NOT NULL, unless a trigger can still replace the NULL or the row is to be skipped.
+        checks_nulls = self._skips_invalid or table.has_row_trigger(self.event, only_before=True)
+        self._required = [
+            at for at, each in enumerate(table.columns) if checks_nulls and each.not_null and not each.generated
+        ]
+
+    def checked_rows(self, source_rows: Rows) -> Rows:
+        """Return the new rows with their generated columns. Raises 23502 or 23514, unless it skips such rows."""
+        rows = source_rows
+        if start := len(self.old_positions):
+            end = start + len(self.table.columns)
+            rows = [row[start:end] for row in rows]
+        for at in self._required:  # The expression of a generated column relies on NOT NULL.
+            if self._skips_invalid:
+                rows = [row for row in rows if row[at] is not None]
+            elif any(row[at] is None for row in rows):
+                raise null_violation(self.table.columns[at])
+        if self._generate is not None:
+            rows = self._generate(rows)
+        if self._skips_invalid:
+            return list(filter(self._is_valid, rows))
+        self._check(rows)
+        return rows
+
+    def _is_valid(self, row: Row) -> bool:
+        try:
+            self._check([row])
+        except SqlError as error:
+            if error.state != "23514":
+                raise
+            return False
+        return True
+
+    def trigger_rows(self, old_rows: Rows) -> list[RowValue]:
+        """Return OLD for each of the source rows of an update or a delete."""
+        visible = tuple_getter([self.old_positions.index(at) for at in range(len(self.table.visible_columns))])
+        return [RowValue(visible(row)) for row in old_rows]

@@ -1,0 +1,74 @@
+"""Commands: the runs of statements that write or that call stored code (rules S1 and S2)."""
+
+from argosy.sql.executor.locks import is_escalated
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.writes.events import EventQueue
+from argosy.sql.executor.writes.numbers import ChangeTracker
+from argosy.sql.planner.plan import NO_PLAN, PreparedPlan
+from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.transaction import SqlTransaction
+
+
+class Command:
+    """One run of a statement. It is a context manager, which undoes the run if that raises.
+
+    1. `reader` shows the writes of the commands below `number`, and no others.
+    2. `trackers` holds one for each table that the statement writes, by id, if anything else can write meanwhile.
+       `locked_tables` holds the ids of those that were locked as a whole at the start.
+    3. Stored code must not change the definitions of `tables`.
+    """
+
+    def __init__(
+        self,
+        state: TransactionState,
+        schema: Schema,
+        prepared: PreparedPlan = NO_PLAN,
+        queue: EventQueue | None = None,
+        reader: SqlTransaction | None = None,
+    ) -> None:
+        """Prepare a command. The action of a foreign key passes the `queue` of the statement that has caused it.
+
+        A query of code that is not volatile passes the `reader` of its caller.
+        """
+        self._inherited = reader
+        self.state = state
+        self.schema = schema
+        self.prepared = prepared
+        self.tables = prepared.tables
+        self.queue = queue or EventQueue()
+        self.trackers: dict[int, ChangeTracker] = {}
+        self.locked_tables: set[int] = set()
+
+    def __enter__(self) -> "Command":
+        state = self.state
+        self._savepoint = state.open_savepoint()
+        self._outer_trackers = len(state.numbers.trackers)
+        state.numbers.latest += 1
+        self.number = state.numbers.latest
+        self.reader = self._inherited or state.transaction.as_of(self._savepoint.writes)
+        state.commands.append(self)
+        if self.prepared.runs_code or len(self.prepared.targets) > 1:
+            for table in {each.id: each for each in self.prepared.targets}.values():
+                self.trackers[table.id] = self.track(table)
+                if is_escalated(state.transaction, table):
+                    self.locked_tables.add(table.id)
+        return self
+
+    def __exit__(self, error_type: object, error: BaseException | None, traceback: object) -> None:
+        state = self.state
+        innermost = state.commands.pop()
+        assert innermost is self, "commands must end in the reverse order of their start"
+        self.stop_tracking()
+        if error is not None:
+            state.restore(self._savepoint)
+        state.transaction.release_savepoint(self._savepoint.writes)
+
+    def track(self, table: Table) -> ChangeTracker:
+        """Return a tracker of the changes to a table from now on."""
+        tracker = ChangeTracker(table.id, self.state.numbers, self.state.transaction.database.limits)
+        self.state.numbers.trackers.append(tracker)
+        return tracker
+
+    def stop_tracking(self) -> None:
+        """Drop the trackers, because the statement has written its last row."""
+        del self.state.numbers.trackers[self._outer_trackers :]

@@ -1,0 +1,108 @@
+"""The keys and values that a change of rows puts and deletes. Rewrites use this too, and it knows no triggers."""
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple
+
+from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
+from argosy.sql.base.limits import COLUMN_ROWS_MIN
+from argosy.sql.base.rows import Rows
+from argosy.sql.executor.writes.store import RowStore
+from argosy.sql.planner.stored.indexes import compile_entries
+from argosy.sql.storage.catalog import Index, Table
+from argosy.sql.storage.index_entries import IndexEncoder, columns_of, tuple_getter
+
+
+class _Entries(NamedTuple):
+    """An index, and the functions that compute its entries from new and from old rows."""
+
+    encoder: IndexEncoder
+    of_new: Callable[[Rows], Rows]
+    of_old: Callable[[Rows], Rows]
+
+
+class RowEncoder:
+    """The encoder of rows and of their entries in `indexes`.
+
+    A new row is complete. An old row starts with the columns at `old_positions`, and those with the primary key.
+    An update that `moves_rows` may change that key.
+    """
+
+    def __init__(
+        self, table: Table, indexes: Sequence[Index], old_positions: Sequence[int] = (), moves_rows: bool = False
+    ) -> None:
+        self._moves_rows = moves_rows
+        self._table = table
+        self._layout = table.layout
+        self._key_width = len(table.primary_key)
+        self._key_values = tuple_getter(table.primary_key)
+        self._indexes: list[_Entries] = []
+        for index in indexes:
+            of_new = compile_entries(table, index)
+            of_old = compile_entries(table, index, old_positions) if old_positions else of_new
+            self._indexes.append(_Entries(IndexEncoder(table, index), of_new, of_old))
+
+    def old_keys(self, old_rows: Rows) -> list[bytes]:
+        """Return the keys of old rows."""
+        values = [row[: self._key_width] for row in old_rows]
+        if len(values) < COLUMN_ROWS_MIN:
+            return list(map(self._table.row_key, values))
+        return self._table.row_keys(columns_of(values))
+
+    def write(self, store: RowStore, old_rows: Rows, new_rows: Rows) -> list[bytes]:
+        """Replace old rows with new ones, and return the new keys. An insert has no old rows, and a delete no new."""
+        keys = self._put_rows(store, old_rows, new_rows) if new_rows else []
+        if not new_rows:
+            store.delete(self.old_keys(old_rows))
+        for encoder, of_new, of_old in self._indexes:
+            if old_rows:
+                _delete_entries(store, encoder, of_old(old_rows))
+            if new_rows:
+                entries = of_new(new_rows)
+                can_collide = encoder.index.unique and any(map(encoder.can_collide, entries))
+                store.put(encoder.keys(entries), encoder.values(entries), are_new=can_collide)
+        return keys
+
+    def deferrable_values(self, new_rows: Rows) -> Iterator[tuple[Index, list[bytes]]]:
+        """Yield the index of each deferrable UNIQUE constraint, with the encoded values that it has to check."""
+        for encoder, of_new, _ in self._indexes:
+            if encoder.index.deferral:
+                yield encoder.index, encoder.unique_values(of_new(new_rows))
+
+    def _put_rows(self, store: RowStore, old_rows: Rows, new_rows: Rows) -> list[bytes]:
+        infinities = Infinity.times_stored
+        if len(new_rows) < COLUMN_ROWS_MIN:
+            keys = list(map(self._table.row_key, map(self._key_values, new_rows)))
+            values = list(map(self._layout.encode, new_rows))
+        else:
+            columns = columns_of(new_rows)
+            keys = self._table.row_keys(self._key_values(tuple(columns)))
+            values = self._layout.encode_columns(columns)
+        store.has_infinite_time |= infinities != Infinity.times_stored
+        require_short_key(max(keys, key=len))
+        is_in_place = bool(old_rows)
+        if self._moves_rows and (old_keys := self.old_keys(old_rows)) != keys:
+            is_in_place = False
+            store.delete(old_keys)
+        store.put(keys, values, are_new=not is_in_place)
+        return keys
+
+
+def _delete_entries(store: RowStore, encoder: IndexEncoder, entries: Rows) -> None:
+    keys = encoder.keys(entries)
+    store.delete(keys)
+    if encoder.index.unique and encoder.index.building:
+        for key, value in zip(keys, encoder.values(entries), strict=True):
+            store.conditional_deletes.setdefault(key, set()).add(value)
+
+
+def require_short_key(key: bytes) -> bytes:
+    """Return the key of a row. Raises 54000 if it is too long."""
+    if len(key) > KEY_BYTES_MAX:
+        raise SqlError(
+            "54000",
+            f"primary key of {len(key)} bytes exceeds the limit of {KEY_BYTES_MAX} bytes",
+            hint="use a shorter primary key, and a unique index for the long values",
+        )
+    return key

@@ -1,0 +1,188 @@
+"""The row operation, by which every statement and every action inserts, updates and deletes rows (rules S3 to S5)."""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from sys import maxsize
+from typing import NamedTuple
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.records import RowValue
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Rows
+from argosy.sql.base.system.qualified import bare_name
+from argosy.sql.executor.locks import StaleSnapshot, is_escalated, lock_current, locks_writes
+from argosy.sql.executor.references.links import NO_LINKS, table_links
+from argosy.sql.executor.writes.change import RowChange
+from argosy.sql.executor.writes.command import Command
+from argosy.sql.executor.writes.events import TableEvents
+from argosy.sql.executor.writes.store import RowStore
+from argosy.sql.executor.writes.triggers import (
+    NO_TRIGGERS,
+    Triggers,
+    choose_triggers,
+    fire_before_row,
+    fire_for_statement,
+)
+from argosy.sql.storage.key_encoding import VERSION_BYTES
+from argosy.sql.storage.unpublished.fence import wait_at_fence
+from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
+
+BATCH_ROWS_MAX = maxsize  # Tests set it to 1, which must change no result.
+
+
+class Batch(NamedTuple):
+    """Rows that are ready to be stored. `old_rows` are source rows. An insert has none, and a delete no `new_rows`."""
+
+    old_rows: Rows
+    new_rows: Rows
+
+
+class RowOperation:
+    """One write of a command to a table. `prepare` and then `store` handle each batch, between `open` and `close`.
+
+    While `is_observed`, code may use tables between two rows. Each row is then a batch, and is flushed at once.
+    """
+
+    def __init__(self, command: Command, changes: Sequence[RowChange], frees_keys: bool) -> None:
+        self.command = command
+        self.table = table = changes[0].table
+        self.keys = RowStore(table, command.state, frees_keys)
+        self.is_observed = command.prepared.calls_table_function or BATCH_ROWS_MAX == 1
+        self.has_before_triggers = False
+        self.last_inserted: Row | None = None
+        self._state = command.state
+        self._changes = changes
+        self._needs_links = frees_keys or bool(table.foreign_keys)
+        self._triggers: dict[str, Triggers] = {}
+        self._events: TableEvents | None = None
+        self._tracker = command.trackers.get(table.id)
+
+    def open(self) -> Coro[None]:
+        """Find the table's foreign keys and triggers, and fire the BEFORE statement triggers."""
+        state, table = self._state, self.table
+        if len(version := self.command.schema.version or b"") > VERSION_BYTES:
+            yield from wait_at_fence(state.transaction.database, version, table.name)
+        links = NO_LINKS
+        if self._needs_links and not table.triggers_disabled:
+            is_presumed = not state.transaction.state.start_ts  # The first request will confirm the schema.
+            schema = self.command.schema if is_presumed else (yield from state.current_schema())
+            found = yield from table_links(table, schema, state.transaction)
+            links = found if (found.to_parents or found.to_children) and state.enforces_foreign_keys else NO_LINKS
+        for change in self._changes:
+            if table.triggers:
+                yield from self._open_triggers(change)
+            if table.triggers or change.has_deferrable_keys or links is not NO_LINKS:
+                self._events = self._events or TableEvents(table, links, self._triggers, state)
+
+    def _open_triggers(self, change: RowChange) -> Coro[None]:
+        triggers = yield from choose_triggers(self.table, change.event, self._state, change.assigned)
+        if self.command.queue.is_part:
+            triggers = triggers._replace(before_statement=[], after_statement=[])
+        self._triggers[change.event] = triggers
+        self.has_before_triggers |= bool(triggers.before_row)
+        self.is_observed |= any(each.observes_rows for each in (*triggers.before_row, *triggers.after_row))
+        if (key := (self.table.id, change.event)) not in self.command.queue.latest:
+            self.command.queue.latest[key] = None
+            yield from fire_for_statement(triggers.before_statement)
+
+    def batches(self, rows: Rows) -> Iterable[Rows]:
+        """Return the batches in which rows must be passed on."""
+        return [[row] for row in rows] if self.is_observed else [rows] if rows else []
+
+    def prepare(self, change: RowChange, rows: Rows) -> Coro[Batch]:
+        """Lock source rows, fire their BEFORE triggers and check them. Returns what the triggers have left of them."""
+        triggers = self._triggers.get(change.event, NO_TRIGGERS)
+        if triggers.before_row:
+            if change.old_positions:  # Without a trigger, the flush locks the rows together with their new keys.
+                keys = change.encoder.old_keys(rows)
+                yield from self.lock(keys, UPDATE if change.event == "DELETE" else NO_KEY_UPDATE)
+                self._require_unchanged(keys)
+            rows = yield from self._fire_before(change, triggers, rows)
+        if self._tracker is not None and change.old_positions:
+            self._require_unchanged(change.encoder.old_keys(rows))
+        new_rows = [] if change.event == "DELETE" else change.checked_rows(rows)
+        return Batch(rows if change.old_positions else [], new_rows)
+
+    def store(self, change: RowChange, batch: Batch) -> Coro[list[bytes]]:
+        """Write rows and their index entries, and record their events. Returns the keys of the new rows."""
+        old_rows, new_rows = batch
+        keys = change.encoder.write(self.keys, old_rows, new_rows)
+        if new_rows and not old_rows:
+            self.last_inserted = new_rows[-1]
+        if old_rows and self._state.numbers.trackers:
+            self._report(change, old_rows)
+        if self.is_observed:
+            yield from self.keys.flush()
+        if (events := self._events) is not None:
+            events.add_values(change.old_positions, old_rows, new_rows)
+            for index, values in change.encoder.deferrable_values(new_rows) if change.has_deferrable_keys else ():
+                events.unique[index].add([(each,) for each in values])
+            if self._triggers.get(change.event, NO_TRIGGERS).after_row:
+                width = len(self.table.visible_columns)
+                old_values = change.trigger_rows(old_rows) if old_rows else []
+                yield from events.add_firings(change.event, old_values, [RowValue(row[:width]) for row in new_rows])
+        return keys
+
+    def close(self) -> Coro[None]:
+        """Pass the last rows to the transaction, and the events to the statement's queue."""
+        yield from self.keys.finish(self._refuse_changes_by_code)
+        if self._events is None:
+            return
+        for event, triggers in reversed(self._triggers.items()):
+            for firing in triggers.after_statement:
+                if (yield from firing.applies(None, None)):
+                    self._events.after_statement.setdefault(event, []).append(firing)
+        self.command.queue.add(self._events)
+
+    def lock(self, keys: Collection[bytes], mode: int) -> Coro[None]:
+        """Lock rows at READ COMMITTED. Raises StaleSnapshot if another transaction has changed one of them."""
+        if keys and locks_writes(self._state.transaction, self.table):
+            yield from lock_current(self._state.transaction, self.table, sorted(keys), mode)
+
+    @contextmanager
+    def reading_again(self) -> Iterator[None]:
+        """Let the rows inside the context be current ones, so that only later changes outdate them."""
+        earlier = self._tracker
+        self._tracker = earlier and self.command.track(self.table)
+        try:
+            yield
+        finally:
+            if self._tracker is not None:
+                self._state.numbers.trackers.remove(self._tracker)
+            self._tracker = earlier
+
+    def _fire_before(self, change: RowChange, triggers: Triggers, rows: Rows) -> Coro[Rows]:
+        """Return source rows as the BEFORE triggers have changed them."""
+        start = len(change.old_positions)
+        end = start + len(self.table.visible_columns)
+        old_rows = change.trigger_rows(rows) if start else [None] * len(rows)
+        kept = Rows()
+        for row, old in zip(rows, old_rows, strict=True):
+            proposed = None if change.event == "DELETE" else RowValue(row[start:end])
+            if (new := (yield from fire_before_row(triggers.before_row, old, proposed))) is not None:
+                kept.append(row if proposed is None else (*row[:start], *new, *row[end:]))
+        return kept
+
+    def _report(self, change: RowChange, old_rows: Rows) -> None:
+        """Tell the other running writes of the table which rows this one changes."""
+        command = self.command
+        has_other_parts = len(command.prepared.targets) > 1
+        for tracker in self._state.numbers.trackers:
+            if tracker.table_id == self.table.id and (has_other_parts or tracker is not self._tracker):
+                tracker.record(change.encoder.old_keys(old_rows), command.number)
+
+    def _require_unchanged(self, keys: Collection[bytes]) -> None:
+        """Check that rows are still as the statement has read them. Raises 27000, 0A000 or StaleSnapshot."""
+        table = self.table
+        if self._tracker is not None and self._tracker.find(keys):
+            self._refuse_changes_by_code(keys)
+            # PostgreSQL applies only one of the two changes, and leaves open which.
+            message = f"changing a row of {table.name} in two parts of a statement with WITH is not supported"
+            raise SqlError("0A000", message, hint="let the parts choose different rows, or use several statements")
+        if table.id not in self.command.locked_tables and is_escalated(self._state.transaction, table):
+            raise StaleSnapshot(table)  # Code has locked the table later than this statement has read it.
+
+    def _refuse_changes_by_code(self, keys: Collection[bytes]) -> None:
+        if self._tracker is not None and max(self._tracker.find(keys).values(), default=0) > self.command.number:
+            message = f'a row of "{bare_name(self.table.name)}" was already changed by code that this statement has run'
+            raise SqlError("27000", message, hint="change other rows in an AFTER trigger instead")

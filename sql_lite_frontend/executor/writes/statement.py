@@ -1,0 +1,158 @@
+"""INSERT, UPDATE and DELETE, which pass the rows of their plan to the row operation."""
+
+from typing import NamedTuple
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.rows import Row, Rows
+from argosy.sql.base.types import Type
+from argosy.sql.executor.generation.keys import KeyGenerator, retire_keys
+from argosy.sql.executor.operators import ExecutionContext, Operator, all_rows
+from argosy.sql.executor.spill.key_map import KeyMap
+from argosy.sql.executor.writes.change import RowChange
+from argosy.sql.executor.writes.command import Command
+from argosy.sql.executor.writes.operation import Batch, RowOperation
+from argosy.sql.executor.writes.queue import EventRunner
+from argosy.sql.executor.writes.upsert import Conflicts
+from argosy.sql.expression.compiler import BatchFunction, compile_projection
+from argosy.sql.planner import plan
+from argosy.sql.storage.catalog import Table
+
+
+class Outcome(NamedTuple):
+    """The rows that a statement returns, and the number that it wrote, which is -1 for a query.
+
+    `last_row_id` is the integer key of the last row that it inserted, if there is one.
+    """
+
+    row_count: int
+    rows: Rows
+    last_row_id: int | None = None
+
+
+class WritePlan:
+    """The root node of a write plan, compiled once."""
+
+    def __init__(self, root: plan.Write) -> None:
+        table = self._table = root.table
+        self.generated: tuple[plan.GeneratedValue, ...] = ()
+        self.conflicts: Conflicts | None = None
+        self._change = RowChange(table, root)
+        self._changes = [self._change]
+        self._returning: BatchFunction | None = None
+        self._other_columns = 0
+        if root.returning is not None:
+            self._returning = compile_projection(root.returning.expressions, root.returning.fields)
+            self._other_columns = len(root.returning.others)
+        if isinstance(root, plan.Insert):
+            self.generated = root.generated
+            if root.conflict is not None:
+                self.conflicts = Conflicts(self._change, root.conflict)
+                self._changes += filter(None, [self.conflicts.update])
+        # A join can produce a row twice, and so can the conflicts of an upsert.
+        self._can_repeat = len(self._changes) > 1 if isinstance(root, plan.Insert) else root.joined
+        self._frees_keys = any(each.frees_keys for each in self._changes)
+        self._shows_progress = isinstance(root, plan.Insert) and not isinstance(root.source, plan.Values)
+        self._row_id = _row_id_position(table) if isinstance(root, plan.Insert) else None
+        self._retires_keys = isinstance(root, plan.Delete) and any(each.autoincrement for each in table.columns)
+
+    @property
+    def draws_values(self) -> bool:
+        """Whether the statement may take values from a counter."""
+        return bool(self.generated) or self._retires_keys
+
+    def execute(self, source: Operator, execution: ExecutionContext, command: Command) -> Coro[Outcome]:
+        """Write all rows of `source`. Their events are left in the command's queue."""
+        state = command.state
+        if self._retires_keys:
+            yield from retire_keys(self._table, command.schema, state)
+        generators = [KeyGenerator(self._table, each, command.schema, state) for each in self.generated]
+        write = self._replace if self.conflicts is not None and self.conflicts.delete else self._write
+        outcome = yield from write(source, generators, execution, command)
+        state.table_sizes.note_write(self._table, outcome.row_count)
+        return outcome
+
+    def _write(
+        self, source: Operator, generators: list[KeyGenerator], execution: ExecutionContext, command: Command
+    ) -> Coro[Outcome]:
+        state = command.state
+        operation = RowOperation(command, self._changes, self._frees_keys)
+        yield from operation.open()
+        # Whether a row counts as written then depends on what its trigger does.
+        operation.is_observed |= self._can_repeat and operation.has_before_triggers
+        seen = KeyMap(state.transaction.database.limits) if self._can_repeat else None
+        memory = None if self._returning is None else state.workspace.hold("RETURNING", state.transaction)
+        count = 0
+        returned = Rows()
+        while (rows := (yield from source.next())) is not None:
+            if count:
+                yield from operation.keys.make_room()
+                if self._shows_progress and state.transaction.is_unpublished(self._table.prefix):
+                    state.session.progress(count, None)
+            for generator in generators:
+                rows = yield from generator.fill(rows, operation.keys)
+            for batch in operation.batches(rows):
+                written = yield from self._write_batch(operation, batch, seen, execution)
+                count += len(written)
+                if self._returning is not None and memory is not None:
+                    output: Rows = self._returning(written, execution.params)
+                    yield from memory.hold(output)
+                    returned += output
+                if state.workspace.clock is not None:
+                    yield from state.workspace.pace(len(batch))
+        yield from operation.close()
+        return Outcome(count, returned, self._last_row_id(operation.last_inserted))
+
+    def _write_batch(
+        self, operation: RowOperation, rows: Rows, seen: KeyMap | None, execution: ExecutionContext
+    ) -> Coro[Rows]:
+        """Write source rows, and return the input of RETURNING. `seen` holds the keys of the rows written so far."""
+        change = self._change
+        if self.conflicts is not None:
+            return (yield from self.conflicts.insert(operation, rows, seen, execution.params))
+        if seen is not None:
+            first_matches: dict[bytes, Row] = {}
+            for key, row in zip(change.encoder.old_keys(rows), rows, strict=True):
+                first_matches.setdefault(key, row)
+            earlier = seen.find(first_matches)
+            rows = [row for key, row in first_matches.items() if key not in earlier]
+        batch = yield from operation.prepare(change, rows)
+        yield from operation.store(change, batch)
+        if seen is not None:
+            seen.update(dict.fromkeys(change.encoder.old_keys(batch.old_rows)))
+        if self._other_columns and batch.new_rows:
+            return [new + old[-self._other_columns :] for old, new in zip(*batch, strict=True)]
+        return batch.new_rows or batch.old_rows
+
+    def _replace(
+        self, source: Operator, generators: list[KeyGenerator], execution: ExecutionContext, command: Command
+    ) -> Coro[Outcome]:
+        """Execute REPLACE as deletes and inserts. The actions of a delete run at once, so they spare the new rows."""
+        conflicts = self.conflicts
+        assert conflicts is not None and conflicts.delete is not None, "REPLACE deletes the rows that conflict"
+        rows = yield from all_rows(source, execution, "REPLACE")
+        for generator in generators:
+            rows = yield from generator.fill(rows, ())
+        rows = self._change.checked_rows(rows)
+        for part in conflicts.split_batches(rows):
+            old_rows = yield from conflicts.rows_to_replace(part, command.state.transaction)
+            for change, batch in ((conflicts.delete, Batch(old_rows, [])), (self._change, Batch([], part))):
+                operation = RowOperation(command, (change,), change.frees_keys)
+                yield from operation.open()
+                yield from operation.store(change, batch)
+                yield from operation.close()
+                yield from EventRunner(command).run(is_last=False)
+        output = [] if self._returning is None else self._returning(rows, execution.params)
+        return Outcome(len(rows), output, self._last_row_id(rows[-1] if rows else None))
+
+    def _last_row_id(self, row: Row | None) -> int | None:
+        return None if row is None or self._row_id is None else row[self._row_id]
+
+
+def _row_id_position(table: Table) -> int | None:
+    """Return the column that `lastrowid` reports: an integer key, a serial column, or the hidden row id."""
+    key = table.primary_key[0]
+    has_integer_key = len(table.primary_key) == 1 and table.columns[key].type is Type.INTEGER
+    if has_integer_key and not table.has_hidden_key:
+        return key
+    serial = (position for position, each in enumerate(table.columns) if each.sequence and each.type is Type.INTEGER)
+    return next(serial, key if has_integer_key else None)

@@ -1,0 +1,216 @@
+"""The passage of changed keys to the transaction, with their locks and the check of uniqueness (rules S5 and S6)."""
+
+from collections.abc import Callable, Collection, Mapping
+from itertools import islice
+
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.config import VALUE_BYTES_MAX
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import COLUMN_ROWS_MIN
+from argosy.sql.executor.locks import announce_write, escalate, is_escalated, is_lockable, lock_current, locks_writes
+from argosy.sql.executor.references.uniqueness import unique_violation
+from argosy.sql.executor.spill.key_map import KeyMap
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.transaction import get_values
+from argosy.sql.storage.versions import require_infinite_times
+from argosy.txn.client.commit.large import require_large_transactions
+from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
+
+UNLOCKED_BATCH_KEYS = 2_000  # Keys that need no locks gain nothing from a larger batch.
+
+
+class RowStore:
+    """The keys that one write changes in one table. They reach the transaction in batches.
+
+    1. If a key is in both `_puts` and `_deletes`, the put wins. Rows can therefore be added in any order.
+    2. `_new_keys` holds the keys that must not exist yet. The check is skipped for keys that the batch also deletes,
+       and for those in `known_absent`.
+    3. `conditional_deletes` holds keys of a unique index that is still being built. The table may contain duplicates,
+       so the entry at such a key may belong to another row. It is deleted only if it has one of the listed values (see
+       sql_lite_frontend/statements/index.py).
+    4. A write that `frees_keys` may later remove the key that a batch collides with. That batch and all later ones
+       then wait for `finish`, in `_waiting_deletes` and `_waiting_puts`. A put in place counts as a delete there too.
+    """
+
+    def __init__(self, table: Table, state: TransactionState, frees_keys: bool = False) -> None:
+        self.has_infinite_time = False
+        self._table = table
+        self._state = state
+        self._transaction = state.transaction
+        self._frees_keys = frees_keys
+        self._handle = state.catalog.open(table)
+        self._handle.removals += frees_keys
+        self._has_removed = self._is_large = self._is_waiting = False
+        self._clear()
+
+    def _clear(self) -> None:
+        self.known_absent: set[bytes] = set()
+        self.conditional_deletes: dict[bytes, set[bytes]] = {}
+        self._puts: dict[bytes, bytes] = {}
+        self._deletes: dict[bytes, bytes | None] = {}
+        self._new_keys: dict[bytes, None] = {}
+        self._measured_puts = self._put_bytes = 0
+
+    def put(self, keys: list[bytes], values: list[bytes], are_new: bool) -> None:
+        """Add puts to the batch. Raises 23505 if it has one of the keys already, or 54000 if a value is too large."""
+        if (size := max(map(len, values), default=0)) > VALUE_BYTES_MAX:
+            raise SqlError("54000", f"row size of {size} bytes exceeds the limit of {VALUE_BYTES_MAX} bytes")
+        if are_new:
+            self._new_keys.update(dict.fromkeys(keys))
+        if len(keys) >= COLUMN_ROWS_MIN:
+            puts = dict(zip(keys, values, strict=True))
+            if len(puts) == len(keys) and self._puts.keys().isdisjoint(keys):
+                self._puts.update(puts)
+                return
+        for key, value in zip(keys, values, strict=True):
+            if key in self._puts:
+                raise self._violation(key, value)
+            self._puts[key] = value
+
+    def delete(self, keys: list[bytes]) -> None:
+        """Add deletes to the batch."""
+        self._deletes.update(dict.fromkeys(keys))
+
+    def __contains__(self, key: object) -> bool:
+        """Return whether a put of `key` has yet to reach the transaction."""
+        assert isinstance(key, bytes), "a key consists of bytes"
+        return key in self._puts or (self._is_waiting and bool(self._waiting_puts.find((key,))))
+
+    def will_delete(self, key: bytes) -> bool:
+        """Return whether a delete of `key` has yet to reach the transaction."""
+        return key in self._deletes or (self._is_waiting and bool(self._waiting_deletes.find((key,))))
+
+    def make_room(self) -> Coro[None]:
+        """Flush the batch if it is full. Its table is then locked in place of its keys (rule N10)."""
+        transaction = self._transaction
+        limits = transaction.database.limits
+        self._put_bytes += sum(map(len, islice(reversed(self._puts.values()), len(self._puts) - self._measured_puts)))
+        self._measured_puts = len(self._puts)
+        needs_locks = not self._is_large and is_lockable(transaction, self._table)
+        keys_max = limits.keys if needs_locks else min(limits.keys, UNLOCKED_BATCH_KEYS)
+        if max(len(self._puts), len(self._deletes)) > keys_max or self._put_bytes > limits.size:
+            if needs_locks:
+                escalate(transaction, self._table)
+                yield from require_large_transactions(transaction.database)
+                self._is_large = True
+            yield from self.flush()
+        elif self._state.workspace.clock is not None:
+            yield from self._state.reserve_writes(len(self._puts) + len(self._deletes), self._put_bytes)
+
+    def flush(self) -> Coro[None]:
+        """Lock and check the keys of the batch, and pass it on. Raises 23505 or StaleSnapshot."""
+        transaction = self._transaction
+        if not (self._puts or self._deletes):
+            return
+        yield from announce_write(self._state, self._table, self.conditional_deletes)
+        self._handle.is_kept = True
+        if self.has_infinite_time:
+            yield from require_infinite_times(transaction)
+        if locks_writes(transaction, self._table) and not (self._is_large and is_escalated(transaction, self._table)):
+            yield from self._lock()
+        if self.conditional_deletes:
+            yield from self._resolve_conditional_deletes()
+        self._has_removed = self._has_removed or not self._deletes.keys() <= self._puts.keys()
+        if self._new_keys and not self._is_waiting:
+            yield from self._check_new_keys()
+        if self._is_waiting:
+            self._set_aside()
+        else:
+            self._handle.put_count += len(self._puts)
+            yield from self._write(self._deletes | self._puts if self._deletes else self._puts)
+        self._clear()
+
+    def finish(self, check_rows: Callable[[Collection[bytes]], None] | None = None) -> Coro[None]:
+        """Pass on all that is left. `check_rows` gets the keys whose changes have waited. Raises like `flush`."""
+        yield from self.flush()
+        if self._frees_keys and not self._has_removed:
+            self._handle.removals -= 1
+        if not self._is_waiting:
+            return
+        for page in self._waiting_deletes.pages():
+            if check_rows is not None:
+                check_rows(page)
+            yield from self._write(page)
+            yield from self._state.workspace.pace(len(page))
+        unique = self._unique_prefixes()
+        for page in self._waiting_puts.pages():
+            if taken := (yield from self._first_taken([key for key in page if key.startswith(unique)])):
+                raise self._violation(taken, page[taken] or b"")
+            self._handle.put_count += len(page)
+            yield from self._write(page)
+            yield from self._state.workspace.pace(len(page))
+
+    def _write(self, changes: Mapping[bytes, bytes | None]) -> Coro[None]:
+        transaction = self._transaction
+        if not transaction.state.start_ts:  # The snapshot must confirm the schema while the write can be undone.
+            yield from transaction.ensure_start_ts()
+        if transaction.state.is_large and is_lockable(transaction, self._table):  # The commit would fail much later.
+            yield from require_large_transactions(transaction.database)
+        transaction.write_many(changes)
+        if transaction.loading is not None:
+            yield from transaction.loading.checkpoint()
+        if self._state.workspace.clock is not None:
+            yield from self._state.reserve_writes(0, 0)
+
+    def _check_new_keys(self) -> Coro[None]:
+        """Raise 23505 if a new key is taken, or begin to wait if the write may still free it."""
+        unknown = [key for key in self._new_keys if key not in self._deletes and key not in self.known_absent]
+        if unknown and (taken := (yield from self._first_taken(unknown))):
+            if not self._frees_keys:
+                raise self._violation(taken, self._puts[taken])
+            self._is_waiting = True
+            self._waiting_deletes = KeyMap(self._transaction.database.limits)
+            self._waiting_puts = KeyMap(self._transaction.database.limits)
+
+    def _set_aside(self) -> None:
+        for key in self._waiting_puts.find(self._puts):
+            raise self._violation(key, self._puts[key])
+        rows = self._table.prefix
+        in_place = [key for key in self._puts if key not in self._new_keys and key.startswith(rows)]
+        self._waiting_deletes.update(self._deletes | dict.fromkeys(in_place))
+        self._waiting_puts.update(self._puts)
+
+    def _first_taken(self, keys: list[bytes]) -> Coro[bytes | None]:
+        """Return the first of `keys` that exists."""
+        transaction = self._transaction
+        # The read set is about to be widened, and any concurrent insert could then abort the transaction.
+        if len(transaction.state.reads) + len(keys) > transaction.state.keys_max and is_lockable(
+            transaction, self._table
+        ):
+            escalate(transaction, self._table)
+        values = yield from get_values(transaction, keys)
+        if values.count(None) == len(values):
+            return None
+        return next(key for key, value in zip(keys, values, strict=True) if value is not None)
+
+    def _violation(self, key: bytes, value: bytes) -> SqlError:
+        table = self._table
+        index = next(each for each in (table.primary_index, *table.indexes) if key.startswith(table.index_prefix(each)))
+        return unique_violation(table, index, value)
+
+    def _unique_prefixes(self) -> tuple[bytes, ...]:
+        table = self._table
+        return (table.prefix, *[table.index_prefix(each) for each in table.indexes if each.unique])
+
+    def _lock(self) -> Coro[None]:
+        """Lock the rows that change, and the unique keys that appear or go. A row's lock covers its other entries."""
+        transaction = self._transaction
+        unique = self._unique_prefixes()
+        removed = [key for key in self._deletes if key not in self._puts and key.startswith(unique)]
+        added = [key for key in self._new_keys if key not in self._deletes]
+        # As in PostgreSQL, a statement holds no new key while it waits for a row.
+        stored_rows = sorted({key for key in (*removed, *self._puts) if key.startswith(unique[0])}.difference(added))
+        keys = [*stored_rows, *sorted({*removed, *added, *self.conditional_deletes}.difference(stored_rows))]
+        acquired = yield from lock_current(transaction, self._table, keys, UPDATE if removed else NO_KEY_UPDATE)
+        if added:
+            absent = {each: key for key in added if acquired.exists.get(each := transaction.range_key(key)) is False}
+            written = transaction.state.find_writes(absent)
+            self.known_absent.update(key for each, key in absent.items() if each not in written)
+
+    def _resolve_conditional_deletes(self) -> Coro[None]:
+        """Cancel the conditional deletes whose stored entry belongs to another row."""
+        existing = yield from get_values(self._transaction, list(self.conditional_deletes))
+        for (key, expected_values), value in zip(self.conditional_deletes.items(), existing, strict=True):
+            if value not in expected_values:
+                del self._deletes[key]

@@ -147,6 +147,8 @@ class Commands:
                 return (yield from self._run_in_engine(portal, prepared, values))
             except OtherVersion:
                 template.plans.pop(path, None)
+                if self._transactions.state is None:  # The next run is another transaction, and would wait for these.
+                    yield from self._transactions.release_locks()
             except SqlError as error:
                 error.offset = None  # It refers to the template.
                 raise

@@ -109,3 +109,15 @@ def test_sequences_honor_their_cache_across_gateways(connect):
     both.send("a", "CREATE SEQUENCE one; CREATE SEQUENCE five CACHE 5")
     assert [both.send("ab"[n % 2], "SELECT nextval('one')") for n in range(60)] == [str(n + 1) for n in range(60)]
     assert [both.send(name, "SELECT nextval('five')") for name in "abab"] == ["1", "6", "2", "7"]
+
+
+@pytest.mark.parametrize(
+    "text", ["SELECT v FROM t WHERE id = {} FOR UPDATE", "DELETE FROM t WHERE id = {} RETURNING v"]
+)
+def test_a_statement_that_is_planned_again_after_a_wait_does_not_wait_for_itself(connect, text):
+    connections = connect()
+    assert connections.send("b", text.format(2)) == "20"
+    assert connections.send("a", "BEGIN; CREATE TABLE other (n int); UPDATE t SET v = 11 WHERE id = 1") == "UPDATE 1"
+    assert connections.send("b", text.format(1)) == "waits"
+    assert connections.send("a", "COMMIT") == "COMMIT"
+    assert connections.outcome("b", 0.1) == "11"

@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.executor.builder import compile_plan, prepare
 from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.keys import KeyGenerator
@@ -40,7 +41,7 @@ def rewrite_table(
     old_ids = {each.id for each in old.columns}
     copied = [each.name for each in new.visible_columns if each.id in old_ids and not each.generated]
     outputs = tuple(ast.SelectItem((values or {}).get(name, ast.Column("", name)), name) for name in copied)
-    query = ast.Select(outputs, ast.TableName(old.name, old.name))
+    query = ast.Select(outputs, ast.TableName(old.name, bare_name(old.name)))
     targets = tuple(ast.Column("", name) for name in copied)
     insert = ast.Insert(TARGET, targets, (), query, overriding="system", dialect=context.dialect)
     # Foreign keys are validated afterwards if the change can affect them, and a NULL must not become a generated key.

@@ -154,3 +154,9 @@ def test_drop_index_takes_its_constraint_along(pg):
 def test_a_read_only_transaction_can_copy_into_a_temporary_table(pg):
     pg("CREATE TEMP TABLE scratch (n int)")
     assert pg.answers("BEGIN READ ONLY; COPY scratch FROM STDIN", [b"1\n"])[-1].tag == "COPY 1"
+
+
+def test_using_can_name_a_table_of_any_schema(pg):
+    pg("CREATE TEMP TABLE own (a int); INSERT INTO own VALUES (1)")
+    pg("ALTER TABLE own ALTER a TYPE text USING own.a + 1")
+    assert pg("TABLE own") == [("2",)]

@@ -26,7 +26,7 @@ from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.writes.numbers import CommandNumbers
 from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.parser import ast
-from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.counters import Counter, Counters
 from argosy.sql.storage.descriptors import Namespace
@@ -41,7 +41,6 @@ from argosy.txn.client.transaction import KvTransaction
 
 if TYPE_CHECKING:
     from argosy.sql.executor.stored_code import CodeRunner
-    from argosy.sql.executor.writes.command import Command
 
 T = TypeVar("T")
 DrawnValues = tuple[Mapping[int, int], int | None, int]
@@ -65,6 +64,14 @@ class ConnectionCalls(Protocol):
     def nested(self) -> "ConnectionCalls":
         """Return the calls of a statement that stored code runs inside the present one."""
         ...
+
+
+class RunningCommand(Protocol):
+    """The part of a `Command` that the statements inside it need."""
+
+    schema: Schema
+    tables: tuple[Table, ...]
+    reader: SqlTransaction
 
 
 @dataclass(slots=True)
@@ -247,7 +254,7 @@ class TransactionState:
         self.modes = DEFAULT_MODES
         self.deferred_checks: list[Any] = []
         self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
-        self.commands: list[Command] = []
+        self.commands: list[RunningCommand] = []
         self.numbers = CommandNumbers()
         self.depth = self.trigger_depth = 0  # the numbers of running functions, and of the triggers among them
         self.stack: Stack | None = None  # the one on which the statement runs, if it calls functions

@@ -10,7 +10,7 @@ from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.system.qualified import bare_name
-from argosy.sql.executor.locks import StaleSnapshot, is_escalated, lock_current, locks_writes
+from argosy.sql.executor.locks import StaleSnapshot, announce_write, is_escalated, lock_current, locks_writes
 from argosy.sql.executor.references.links import NO_LINKS, table_links
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.command import Command
@@ -73,6 +73,8 @@ class RowOperation:
                 yield from self._open_triggers(change)
             if table.triggers or change.has_deferrable_keys or links is not NO_LINKS:
                 self._events = self._events or TableEvents(table, links, self._triggers, state)
+        if self.is_observed:
+            yield from announce_write(state, table, contested=(), before_code=True)
 
     def _open_triggers(self, change: RowChange) -> Coro[None]:
         triggers = yield from choose_triggers(self.table, change.event, self._state, change.assigned)

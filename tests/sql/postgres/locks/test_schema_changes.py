@@ -48,7 +48,7 @@ CREATE FUNCTION number() RETURNS int LANGUAGE sql AS 'SELECT n FROM counter FOR 
 def test_insert_follows_a_change_of_its_table_while_its_function_waits(calm_network, level, change):
     connections = SimulatedConnections(ReadyCluster(1, 1), True)
     send = connections.send
-    insert = "INSERT INTO invoice VALUES (number(), 5)"
+    insert = "INSERT INTO invoice VALUES ((SELECT number()), 5)"  # A subquery runs before the table is locked.
     send("admin", NUMBERED, 10.0)
     send("admin", f"BEGIN; {insert}; ROLLBACK", 10.0)
     send("holder", "BEGIN; SELECT n FROM counter FOR UPDATE", 10.0)

@@ -1,0 +1,115 @@
+"""Changes that must not affect any result of a random write history."""
+
+import pytest
+
+from tests.postgres_differential.histories.differences import find_difference
+from tests.postgres_differential.histories.generator import generate
+from tests.postgres_differential.histories.model import TABLE_NAMES
+from tests.postgres_differential.histories.subjects import FAILED, running_node
+from tests.sql.support.shrinking import set_constant, shrink_budgets
+
+SEEDS = 9
+LONG_SEEDS = 60
+REWRITE_EVERY = 3
+
+
+class Unchanged:
+    """The history as it is. A subclass changes something once the tables exist, or before later steps."""
+
+    def __init__(self, argosy, tables, monkeypatch):
+        self.argosy = argosy
+        self.tables = tables
+        self.monkeypatch = monkeypatch
+
+    def after_setup(self):
+        pass
+
+    def before_step(self, number, step):
+        pass
+
+    def execute(self, text):
+        outcome = self.argosy.record(text)
+        assert not outcome.state, "\n".join([*self.argosy.script, outcome.message])
+
+
+class IdleTriggers(Unchanged):
+    work = ""
+
+    def after_setup(self):
+        body = f"BEGIN {self.work} IF TG_OP = 'DELETE' THEN RETURN OLD; END IF; RETURN NEW; END"
+        self.execute(f"CREATE FUNCTION idle() RETURNS trigger LANGUAGE plpgsql AS $$ {body} $$")
+        for table in self.tables:
+            for timing, level in (("BEFORE", "ROW"), ("AFTER", "ROW"), ("AFTER", "STATEMENT")):
+                self.execute(
+                    f"CREATE TRIGGER {timing}_{level} {timing} INSERT OR UPDATE OR DELETE ON {table} "
+                    f"FOR EACH {level} EXECUTE FUNCTION idle()"
+                )
+
+
+class ReadingTriggers(IdleTriggers):
+    work = "PERFORM id FROM t1 UNION ALL SELECT id FROM t2;"
+
+
+class MoreIndexes(Unchanged):
+    def after_setup(self):
+        for table in self.tables:
+            for keys in ("(p, z)", "(q)", "(a) WHERE a > 1", "(v, (a + 1))"):
+                self.execute(f"CREATE INDEX ON {table} {keys}")
+
+
+class Rewrites(Unchanged):
+    def before_step(self, number, step):
+        if number % REWRITE_EVERY == 0 and self.argosy.status != FAILED and "renamed" not in step.text:
+            table = self.tables[number // REWRITE_EVERY % len(self.tables)]
+            for action in ("ADD w int", "ALTER w TYPE text", "DROP w"):
+                self.execute(f"ALTER TABLE {table} {action}")
+
+
+class SingleRows(Unchanged):
+    def after_setup(self):
+        set_constant(self.monkeypatch, "sql.executor.writes.operation", "BATCH_ROWS_MAX", 1)
+
+
+class Spilling(Unchanged):
+    def after_setup(self):
+        engine = self.argosy.engine
+        engine.database.limits = engine.database.limits._replace(size=100)
+        engine.load_limits = engine.load_limits._replace(
+            spill_bytes=200, inline_bytes=50, inline_index_rows=2, delete_keys=4
+        )
+        shrink_budgets(self.monkeypatch, engine.workspace, 1)
+
+
+@pytest.fixture(scope="module")
+def node():
+    with running_node() as running:
+        yield running
+
+
+def run_history(node, seed, variant_class, expected=None):
+    """Return the outcome of each step. Asserts that they match the `expected` ones, and that nothing is damaged."""
+    history = generate(seed, looks_around=False)
+    outcomes = []
+    with node.new_subject() as argosy, pytest.MonkeyPatch.context() as monkeypatch:
+        for step in history:
+            if step.is_setup:
+                argosy.run(step)
+        tables = [each for each in TABLE_NAMES if not argosy.send(f"TABLE {each}").state]
+        variant = variant_class(argosy, tables, monkeypatch)
+        variant.after_setup()
+        for number, step in enumerate(each for each in history if not each.is_setup):
+            variant.before_step(number, step)
+            outcomes.append(argosy.run(step))
+            difference = expected and find_difference(step, outcomes[number], expected[number])
+            assert not difference, "\n".join([*argosy.script, str(difference)])
+        assert not argosy.find_damage(), "\n".join(argosy.script)
+    return outcomes
+
+
+@pytest.mark.parametrize(
+    "seed", [pytest.param(each, marks=[pytest.mark.long] * (each >= SEEDS)) for each in range(LONG_SEEDS)]
+)
+def test_no_result_changes(node, seed):
+    expected = run_history(node, seed, Unchanged)
+    for variant_class in (IdleTriggers, ReadingTriggers, MoreIndexes, Rewrites, SingleRows, Spilling):
+        run_history(node, seed, variant_class, expected)

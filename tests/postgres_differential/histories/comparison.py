@@ -1,5 +1,6 @@
 """The first failure of a history, and shrinking."""
 
+import re
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -61,7 +62,11 @@ def _compare_from(
             counts["steps that fail"] += bool(theirs.state)
         reason = ""
         if difference := find_difference(step, ours, theirs):
-            reason = find_leniency(step, ours, theirs) or _find_order_dependence(done, ours, theirs, postgres)
+            reason = (
+                find_leniency(done, ours, theirs)
+                or _find_order_dependence(done, ours, theirs, postgres)
+                or _find_early_check(done, ours, theirs, postgres)
+            )
             if not reason:
                 return Failure(done, argosy.script, difference)
             argosy.record("COMMIT")  # Whatever Argosy has accepted must not commit damage.
@@ -80,6 +85,17 @@ def _find_order_dependence(steps: list[Step], ours: Outcome, theirs: Outcome, po
         return ""
     varies = any(find_difference(step, postgres.run_reordered(steps, each), theirs) for each in ORDERS)
     return "the order of rows or foreign keys matters" if varies else ""
+
+
+def _find_early_check(steps: list[Step], ours: Outcome, theirs: Outcome, postgres: Postgres) -> str:
+    """Return a reason if PostgreSQL only differs by checking a foreign key before an action has satisfied it."""
+    step = steps[-1]
+    has_violation = theirs.state == "23503" or any(each.startswith("caught 23503") for each in theirs.notices)
+    if ours.state or not has_violation or not re.search(r"DELETE FROM|SET id", step.text):
+        return ""
+    unchecked = (postgres.run_reordered(steps, each, checks_foreign_keys=False) for each in ORDERS)
+    agrees = any(not find_difference(step, ours, each) for each in unchecked)
+    return "foreign keys are checked after all actions" if agrees else ""
 
 
 def shrink(failure: Failure, run: Callable[[list[Step]], Failure | None]) -> Failure:

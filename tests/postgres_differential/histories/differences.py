@@ -2,6 +2,7 @@
 
 import re
 from collections import Counter
+from itertools import product
 from typing import NamedTuple
 
 from tests.postgres_differential.histories.model import Step
@@ -12,14 +13,27 @@ ROW_ERRORS = ("21000", "22", "23", "27000", "P0001")
 
 
 class Leniency(NamedTuple):
-    """Statements that Argosy runs although PostgreSQL refuses them. Both patterns are regular expressions."""
+    """Statements that Argosy runs although PostgreSQL refuses them.
+
+    The patterns are for the statement, for PostgreSQL's error, and for an earlier step. The last can use the error's
+    groups.
+    """
 
     topic: str
     statement: str
     error: str
+    definition: str = ""
 
 
+UPSERT_OF_DISTINCT_KEYS = r"^(?!.*\(('?k?\d+)(\.0)?'?, .*\), \(\1\b).* DO UPDATE"
 LENIENCIES = (
+    Leniency("upsert of a row that code has changed", UPSERT_OF_DISTINCT_KEYS, "21000", r"FUNCTION.*(UPDATE|INTO) t\d"),
+    Leniency(
+        "deferred check of SET DEFAULT",
+        "",
+        r'23503 update .* constraint "(\w+)"',
+        r"{} FOREIGN KEY [^)]*\)[^)]*\)[^,]*SET DEFAULT",
+    ),
     Leniency("uniqueness at the end of a statement", r"UPDATE t\d SET", "23505"),
     Leniency("schema change with pending checks", "", "55006 .* pending trigger events"),
     Leniency("ON CONFLICT with a deferrable constraint", "ON CONFLICT +DO NOTHING", "55000"),
@@ -70,12 +84,16 @@ def _comparable_notices(outcome: Outcome) -> list[str]:
     return notices if len(sources) == len(notices) else sorted(notices)
 
 
-def find_leniency(step: Step, ours: Outcome, theirs: Outcome) -> str:
+def find_leniency(steps: list[Step], ours: Outcome, theirs: Outcome) -> str:
     """Return the topic in docs/postgres/differences.md under which Argosy goes on where PostgreSQL stops, or ""."""
     if ours.state and not ours.state.startswith(ROW_ERRORS):
         return ""
     errors = [f"{theirs.state} {theirs.message}", *(each.removeprefix("caught ") for each in theirs.notices)]
-    for leniency in LENIENCIES:
-        if re.search(leniency.statement, step.text) and any(re.match(leniency.error, each) for each in errors):
+    history = "\n".join(each.text for each in steps)
+    for leniency, error in product(LENIENCIES, errors):
+        found = re.search(leniency.statement, steps[-1].text) and re.match(leniency.error, error)
+        if found and re.search(leniency.definition.format(*found.groups()), history):
             return leniency.topic
+    if "UPDATE OF g" in history and "DO UPDATE SET" in steps[-1].text:
+        return "PostgreSQL counts all generated columns as assigned in an upsert"
     return ""

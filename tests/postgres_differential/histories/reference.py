@@ -32,6 +32,9 @@ REORDER_FOREIGN_KEYS = """DO $$ DECLARE t record; BEGIN
         EXECUTE format('ALTER TRIGGER %I ON %s RENAME TO %I', t.tgname, t.tgrelid, left(t.tgname, 23) || t.suffix);
     END LOOP;
 END $$"""
+# This leaves RESTRICT and the actions. The update of pg_class makes the session read the triggers again.
+DISABLE_CHECKS = """UPDATE pg_trigger SET tgenabled = 'D' WHERE tgfoid::regproc::text ~ 'RI_FKey_(check|noaction)';
+UPDATE pg_class SET relhastriggers = true WHERE relhastriggers"""
 
 
 class Postgres(Subject):
@@ -76,7 +79,7 @@ class Postgres(Subject):
         rows = format_rows([None if each is None else each.decode() for each in row] for row in cells)
         return Outcome(tag=cursor.statusmessage, rows=rows, notices=self._notices[:])
 
-    def run_reordered(self, steps: list[Step], order: str) -> Outcome:
+    def run_reordered(self, steps: list[Step], order: str, checks_foreign_keys: bool = True) -> Outcome:
         """Run a history from the start, and its last step on tables that are in one of ORDERS."""
         self.reset()
         for step in steps[:-1]:
@@ -85,4 +88,6 @@ class Postgres(Subject):
             for table in TABLE_NAMES:
                 self._connection.execute(REORDER_ROWS.format(table=table, order=order))
             self._connection.execute(REORDER_FOREIGN_KEYS.format(salt=ORDERS.index(order)))
+            if not checks_foreign_keys:
+                self._connection.execute(DISABLE_CHECKS)
         return self.run(steps[-1])

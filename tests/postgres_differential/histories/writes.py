@@ -186,7 +186,8 @@ class Writes:
             )
             query = f"SELECT * FROM {table.name} WHERE {self._condition(table)} ORDER BY id"
             return f"DO $$ DECLARE r record; BEGIN FOR r IN {query} LOOP {write}; END LOOP; END $$"
-        attempt = f"BEGIN {self._write(other)}; EXCEPTION WHEN OTHERS THEN RAISE NOTICE 'caught %', SQLSTATE; END"
+        handler = "EXCEPTION WHEN OTHERS THEN RAISE NOTICE 'caught % %', SQLSTATE, SQLERRM"
+        attempt = f"BEGIN {self._write(other)}; {handler}; END"
         return f"DO $$ BEGIN {self._write(table)}; RAISE NOTICE 'found %', FOUND; {attempt}; END $$"
 
     def _query(self, table: Table) -> str:

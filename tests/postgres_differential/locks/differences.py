@@ -128,6 +128,12 @@ def for_update_and_share_mode(run, statement):
     return holder and stops_here and _held(run, replace(statement, blockers=set()), holder)
 
 
+def two_index_builds(run, statement):
+    """Two builds of an index on one table wait for each other."""
+    build = "^CREATE INDEX"
+    return _is(statement, build) and statement.ours in (WAITS, DEADLOCK) and _held(run, statement, build)
+
+
 def queue_of_a_table(run, statement):
     """A LOCK TABLE that waits holds back other statements, or lets them pass, by other rules."""
     waiting = [each for each in run.active if each.name != statement.name and _is(each, TABLE_LOCK) and each.has_waited]
@@ -181,6 +187,7 @@ DIFFERENCES = (
     parent_that_is_not_committed,
     for_update_and_share_mode,
     tables_without_locked_rows,
+    two_index_builds,
     queue_of_a_table,
     rows_of_a_join,
     victim_of_a_deadlock,

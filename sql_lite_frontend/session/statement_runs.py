@@ -6,6 +6,7 @@ from typing import TypeVar
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.locks import StaleSnapshot, lock_storage
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.catalog_dependency import TableChanged
 from argosy.txn.client.revalidation import next_snapshot
 
@@ -24,6 +25,7 @@ def run_statement(body: Callable[[TransactionState], Coro[T]], state: Transactio
     first_position = position = 0 if attempt.locks is None else attempt.locks.position
     search_count = len(state.catalog.searches)
     table_count = len(state.catalog.handles)
+    locked_storage: dict[int, int] = {}  # by table id
     while True:
         if attempt.is_read_committed:
             next_snapshot(transaction)
@@ -56,8 +58,20 @@ def run_statement(body: Callable[[TransactionState], Coro[T]], state: Transactio
             attempt.key_spans = key_spans
         del state.catalog.searches[search_count:]
         if table is not None:
-            yield from lock_storage(transaction, table, mode)
-            assert attempt.locks is not None, "the transaction has just asked for a lock"
-            attempt.locks.is_firm, position = True, attempt.locks.position
+            position = yield from _lock_table(state, table, mode, locked_storage, first_position)
         if not attempt.is_read_committed:
             yield from transaction.refresh()
+
+
+def _lock_table(
+    state: TransactionState, table: Table, mode: int, locked_storage: dict[int, int], first_position: int
+) -> Coro[int]:
+    """Lock a table for all later runs of a statement, and return the position of the locks that they keep."""
+    if locked_storage.get(table.id, table.storage_id) != table.storage_id:
+        state.give_up_locks(first_position)  # A lock on replaced storage would hold up its purge.
+    locked_storage[table.id] = table.storage_id
+    yield from lock_storage(state.transaction, table, mode)
+    locks = state.transaction.state.locks
+    assert locks is not None, "the transaction has just asked for a lock"
+    locks.is_firm = True
+    return locks.position

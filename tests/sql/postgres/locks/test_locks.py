@@ -121,3 +121,14 @@ def test_a_statement_that_is_planned_again_after_a_wait_does_not_wait_for_itself
     assert connections.send("b", text.format(1)) == "waits"
     assert connections.send("a", "COMMIT") == "COMMIT"
     assert connections.outcome("b", 0.1) == "11"
+
+
+def test_a_schema_change_that_has_waited_for_a_rewrite_does_not_hold_up_its_commit(connect):
+    connections = connect()
+    assert connections.send("a", "BEGIN; ALTER TABLE t ALTER v TYPE text") == "ALTER TABLE"
+    assert connections.send("b", "BEGIN; ALTER TABLE t ADD CHECK (id > 0)") == "waits"
+    assert connections.send("a", "COMMIT") == "COMMIT"
+    assert connections.outcome("b") == "ALTER TABLE"
+    assert connections.send("a", "DELETE FROM t") == "waits"
+    assert connections.send("b", "COMMIT") == "COMMIT"
+    assert connections.outcome("a") == "DELETE 2"

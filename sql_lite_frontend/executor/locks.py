@@ -129,17 +129,17 @@ def _require_unchanged(transaction: KvTransaction, table: Table, locked_ts: int)
 
 
 def announce_write(
-    state: "TransactionState", table: Table, contested: Collection[bytes], before_code: bool = False
+    state: "TransactionState", table: Table, contested: Collection[bytes], is_early: bool = False
 ) -> Coro[None]:
     """Make the transaction a writer of the table (rule N11). Every write calls this first. Raises StaleSnapshot.
 
     `contested` holds the keys that the write may delete from a unique index which is still being built.
-    READ COMMITTED needs the lock only `before_code`, which may lock other rows before the write has locked its own.
+    READ COMMITTED needs the lock only if the call `is_early`: code or a client may run before the first row is locked.
     """
     handle = state.catalog.open(table)
     if handle.outdated and not handle.may_write(table):
         raise StaleSnapshot
-    needs_lock = state.announces_writes or (before_code and state.is_read_committed)
+    needs_lock = state.announces_writes or (is_early and state.is_read_committed)
     if needs_lock and is_lockable(state.transaction, table) and not is_temporary(table.name):
         transaction = state.transaction
         held = locks_of(transaction, fences=False)

@@ -15,7 +15,7 @@ class Firing(NamedTuple):
     """A trigger for one event. Its functions take the old and the new values of the visible columns.
 
     `applies` evaluates WHEN, and `run` returns the row that the trigger gives. It `observes_rows` if it has code that
-    runs between two rows of the statement and may use tables.
+    runs between two rows of the statement and `needs_order`.
     """
 
     applies: Callable[[Row | None, Row | None], Coro[bool]]

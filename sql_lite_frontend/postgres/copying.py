@@ -17,6 +17,7 @@ from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyD
 from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options
+from argosy.sql.executor.locks import announce_write, keep_open
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.events import TableEvents
@@ -206,6 +207,8 @@ class CopyIn:
             if kind := (yield from schema.kind_of(state.transaction, name.name)):
                 raise SqlError("42809", f'cannot copy to {kind} "{name.name}"')
             raise SqlError("42P01", f'relation "{name.name}" does not exist')
+        yield from announce_write(state, table, contested=(), is_early=True)
+        keep_open(state.transaction, table)
         columns = _copied_columns(self._statement, table)
         self._transactions.is_fresh = False
         self._table, self.column_count, self.count = table, len(columns), 0

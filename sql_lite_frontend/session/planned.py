@@ -45,6 +45,7 @@ from argosy.sql.session.versions import creates_non_finite, require_postgres_ver
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 from argosy.sql.statements.schema.spelling import with_stored_names
 from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
 
@@ -88,9 +89,19 @@ def execute_planned(
         compiled = schema.cache_plan(cache_key, (yield from build_plan(parsed, parsed.statement, types, schema, state)))
     if compiled.prepared.takes_locks:
         state.allow_row_locks()
+    if reader is not None and transaction.loading and (yield from _were_redefined(compiled.prepared, reader, state)):
+        reader = None  # A new index or a rewritten table would look empty.
     return (
         yield from with_calls(partial(_run, compiled, params, schema, state, reader), compiled.prepared, schema, state)
     )
+
+
+def _were_redefined(prepared: PreparedPlan, reader: SqlTransaction, state: TransactionState) -> Coro[bool]:
+    """Return whether stored code has changed the descriptor of one of a plan's tables since `reader` was made."""
+    transaction = state.transaction
+    keys = [table_key(each.name) for each in prepared.tables]
+    own = [key for key in keys if transaction.range_key(key) in transaction.state.writes]
+    return (yield from reader.get_many(own)) != (yield from transaction.get_many(own))
 
 
 def _run_presumed(

@@ -48,6 +48,7 @@ class KeyGenerator:
     def __init__(self, table: Table, generated: GeneratedValue, schema: Schema, state: TransactionState) -> None:
         self._table = table
         self._generated = generated
+        self.is_row_key = generated.is_row_key
         self._schema = schema
         self._state = state
         self._highest_given = 0
@@ -60,9 +61,9 @@ class KeyGenerator:
         if None not in cells:
             self._highest_given = max(self._highest_given, max(cells, default=0))
             return rows
-        if self._generated.is_row_key and self._table.has_hidden_key and not self._state.transaction.loading:
+        if self.is_row_key and self._table.has_hidden_key and not self._state.transaction.loading:
             cells = [*(yield from self._hidden_keys(len(cells), written))]
-        elif self._generated.is_row_key:
+        elif self.is_row_key:
             cells = yield from self._fill_keys(cells, written)
         else:
             values = iter((yield from self._next_values(cells.count(None))))

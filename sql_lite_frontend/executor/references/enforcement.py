@@ -152,7 +152,12 @@ def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool
 
 
 def _is_rewritten(old: Link, new: Link) -> bool:
-    """Return whether one of the tables has got new storage, in which the values of a check may have another form."""
+    """Return whether one of the tables has got new storage, in which the values of a check may have another form.
+
+    A constraint that is NOT VALID may have older orphans, so it counts only if its own columns have other types.
+    """
+    if not new.key.validated and (old.child_types, old.parent_types) == (new.child_types, new.parent_types):
+        return False
     pairs = ((old.child, new.child), (old.parent, new.parent))
     return any(was and now and was.id == now.id and was.storage_id != now.storage_id for was, now in pairs)
 

@@ -98,6 +98,10 @@ def _key_encoder(table: Table, index: Index, positions: Sequence[int], is_mixed:
     return encode
 
 
+def _types(table: Table, positions: Sequence[int]) -> list[object]:
+    return [(table.columns[each].type, table.columns[each].declared) for each in positions]
+
+
 def _normalizers(table: Table, index: Index, positions: Sequence[int]) -> list[Converter | None]:
     functions = table.normalizers(index)
     return [functions[index.columns.index(each)] for each in positions]
@@ -145,6 +149,16 @@ class Link:
     def normalized(self, value: Value) -> Value:
         """Return a parent's value as `value_of` returns it for its children, in which the jsonb 1.0 may be 1."""
         return tuple(map_fields(self._normalizers, value)) if self._normalizers else value
+
+    @cached_property
+    def child_types(self) -> list[object]:
+        """The types of the referencing columns, with their modifiers."""
+        return _types(self.child, self.positions)
+
+    @cached_property
+    def parent_types(self) -> list[object]:
+        """The same for the referenced columns."""
+        return [] if self.parent is None else _types(self.parent, self.parent_positions)
 
     def action(self, is_delete: bool) -> str:
         """Return the action for the children of a parent that is deleted, or else whose key changes."""

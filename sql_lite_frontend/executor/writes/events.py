@@ -148,4 +148,5 @@ class EventQueue:
             log.end_part()
         for event in events.after_statement:
             self.latest[events.table.id, event] = events
-        self.pending.append(events)
+        if events.gained or events.removed or events.unique or events.fired.parts or events.after_statement:
+            self.pending.append(events)

@@ -48,7 +48,6 @@ class RowOperation:
         self.table = table = changes[0].table
         self.keys = RowStore(table, command.state, frees_keys)
         self.is_observed = command.prepared.calls_table_function or BATCH_ROWS_MAX == 1
-        self.has_before_triggers = False
         self.last_inserted: Row | None = None
         self._state = command.state
         self._changes = changes
@@ -74,14 +73,13 @@ class RowOperation:
             if table.triggers or change.has_deferrable_keys or links is not NO_LINKS:
                 self._events = self._events or TableEvents(table, links, self._triggers, state)
         if self.is_observed:
-            yield from announce_write(state, table, contested=(), before_code=True)
+            yield from announce_write(state, table, contested=(), is_early=True)
 
     def _open_triggers(self, change: RowChange) -> Coro[None]:
         triggers = yield from choose_triggers(self.table, change.event, self._state, change.assigned)
         if self.command.queue.is_part:
             triggers = triggers._replace(before_statement=[], after_statement=[])
         self._triggers[change.event] = triggers
-        self.has_before_triggers |= bool(triggers.before_row)
         self.is_observed |= any(each.observes_rows for each in (*triggers.before_row, *triggers.after_row))
         if (key := (self.table.id, change.event)) not in self.command.queue.latest:
             self.command.queue.latest[key] = None

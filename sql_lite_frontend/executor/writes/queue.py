@@ -27,6 +27,7 @@ class EventRunner:
         self._queue = command.queue
         self._finders: dict[Link, ChildFinder] = {}
         self._action_count = 0
+        self._unchecked_tables: dict[int, Table] = {}
 
     def run(self, is_last: bool = True) -> Coro[None]:
         """Run the events, and those that they cause. Foreign keys are checked only in the run that `is_last`."""
@@ -40,6 +41,7 @@ class EventRunner:
                 yield from self._run_actions(events)
             if events.gained or events.removed:
                 queue.unchecked.append(events)
+                self._unchecked_tables[events.table.id] = events.table
             if events.fired.parts or events.after_statement:
                 if is_last and not any(each.removed for each in queue.pending):
                     yield from self._check()
@@ -47,7 +49,13 @@ class EventRunner:
         if is_last:
             yield from self._check()
 
+    def _protect(self, *tables: Table) -> None:
+        """Keep code from changing the definitions of these tables, and of those that have events in the queue."""
+        waiting = {each.table.id: each.table for each in self._queue.pending} | self._unchecked_tables
+        self._command.tables = (*self._command.prepared.tables, *tables, *waiting.values())
+
     def _fire(self, events: TableEvents) -> Coro[None]:
+        self._protect(events.table)
         yield from events.fire_for_rows()
         for event, firings in events.after_statement.items():
             for firing in firings if self._queue.latest[events.table.id, event] is events else ():
@@ -60,8 +68,7 @@ class EventRunner:
         removals = list(_removals(events, (yield from table_links(events.table, schema, state.transaction))))
         for link, _, _ in removals:  # This precedes all code, which may move on to a newer schema.
             state.catalog.open(link.child)
-            if link.child not in self._command.tables:
-                self._command.tables += (link.child,)
+        self._protect(events.table, *(link.child for link, _, _ in removals))
         for link, is_delete, log in removals:
             if state.is_read_committed:  # If the parent's lock is lost, a child can appear before the commit.
                 state.rechecks += [Check(link, part, from_parent=True) for part in log.parts]
@@ -93,16 +100,27 @@ class EventRunner:
         for events in self._queue.unchecked:
             links = yield from table_links(events.table, (yield from state.current_schema()), state.transaction)
             for link, is_delete, log in _removals(events, links) if events.removed else ():
-                # A default can be the very value that was removed, and a trigger can keep a child from changing.
-                is_settled = link.action(is_delete) in ("cascade", "set null") and not link.child.triggers
-                if not is_settled and not self._restricts(link, is_delete):
+                if not _leaves_no_children(link, is_delete) and not self._restricts(link, is_delete):
                     checks += [Check(link, part, from_parent=True) for part in log.parts]
             for link in links.to_parents:
                 if link.key.name in events.gained:
                     checks += [Check(link, part, from_parent=False) for part in events.gained[link.key.name].parts]
         self._queue.unchecked.clear()
+        self._unchecked_tables.clear()
         if checks:
             yield from check_or_defer(checks, state)
+
+
+def _leaves_no_children(link: Link, is_delete: bool) -> bool:
+    """Return whether no child can have a removed value after the action.
+
+    A default can be that very value, a trigger can keep a child from changing, and its type can round the new value.
+    """
+    if link.child.triggers:
+        return False
+    if link.action(is_delete) == "cascade" and not is_delete:
+        return link.child_types == link.parent_types
+    return link.action(is_delete) in ("cascade", "set null")
 
 
 def _removals(events: TableEvents, links: TableLinks) -> Iterator[tuple[Link, bool, RowLog]]:
@@ -116,7 +134,6 @@ def _removals(events: TableEvents, links: TableLinks) -> Iterator[tuple[Link, bo
 def run_postponed(postponed: list[TableEvents], state: TransactionState) -> Coro[None]:
     """Run the events of a statement that has taken several commands."""
     with Command(state, (yield from state.current_schema())) as command:
-        command.tables = tuple(each.table for each in postponed[:1])
         for events in postponed:
             command.queue.add(events)
         yield from EventRunner(command).run()
@@ -125,6 +142,7 @@ def run_postponed(postponed: list[TableEvents], state: TransactionState) -> Coro
 def fire_statement_triggers(table: Table, event: str, is_before: bool, state: TransactionState) -> Coro[None]:
     """Fire the triggers FOR EACH STATEMENT of a statement that has no plan of its own."""
     if table.triggers:
-        with Command(state, (yield from state.current_schema())):
+        with Command(state, (yield from state.current_schema())) as command:
+            command.tables = (table,)
             triggers = yield from choose_triggers(table, event, state)
             yield from fire_for_statement(triggers.before_statement if is_before else triggers.after_statement)

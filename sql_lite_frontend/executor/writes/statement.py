@@ -77,8 +77,6 @@ class WritePlan:
         state = command.state
         operation = RowOperation(command, self._changes, self._frees_keys)
         yield from operation.open()
-        # Whether a row counts as written then depends on what its trigger does.
-        operation.is_observed |= self._can_repeat and operation.has_before_triggers
         seen = KeyMap(state.transaction.database.limits) if self._can_repeat else None
         memory = None if self._returning is None else state.workspace.hold("RETURNING", state.transaction)
         count = 0
@@ -89,8 +87,12 @@ class WritePlan:
                 if self._shows_progress and state.transaction.is_unpublished(self._table.prefix):
                     state.session.progress(count, None)
             for generator in generators:
-                rows = yield from generator.fill(rows, operation.keys)
+                if generator.is_row_key:  # It must avoid the keys that later rows bring.
+                    rows = yield from generator.fill(rows, operation.keys)
             for batch in operation.batches(rows):
+                for generator in generators:
+                    if not generator.is_row_key:
+                        batch = yield from generator.fill(batch, operation.keys)
                 written = yield from self._write_batch(operation, batch, seen, execution)
                 count += len(written)
                 if self._returning is not None and memory is not None:
@@ -109,19 +111,31 @@ class WritePlan:
         change = self._change
         if self.conflicts is not None:
             return (yield from self.conflicts.insert(operation, rows, seen, execution.params))
-        if seen is not None:
-            first_matches: dict[bytes, Row] = {}
-            for key, row in zip(change.encoder.old_keys(rows), rows, strict=True):
-                first_matches.setdefault(key, row)
-            earlier = seen.find(first_matches)
-            rows = [row for key, row in first_matches.items() if key not in earlier]
-        batch = yield from operation.prepare(change, rows)
-        yield from operation.store(change, batch)
-        if seen is not None:
-            seen.update(dict.fromkeys(change.encoder.old_keys(batch.old_rows)))
-        if self._other_columns and batch.new_rows:
-            return [new + old[-self._other_columns :] for old, new in zip(*batch, strict=True)]
-        return batch.new_rows or batch.old_rows
+        written = Rows()
+        while rows:  # If a trigger skips the first match of a row, its next match gets a turn.
+            first_matches, rows = (rows, []) if seen is None else self._split_matches(rows, seen)
+            batch = yield from operation.prepare(change, first_matches)
+            yield from operation.store(change, batch)
+            if seen is not None:
+                seen.update(dict.fromkeys(change.encoder.old_keys(batch.old_rows)))
+            if self._other_columns and batch.new_rows:
+                written += [new + old[-self._other_columns :] for old, new in zip(*batch, strict=True)]
+            else:
+                written += batch.new_rows or batch.old_rows
+        return written
+
+    def _split_matches(self, rows: Rows, seen: KeyMap) -> tuple[Rows, Rows]:
+        """Return the first match of each row that is not written yet, and the further matches of those."""
+        keys = self._change.encoder.old_keys(rows)
+        written = seen.find(keys)
+        first: dict[bytes, Row] = {}
+        further = Rows()
+        for key, row in zip(keys, rows, strict=True):
+            if key in first:
+                further.append(row)
+            elif key not in written:
+                first[key] = row
+        return list(first.values()), further
 
     def _replace(
         self, source: Operator, generators: list[KeyGenerator], execution: ExecutionContext, command: Command

@@ -177,11 +177,12 @@ class Program:
     """A DO block or the body of a function. FOUND has the slot `found`, after those of the parameters.
 
     `conflict` says what a name means that is both a column and a variable: `error`, `use_variable` or `use_column`.
-    `calls` has the bare names of the functions that it calls. Apart from those, it `uses_tables` or does not.
+    `calls` has the bare names of the functions that it calls. It `needs_order` if it uses a table or sends a notice
+    itself, which shows when it runs among the rows of a statement.
     """
 
     def __init__(
-        self, block: Block, slots: int, found: int, conflict: str, calls: frozenset[str], uses_tables: bool
+        self, block: Block, slots: int, found: int, conflict: str, calls: frozenset[str], needs_order: bool
     ) -> None:
         self.block, self.slots, self.found = block, slots, found
-        self.conflict, self.calls, self.uses_tables = conflict, calls, uses_tables
+        self.conflict, self.calls, self.needs_order = conflict, calls, needs_order

@@ -206,7 +206,7 @@ class CallBinder:
             raise SqlError("42601", message, node.location)
         function = function if row is None else replace(function, result=row)
         context.calls_routines = True
-        if self._functions.uses_tables(function.program):
+        if self._functions.needs_order(function.program):
             context.calls_table_function |= function.routine.volatility == "volatile"
             context.calls_stable_reader |= function.routine.volatility != "volatile"
         return function, self._operation(function, _arguments(function, positions, args, binder, site), site)
@@ -217,7 +217,7 @@ class CallBinder:
             hint = "give the function OUT parameters, or call it in FROM with a column definition list"
             raise SqlError("0A000", "a call whose record has unknown columns is not supported", site.location, hint)
         is_volatile = routine.volatility == "volatile"
-        kind = TableCall if is_volatile and self._functions.uses_tables(function.program) else Operation
+        kind = TableCall if is_volatile and self._functions.needs_order(function.program) else Operation
         return kind(
             str(function),
             (site.environment(session=True), *arguments),

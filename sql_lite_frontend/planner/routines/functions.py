@@ -74,9 +74,10 @@ class Functions:
             self.by_name.setdefault(each.routine.name, []).append(each)
         self.bare_names = frozenset(map(bare_name, self.by_name))
 
-    def uses_tables(self, program: Program) -> bool:
-        """Return whether a program may read or write a table, also through the functions that it calls."""
-        return program.uses_tables or not self.bare_names.isdisjoint(map(bare_name, program.calls))
+    def needs_order(self, program: Program) -> bool:
+        """Return whether a program may use a table, read a sequence or send a notice, also through its calls."""
+        called = set(map(bare_name, program.calls))
+        return program.needs_order or not called.isdisjoint(self.bare_names) or bool(called & {"currval", "lastval"})
 
 
 def load_functions(schema: Schema, transaction: KvTransaction) -> Coro[Functions]:

@@ -149,7 +149,7 @@ class Runner:
             about = event, trigger.name, timing, level, FIRST_OBJECT_OID + table.id, name, name, schema_of(table.name)
             values, types = [*about, len(trigger.arguments), arguments], [row, row, *_TRIGGER_TYPES]
             between_rows = (function.program, condition) if trigger.is_before else (condition,)
-            observes_rows = any(map(functions.uses_tables, filter(None, between_rows)))
+            observes_rows = any(map(functions.needs_order, filter(None, between_rows)))
             prepared = schema.cache_plan(key, _Prepared(function, condition, values, types, observes_rows))
         function, condition = prepared.function, prepared.condition
         run = self._interpreter(function.program, schema, state, function.routine.volatility == "volatile")

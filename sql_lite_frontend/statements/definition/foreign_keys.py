@@ -8,6 +8,7 @@ from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import FOREIGN_KEYS_MAX
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.executor.locks import StaleSnapshot, lock_storage, locks_writes
 from argosy.sql.executor.references.enforcement import run_deferred_checks
 from argosy.sql.executor.references.links import Link, referenced_key, scan_table, table_links
 from argosy.sql.executor.spill.workspace import Workspace
@@ -18,6 +19,7 @@ from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.row_decoder import KeyValues
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.contention.modes import PREFIX_SHARE_ROW_EXCLUSIVE
 
 ORPHAN_COLUMNS = {
     "table": TypeInfo(Type.TEXT),
@@ -54,6 +56,8 @@ def add_foreign_key(table: Table, definition: ast.ForeignKeyDef, state: Transact
     _check_actions(table, positions, key, location)
     stored_name = yield from Schema(caching=False).spelling(state.transaction, parent_name)
     parent = yield from _parent_of(table, replace(key, parent=stored_name), state.transaction)
+    if parent is not None and parent is not table and locks_writes(state.transaction, parent):
+        yield from _wait_for_writers(parent, state.transaction)
     key = key if parent is None else with_parent_spelling(key, parent)
     if state.enforces_foreign_keys:
         if parent is not None:
@@ -61,6 +65,12 @@ def add_foreign_key(table: Table, definition: ast.ForeignKeyDef, state: Transact
         elif kind := (yield from Schema(caching=False).kind_of(state.transaction, parent_name)):
             raise SqlError("42809", f"a foreign key cannot reference {kind} {parent_name}", location)
     return replace(table, foreign_keys=(*table.foreign_keys, key))
+
+
+def _wait_for_writers(parent: Table, transaction: KvTransaction) -> Coro[None]:
+    """Lock the parent of a new foreign key, which would abort a transaction that has deleted from it."""
+    if (yield from lock_storage(transaction, parent, PREFIX_SHARE_ROW_EXCLUSIVE)).is_stale:
+        raise StaleSnapshot
 
 
 def with_parent_spelling(key: ForeignKey, parent: Table) -> ForeignKey:

@@ -93,7 +93,9 @@ class HeldLocks:
             yield from state.ensure_start_ts()
         modes, result, missing = with_weaker(mode), Acquired(), list[bytes]()
         for key in dict.fromkeys(keys):
-            if self._held.get(key, 0) & modes == modes:
+            # A lock that a nested statement took says nothing about an older snapshot, so the node is asked again.
+            is_newer = modes & SHARE and self._valid_from.get(key, 0) > state.start_ts > 0
+            if self._held.get(key, 0) & modes == modes and not is_newer:
                 self._want(key, modes, result)
                 if self._held[key] == KEY_SHARE:  # That mode is held only on a key that exists.
                     result.exists[key] = True
@@ -225,6 +227,8 @@ class HeldLocks:
                 continue
             if not held & SHARE:
                 self._valid_from[key] = reply.read_ts if found & CHANGED or is_first else message.since_ts
+            elif not found & CHANGED:
+                self._valid_from[key] = min(self._valid_from[key], message.since_ts)
             self._held[key], self._scopes[scope] = held | modes, self._scopes.get(scope, 0) | modes
             granted.append(key)
         self.key_counts[scope] = self.key_counts.get(scope, 0) + len(granted)

@@ -37,7 +37,7 @@ def parse_program(language: str, text: str, name: str, parameters: Sequence[str]
     except SqlError as error:
         error.offset = None
         raise
-    return Program(block, reader.slots, found, conflict, frozenset(reader.calls), reader.uses_tables)
+    return Program(block, reader.slots, found, conflict, frozenset(reader.calls), reader.needs_order)
 
 
 def _sql_body(reader: Reader, result: str) -> pl.Block:

@@ -32,7 +32,7 @@ def find(tokens: Tokens, *words: str) -> int:
 
 
 class Reader:
-    """The tokens of a body. `calls` and `uses_tables` describe the SQL so far, as those of a `Program` do."""
+    """The tokens of a body. `calls` and `needs_order` describe the SQL so far, as those of a `Program` do."""
 
     def __init__(self, text: str) -> None:
         if len(text) > BODY_CHARS_MAX:
@@ -40,7 +40,7 @@ class Reader:
         self.text, self._tokens, self._index = text, tokens_of(text), 0
         self.names: Names = {}
         self.slots, self.constants = 0, set[int]()
-        self.calls, self.uses_tables = set[str](), False
+        self.calls, self.needs_order = set[str](), False
 
     def peek(self, ahead: int = 0) -> str:
         """Return a word without reading it, or the empty string at the end."""
@@ -147,7 +147,7 @@ class Reader:
         statement = statements[0].statement
         if not isinstance(statement, Refused):
             self.calls.update(each.name for each in find_nodes(statement, ast.Call))
-        self.uses_tables |= not isinstance(statement, ast.Query) or bool(find_nodes(statement, ast.TableName))
+        self.needs_order |= not isinstance(statement, ast.Query) or bool(find_nodes(statement, ast.TableName))
         return Sql(text, statement, self.names)
 
     def expression(self, tokens: Tokens) -> Sql:
@@ -162,5 +162,5 @@ class Reader:
         """Parse a statement or EXECUTE."""
         if not tokens or tokens[0].word != "execute":
             return self.sql(self.source(tokens))
-        self.uses_tables, end = True, find(tokens, "using")
+        self.needs_order, end = True, find(tokens, "using")
         return Dynamic(self.expression(tokens[1:end]), self.expressions(tokens[end + 1 :]))

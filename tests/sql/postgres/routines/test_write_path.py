@@ -54,3 +54,16 @@ def test_deferred_check_survives_a_conversion_of_its_values(either):
     either("ALTER TABLE c ADD FOREIGN KEY (p) REFERENCES p INITIALLY DEFERRED NOT VALID")
     script = "BEGIN; INSERT INTO c VALUES (1); ALTER TABLE c ALTER p TYPE bigint USING p + 1; COMMIT"
     assert either.error(script).state == "23503"
+
+
+def test_cascade_cannot_round_a_child_back_to_its_old_parent(either):
+    either("CREATE TABLE p (id numeric PRIMARY KEY); CREATE TABLE c (p numeric(5, 0) REFERENCES p ON UPDATE CASCADE)")
+    either("INSERT INTO p VALUES (1); INSERT INTO c VALUES (1)")
+    assert either.error("UPDATE p SET id = 1.2").state == "23503"
+
+
+def test_statement_trigger_cannot_change_the_table_of_a_copy(either):
+    either("CREATE TABLE t (a int)")
+    either("CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN ALTER TABLE t ADD b int; RETURN NULL; END'")
+    either("CREATE TRIGGER f BEFORE INSERT ON t EXECUTE FUNCTION f()")
+    assert either.error("COPY t FROM STDIN").state == "55006"

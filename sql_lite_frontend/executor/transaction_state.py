@@ -175,12 +175,14 @@ class PendingWork:
     """The work that a transaction leaves for its commit or for afterwards. It is immutable, so a savepoint can keep it.
 
     `needs_cleanup` means that dropped data is to be purged, and `backfill` is the index that is still to be built.
-    `new_storage` holds the storage ids of the tables that the transaction has created.
+    `new_storage` holds the storage ids of the tables that the transaction has created. `conversions` holds, by table
+    id and column id, the storage in which a rewrite last gave a column new values. Storage ids only grow.
     """
 
     needs_cleanup: bool = False
     backfill: Any = None
     new_storage: frozenset[int] = frozenset()
+    conversions: Mapping[tuple[int, int], int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

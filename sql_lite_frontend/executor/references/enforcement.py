@@ -141,7 +141,7 @@ def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool
         for link in current[check.link]:
             if not at_commit and is_deferred(link.key, state):
                 waiting[id(check)] = check
-            elif _is_rewritten(check.link, link):
+            elif state.pending.conversions and _was_converted(check.link, state):
                 rewritten[link] = None
             else:
                 due.append(check._replace(link=link))
@@ -151,15 +151,14 @@ def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool
     state.deferred_checks = [*waiting.values(), *unique]
 
 
-def _is_rewritten(old: Link, new: Link) -> bool:
-    """Return whether one of the tables has got new storage, in which the values of a check may have another form.
-
-    A constraint that is NOT VALID may have older orphans, so it counts only if its own columns have other types.
-    """
-    if not new.key.validated and (old.child_types, old.parent_types) == (new.child_types, new.parent_types):
-        return False
-    pairs = ((old.child, new.child), (old.parent, new.parent))
-    return any(was and now and was.id == now.id and was.storage_id != now.storage_id for was, now in pairs)
+def _was_converted(link: Link, state: TransactionState) -> bool:
+    """Return whether a rewrite has given new values to a column of a link since that was resolved."""
+    sides = ((link.child, link.positions), (link.parent or link.child, link.parent_positions))
+    return any(
+        state.pending.conversions.get((table.id, table.columns[each].id), 0) > table.storage_id
+        for table, positions in sides
+        for each in positions
+    )
 
 
 def _check_all_children(link: Link, state: TransactionState) -> Coro[None]:

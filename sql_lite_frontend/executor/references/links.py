@@ -98,10 +98,6 @@ def _key_encoder(table: Table, index: Index, positions: Sequence[int], is_mixed:
     return encode
 
 
-def _types(table: Table, positions: Sequence[int]) -> list[object]:
-    return [(table.columns[each].type, table.columns[each].declared) for each in positions]
-
-
 def _normalizers(table: Table, index: Index, positions: Sequence[int]) -> list[Converter | None]:
     functions = table.normalizers(index)
     return [functions[index.columns.index(each)] for each in positions]
@@ -151,14 +147,11 @@ class Link:
         return tuple(map_fields(self._normalizers, value)) if self._normalizers else value
 
     @cached_property
-    def child_types(self) -> list[object]:
-        """The types of the referencing columns, with their modifiers."""
-        return _types(self.child, self.positions)
-
-    @cached_property
-    def parent_types(self) -> list[object]:
-        """The same for the referenced columns."""
-        return [] if self.parent is None else _types(self.parent, self.parent_positions)
+    def has_equal_types(self) -> bool:
+        """Whether each column has the type of the one that it references, with the same modifiers."""
+        own = [self.child.columns[each] for each in self.positions]
+        other = [] if self.parent is None else [self.parent.columns[each] for each in self.parent_positions]
+        return [(each.type, each.declared) for each in own] == [(each.type, each.declared) for each in other]
 
     def action(self, is_delete: bool) -> str:
         """Return the action for the children of a parent that is deleted, or else whose key changes."""
@@ -381,7 +374,6 @@ def table_links(table: Table, schema: Schema, transaction: KvTransaction) -> Cor
         for key in table.foreign_keys:
             to_parents.append(Link(table, key, (yield from schema.table(transaction, key.parent))))
         to_children = [Link(*each, table) for each in (yield from schema.referencing(transaction, table.name))]
-        to_children.sort(key=lambda each: each.child.id)  # PostgreSQL follows the order of their creation.
         links = TableLinks(tuple(to_parents), tuple(each for each in to_children if each.problem is None))
         schema.links[table.name] = links
     return links

@@ -66,6 +66,8 @@ class EventRunner:
         state = self._state
         schema = yield from state.current_schema()
         removals = list(_removals(events, (yield from table_links(events.table, schema, state.transaction))))
+        if state.session.backend is not None:  # PostgreSQL goes by age, and Argosy's dialect by the child's name.
+            removals.sort(key=lambda each: each[0].child.id)
         for link, _, _ in removals:  # This precedes all code, which may move on to a newer schema.
             state.catalog.open(link.child)
         self._protect(events.table, *(link.child for link, _, _ in removals))
@@ -119,7 +121,7 @@ def _leaves_no_children(link: Link, is_delete: bool) -> bool:
     if link.child.triggers:
         return False
     if link.action(is_delete) == "cascade" and not is_delete:
-        return link.child_types == link.parent_types
+        return link.has_equal_types
     return link.action(is_delete) in ("cascade", "set null")
 
 

@@ -53,6 +53,8 @@ def rewrite_table(
     )
     compiled = compile_plan(prepare(insert, {old.name: old, TARGET.name: target}, (), {}))
     yield from with_calls(partial(_copy_rows, context, compiled), compiled.prepared, context.schema, context.state)
+    converted = {(new.id, each.id): new.storage_id for each in new.columns if each.name in (values or ())}
+    context.state.schedule(conversions={**context.state.pending.conversions, **converted})
     discard_storage(context, table_prefix(old.storage_id))
     return context.save(old, new)
 

@@ -52,7 +52,7 @@ def test_rows_wait_for_the_keys_of_later_rows(either, monkeypatch, keys_max, ope
 def test_deferred_check_survives_a_conversion_of_its_values(either):
     either("CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (p int)")
     either("ALTER TABLE c ADD FOREIGN KEY (p) REFERENCES p INITIALLY DEFERRED NOT VALID")
-    script = "BEGIN; INSERT INTO c VALUES (1); ALTER TABLE c ALTER p TYPE bigint USING p + 1; COMMIT"
+    script = "BEGIN; INSERT INTO c VALUES (1); ALTER TABLE c ALTER p TYPE int USING p + 1; COMMIT"
     assert either.error(script).state == "23503"
 
 
@@ -60,6 +60,16 @@ def test_cascade_cannot_round_a_child_back_to_its_old_parent(either):
     either("CREATE TABLE p (id numeric PRIMARY KEY); CREATE TABLE c (p numeric(5, 0) REFERENCES p ON UPDATE CASCADE)")
     either("INSERT INTO p VALUES (1); INSERT INTO c VALUES (1)")
     assert either.error("UPDATE p SET id = 1.2").state == "23503"
+
+
+def test_actions_follow_the_order_of_their_dialect(pg, run):
+    pg("CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p VALUES (1)")
+    for name in "za":
+        pg(f"CREATE TABLE {name} (id int PRIMARY KEY REFERENCES p ON DELETE CASCADE); INSERT INTO {name} VALUES (1)")
+    pg("CREATE TABLE g (a int REFERENCES a ON DELETE CASCADE, z int REFERENCES z ON DELETE RESTRICT)")
+    pg("INSERT INTO g VALUES (1, 1)")
+    assert pg.error("DELETE FROM p").state == "23503"
+    assert run("DELETE FROM p") == 1
 
 
 def test_statement_trigger_cannot_change_the_table_of_a_copy(either):

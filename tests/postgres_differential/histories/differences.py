@@ -2,6 +2,7 @@
 
 import re
 from collections import Counter
+from dataclasses import replace
 from itertools import product
 from typing import NamedTuple
 
@@ -10,6 +11,8 @@ from tests.postgres_differential.histories.subjects import INTERNAL_ERROR, Outco
 
 # A statement can meet several of these errors, in different rows or constraints, and may report any of them.
 ROW_ERRORS = ("21000", "22", "23", "27000", "P0001")
+# A schema change that gets further than in PostgreSQL can meet a dependent or missing object.
+SCHEMA_ERRORS = ("2BP01", "42703", "42704")
 
 
 class Leniency(NamedTuple):
@@ -39,8 +42,14 @@ LENIENCIES = (
     Leniency("ON CONFLICT with a deferrable constraint", "ON CONFLICT +DO NOTHING", "55000"),
     Leniency("new type of a column that is in use", " TYPE ", "0A000 cannot alter type of a column used"),
     Leniency("actions that are valid only in the written order", "^ALTER TABLE .*, DROP", "4270[34]"),
+    Leniency(
+        "deferred uniqueness after a rewrite",
+        " TYPE ",
+        r'23505 could not create unique index "(\w+)"',
+        r"{} UNIQUE [^)]*\) DEFERRABLE",
+    ),
     Leniency("foreign key from numeric to an integer", "^ALTER", "42804 foreign key .* cannot be implemented"),
-    Leniency("PostgreSQL's internal error for a foreign key of enums", " TYPE label", "XX000 could not find cast"),
+    Leniency("PostgreSQL's internal error for a foreign key of enums", " TYPE ", "XX000 could not find cast"),
 )
 
 
@@ -85,8 +94,8 @@ def _comparable_notices(outcome: Outcome) -> list[str]:
 
 
 def find_leniency(steps: list[Step], ours: Outcome, theirs: Outcome) -> str:
-    """Return the topic in docs/postgres/differences.md under which Argosy goes on where PostgreSQL stops, or ""."""
-    if ours.state and not ours.state.startswith(ROW_ERRORS):
+    """Return the topic in docs/postgres/ under which Argosy goes on where PostgreSQL stops, or ""."""
+    if ours.state and not ours.state.startswith((*ROW_ERRORS, *SCHEMA_ERRORS)):
         return ""
     errors = [f"{theirs.state} {theirs.message}", *(each.removeprefix("caught ") for each in theirs.notices)]
     history = "\n".join(each.text for each in steps)
@@ -96,4 +105,16 @@ def find_leniency(steps: list[Step], ours: Outcome, theirs: Outcome) -> str:
             return leniency.topic
     if "UPDATE OF g" in history and "DO UPDATE SET" in steps[-1].text:
         return "PostgreSQL counts all generated columns as assigned in an upsert"
+    fires_early = steps[-1].text.startswith("WITH") and re.search("TRIGGER .* BEFORE .* STATEMENT", history)
+    if fires_early and _without_observations(ours) == _without_observations(theirs):
+        return "the order of the parts of a WITH matters to a statement trigger"
     return ""
+
+
+def _without_observations(outcome: Outcome) -> Outcome:
+    """Return an outcome without the order of its notices, and without the row counts that triggers have logged."""
+    contents = {
+        query: sorted(re.sub(r"^(tr\d+) \d+ \d+$", r"\1", each) for each in rows)
+        for query, rows in outcome.contents.items()
+    }
+    return replace(outcome, contents=contents, notices=sorted(outcome.notices))

@@ -38,8 +38,12 @@ class StateView(Protocol):
         """Return the `row_head` of each prefix's first row, at a lower cost than as many calls of `first_row`."""
         ...
 
-    def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """Yield (prefix, suffix, value) for `start <= prefix < end`. `reverse` reverses prefixes but not suffixes."""
+    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """Yield the first row of each prefix of `scan`, descending if `reverse`. Seeks pass over the other rows."""
+        ...
+
+    def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """Yield (prefix, suffix, value) for `start <= prefix < end`, in ascending order."""
         ...
 
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:

@@ -54,7 +54,7 @@ _LIVE: Final = b"\x00"  # a version is _LIVE or _TOMBSTONE, then the transaction
 _TOMBSTONE: Final = b"\x01"
 VERSION_TXN_ID: Final = slice(1, 1 + TXN_ID_BYTES)
 VERSION_VALUE: Final = slice(1 + TXN_ID_BYTES, None)
-ROWS_BEFORE_SEEK: Final = 8  # rows of one key to step over before a new seek is cheaper
+ROWS_BEFORE_SEEK: Final = 8  # rows of one key that the search for garbage steps over before it starts a new scan
 BLOCKED: Final = -1  # a result of `MvccStorage.visible_ts`
 REFRESHING_TXNS_MAX: Final = 4  # large transactions whose refreshes a replica remembers
 REFRESHED_SPANS_FEW: Final = 64  # Beyond this number, only spans with at least as many keys are remembered.
@@ -332,29 +332,28 @@ class MvccStorage:
 
     # -- span scans --------------------------------------------------------------------------------------------------
 
-    def scan_keys(
-        self, first: bytes, last: bytes, reverse: bool = False, multi_row: set[bytes] | None = None
-    ) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """Yield (prefix, suffix, row) for the first row of each key in [first, last), descending if `reverse`.
+    def scan_keys(self, first: bytes, last: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """Return (prefix, suffix, row) for the first row of each key in [first, last), descending if `reverse`."""
+        return self.view.first_rows(first, last, reverse)
 
-        A key with many rows is skipped with a seek, so that its old versions do not slow the scan. The prefixes of keys
-        with more than one row are added to `multi_row`, each before the next key is yielded.
-        """
+    def _scan_for_garbage(
+        self, first: bytes, last: bytes, multi_row: set[bytes]
+    ) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """Scan like `scan_keys`, and add each prefix with several rows to `multi_row` before the next is yielded."""
         while first < last:
             last_prefix, skipped = b"", 0
-            for prefix, suffix, row in self.view.scan(first, last, reverse):
+            for prefix, suffix, row in self.view.scan(first, last):
                 if prefix != last_prefix:
                     last_prefix, skipped = prefix, 0
                     yield prefix, suffix, row
                     continue
-                if multi_row is not None:
-                    multi_row.add(prefix)
+                multi_row.add(prefix)
                 skipped += 1
                 if skipped > ROWS_BEFORE_SEEK:
                     break
             else:
                 return
-            first, last = (first, last_prefix) if reverse else (encoded_key_end(last_prefix), last)
+            first = encoded_key_end(last_prefix)
 
     def scan_undeleted(
         self, first: bytes, last: bytes, ts: int, reverse: bool = False
@@ -368,7 +367,10 @@ class MvccStorage:
         self, gaps: Iterator[tuple[bytes, bytes]], reverse: bool
     ) -> Iterator[Iterator[tuple[bytes, bytes, bytes]]]:
         for first, last in gaps:
-            yield self.scan_keys(first, last, reverse)
+            if last != encoded_key_end(first):
+                yield self.scan_keys(first, last, reverse)
+            elif (row := self.view.first_row(first)) is not None:  # A lookup of one key is cheaper than a scan.
+                yield iter([(first, row[0], row[1])])
 
     def _scan_changed(self, first: bytes, last: bytes, ts: int) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Scan like `scan_keys`, but possibly without keys whose last write is at or below `ts`."""
@@ -379,6 +381,18 @@ class MvccStorage:
         """Let later scans skip a span in which no key has a value."""
         self._deleted = self._deleted or self._new_cache()
         self._deleted.add(span)
+
+    @property
+    def has_deleted_spans(self) -> bool:
+        """Whether a scan has called `note_deleted`."""
+        return self._deleted is not None
+
+    def is_between_deleted(self, first: bytes, prefix: bytes, last: bytes) -> bool:
+        """Return whether [first, last) overlaps a span of `note_deleted` on each side of a key."""
+        deleted = self._deleted
+        if deleted is None or deleted.first_overlapping(first, prefix) is None:
+            return False
+        return deleted.first_overlapping(encoded_key_end(prefix), last) is not None
 
     def note_unchanged(self, span: CachedSpan) -> None:
         """Let later refreshes skip a span."""
@@ -471,7 +485,7 @@ class MvccStorage:
         multi_row: set[bytes] = set()
         first_rows: list[tuple[bytes, bytes, bytes]] = []
         resume_prefix = None
-        for first_row in self.scan_keys(first, last, multi_row=multi_row):
+        for first_row in self._scan_for_garbage(first, last, multi_row):
             if limit <= 0:
                 resume_prefix = first_row[0]
                 break

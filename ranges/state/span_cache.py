@@ -9,6 +9,7 @@ The spans are neither stored nor replicated, and the result of a request must no
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from argosy.ranges.base.keys import encoded_key_end
@@ -18,7 +19,7 @@ UNCHANGED_KEYS_MIN: Final = 1_024  # A shorter scan is cheap to refresh.
 # Adjacent spans are joined only beyond this number. A joined span has the later timestamp, so it does not help the
 # transactions that began before the latest deletes.
 ADJACENT_SPANS_MAX: Final = 32
-SPANS_MAX: Final = 512
+SPANS_MAX: Final = 4_096  # About 1 MiB. An index of a column that changes often needs a span for each live entry.
 
 
 class CachedSpan(NamedTuple):
@@ -52,21 +53,37 @@ class SpanCache:
     def gaps(self, first: bytes, last: bytes, ts: int, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
         """Yield the parts of [first, last) outside the spans that hold at `ts`, descending if `reverse`."""
         while first < last:
-            span = self._nearest(first, last, ts, reverse)
-            if span is None:
-                yield first, last
-                return
-            gap = (span.last, last) if reverse else (first, span.first)
+            low, high = self._last_known(first, last, ts) if reverse else self._first_known(first, last, ts)
+            gap = (high, last) if reverse else (first, low)
             if gap[0] < gap[1]:
                 yield gap
-            first, last = (first, span.first) if reverse else (span.last, last)
+            first, last = (first, low) if reverse else (high, last)
 
-    def _nearest(self, first: bytes, last: bytes, ts: int, reverse: bool) -> CachedSpan | None:
+    def _first_known(self, first: bytes, last: bytes, ts: int) -> tuple[bytes, bytes]:
+        """Return the bounds of the first series of adjacent spans that hold at `ts`, or an empty span at `last`."""
+        spans = self._spans
         low, high = self._overlapping(first, last)
-        for index in range(high - 1, low - 1, -1) if reverse else range(low, high):
-            if self._spans[index].ts <= ts:
-                return self._spans[index]
-        return None
+        while low < high and spans[low].ts > ts:
+            low += 1
+        if low >= high:
+            return last, last
+        end = low + 1
+        while end < high and spans[end].first == spans[end - 1].last and spans[end].ts <= ts:
+            end += 1
+        return spans[low].first, spans[end - 1].last
+
+    def _last_known(self, first: bytes, last: bytes, ts: int) -> tuple[bytes, bytes]:
+        """Return the bounds of the last series of adjacent spans that hold at `ts`, or an empty span at `first`."""
+        spans = self._spans
+        low, high = self._overlapping(first, last)
+        while low < high and spans[high - 1].ts > ts:
+            high -= 1
+        if low >= high:
+            return first, first
+        start = high - 1
+        while start > low and spans[start - 1].last == spans[start].first and spans[start - 1].ts <= ts:
+            start -= 1
+        return spans[start].first, spans[high - 1].last
 
     def _overlapping(self, first: bytes, last: bytes) -> tuple[int, int]:
         """Return the bounds of the slice of spans that overlap [first, last)."""
@@ -81,14 +98,17 @@ class SpanCache:
         return self._spans[low] if low < high else None
 
     def add(self, found: CachedSpan) -> None:
-        """Remember a span. The parts of it that are known already keep their own timestamps."""
+        """Remember a span. A known span within it keeps its own timestamp, unless that is later."""
         low, high = self._overlapping(found.first, found.last)
         spans: list[CachedSpan] = []
         position = found.first
         for known in self._spans[low:high]:
             if position < known.first:
                 spans.append(CachedSpan(position, known.first, found.ts, found.weight))
-            spans.append(known)
+            if found.ts < known.ts and found.first <= known.first and known.last <= found.last:
+                spans.append(CachedSpan(known.first, known.last, found.ts, known.weight, known.values))
+            else:
+                spans.append(known)
             position = known.last
         if position < found.last:
             spans.append(CachedSpan(position, found.last, found.ts, found.weight) if spans else found)
@@ -112,6 +132,10 @@ class SpanCache:
     def exclude_all(self, prefixes: list[bytes]) -> None:
         """Take one or more keys, which are sorted, out of their spans."""
         low, high = self._overlapping(prefixes[0], encoded_key_end(prefixes[-1]))
+        if len(prefixes) < high - low:
+            for prefix in prefixes:
+                self.exclude(prefix, encoded_key_end(prefix))
+            return
         for span in self._spans[low:high]:
             inside = prefixes[bisect_left(prefixes, span.first) : bisect_left(prefixes, span.last)]
             for prefix in inside if span.weight else inside[:1]:
@@ -120,7 +144,20 @@ class SpanCache:
     def _replace(self, low: int, high: int, spans: list[CachedSpan]) -> None:
         self._spans[low:high] = spans
         self._firsts[low:high] = [span.first for span in spans]
-        while len(self._spans) > SPANS_MAX:
-            weights = [span.weight for span in self._spans]
-            index = weights.index(min(weights))
-            del self._spans[index], self._firsts[index]
+        if len(self._spans) > SPANS_MAX:
+            self._shrink()
+
+    def _shrink(self) -> None:
+        """Make room for many spans at once: join adjacent ones except for the latest, and then drop the lightest."""
+        kept = SPANS_MAX * 7 // 8
+        joined_ts_max = sorted([span.ts for span in self._spans])[kept]
+        spans = self._spans[:1]
+        for right in self._spans[1:]:
+            left = spans[-1]
+            ts = max(left.ts, right.ts)
+            if left.last == right.first and left.weight and right.weight and ts <= joined_ts_max:
+                spans[-1] = CachedSpan(left.first, right.last, ts, left.weight + right.weight)
+            else:
+                spans.append(right)
+        self._spans = sorted(sorted(spans, key=attrgetter("weight"))[-kept:])
+        self._firsts = [span.first for span in self._spans]

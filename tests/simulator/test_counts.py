@@ -65,15 +65,21 @@ class CountWorkload(Workload):
             raise Violation(f"counted {count} keys in [{start}, {end}), but a scan returned {rows}")
 
 
+def run_with_short_spans(seed):
+    """Run the workload with scans, refreshes and counts that skip even the shortest spans."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(read_evaluation, "SCAN_ROWS_MAX", 5)
+        patch.setattr(count_module, "COUNT_EXCLUDED_KEYS_MAX", 3)
+        patch.setattr(read_evaluation, "RUN_KEYS_MIN", 1)
+        for module in (read_evaluation, values):
+            patch.setattr(module, "UNCHANGED_KEYS_MIN", 1)
+        return Simulation(seed, CountWorkload, 20.0).run()
+
+
 @pytest.mark.long
-def test_counts_agree_with_scans_under_faults(monkeypatch):
-    monkeypatch.setattr(read_evaluation, "SCAN_ROWS_MAX", 5)
-    monkeypatch.setattr(count_module, "COUNT_EXCLUDED_KEYS_MAX", 3)
-    for name in ("RUN_KEYS_MIN", "UNCHANGED_KEYS_MIN"):  # Scans and refreshes then skip even the shortest spans.
-        monkeypatch.setattr(read_evaluation, name, 1)
-    monkeypatch.setattr(values, "UNCHANGED_KEYS_MIN", 1)  # So do counts.
+def test_counts_agree_with_scans_under_faults():
     totals = Counter()
     for seed in SEEDS:
-        totals.update(Simulation(seed, CountWorkload, 20.0).run().totals())
+        totals.update(run_with_short_spans(seed).totals())
     assert totals["committed"] > 500 and totals["aborted"] and totals["faults"]
     assert totals["AdminSplit"] and totals["AdminMerge"]

@@ -140,14 +140,15 @@ def _scan_each(
     """Continue a scan key by key, and return the bytes that its reply has left."""
     rows, key, keys_scanned, is_unchanged = result.rows, b"", result.keys_scanned, result.is_unchanged
     result.resume_key, read_suffix, versions = None, version_suffix(read_ts), result.versions
-    run: list[bytes] = []  # the prefixes of the deleted keys since `run_start`
-    run_start = last if reverse else first
+    run: list[bytes] = []  # the prefixes of the deleted keys since `before_run`
+    before_run = b""  # the prefix of the last other key, if there was one
+    start = last if reverse else first
     for prefix, suffix, row in mvcc.scan_undeleted(encode_key(first), encode_key(last), read_ts, reverse):
         keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
         if not rows_left or bytes_left <= 0 or keys_scanned > SCAN_KEYS_VISITED_MAX:
             result.resume_key = key if reverse else decode_key(prefix)
             break
-        previous, key = key, prefix[:-2].replace(ESCAPED_ZERO, b"\x00")  # `decode_key`, inlined for every row
+        key = prefix[:-2].replace(ESCAPED_ZERO, b"\x00")  # `decode_key`, inlined for every row
         # Versions sort after all other rows, so this holds if the key's first row is the visible version.
         if suffix >= read_suffix:
             value, is_latest = None if row[0] else row[VERSION_VALUE], True
@@ -167,14 +168,13 @@ def _scan_each(
             rows_left -= 1
             bytes_left -= len(key) + len(value)
         elif is_latest:
-            if previous and not run:
-                run_start = previous if reverse else previous + b"\x00"
             run.append(prefix)
             continue
         if run:
-            _end_run(mvcc, run, run_start, read_ts, reverse)
+            _end_run(mvcc, run, start, before_run, prefix, read_ts, reverse)
+        before_run = prefix
     if run:
-        _end_run(mvcc, run, run_start, read_ts, reverse)
+        _end_run(mvcc, run, start, before_run, b"", read_ts, reverse)
     result.keys_scanned, result.is_unchanged = keys_scanned, is_unchanged
     return bytes_left
 
@@ -184,9 +184,21 @@ def _has_no_later_write(mvcc: MvccStorage, prefix: bytes, read_ts: int) -> bool:
     return intent is None and latest_ts <= read_ts
 
 
-def _end_run(mvcc: MvccStorage, run: list[bytes], start: bytes, read_ts: int, reverse: bool) -> None:
-    """Remember a run of deleted keys if it is long enough, and clear it. `start` is its bound in scan order."""
-    if len(run) >= RUN_KEYS_MIN:
-        first, last = (run[-1], encode_key(start)) if reverse else (encode_key(start), encoded_key_end(run[-1]))
-        mvcc.note_deleted(CachedSpan(first, last, read_ts, len(run)))
+def _end_run(
+    mvcc: MvccStorage, run: list[bytes], start: bytes, before: bytes, after: bytes, read_ts: int, reverse: bool
+) -> None:
+    """Remember a run of deleted keys if it is long, or if it separates two known runs. Then clear it.
+
+    `before` and `after` are the prefixes of its neighbours in the order of the scan, which began at the key `start`.
+    They are empty at the ends of the scan. The span reaches the neighbours, so that a single one needs only a lookup.
+    """
+    if len(run) >= RUN_KEYS_MIN or mvcc.has_deleted_spans:
+        if reverse:
+            first = encoded_key_end(after) if after else run[-1]
+            last = before or encode_key(start)
+        else:
+            first = encoded_key_end(before) if before else encode_key(start)
+            last = after or encoded_key_end(run[-1])
+        if len(run) >= RUN_KEYS_MIN or mvcc.is_between_deleted(first, run[0], last):
+            mvcc.note_deleted(CachedSpan(first, last, read_ts, len(run)))
     run.clear()

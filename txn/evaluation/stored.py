@@ -1,10 +1,11 @@
 """A forward scan that reads the rows on disk in bulk, with no Python code for most of them (rules R3 and R4).
 
-The general scan takes over where that is not possible: at an intent, at a key with very many rows, and among the keys
-that have rows in a memtable. It also takes over in a run of deleted keys, which it can skip.
+The general scan takes over where that is not possible: at an intent, and among the keys that have rows in a memtable.
+It also takes over where most rows are old versions or tombstones, which it can skip.
 """
 
 from dataclasses import dataclass
+from functools import partial
 from operator import itemgetter
 from typing import Final
 
@@ -24,6 +25,8 @@ _KEY: Final = slice(None, -_VERSION_SUFFIX_BYTES - len(KEY_TERMINATOR))
 _VALUE: Final = slice(2 + TXN_ID_BYTES, -CHECKSUM_BYTES)
 _LIVE_VERSION: Final = bytes((_VERSION_SUFFIX_BYTES, 0))
 _TAIL_BYTES: Final = 16  # the end of a row's key: the last bytes of its prefix, and its suffix
+# Positions in the second half of a bulk read. They are uneven, so that they cannot fall in step with a pattern of rows.
+_SAMPLED_FRACTIONS: Final = [(1 + (number**0.5 * 1.618) % 1) / 2 for number in range(24)]
 
 
 @dataclass(slots=True)
@@ -59,15 +62,28 @@ def scan_stored(
     view = mvcc.view
     if not isinstance(view, StateReader):
         return None
-    keys, rows, resume_prefix, is_full = view.stored_rows(encode_key(first), encode_key(last), limit, bytes_max)
+    read_suffix = version_suffix(read_ts)
+    judge = partial(_finds_values, read_suffix)
+    keys, rows, resume_prefix, is_full = view.stored_rows(encode_key(first), encode_key(last), limit, bytes_max, judge)
     is_short = resume_prefix is not None and not is_full and len(keys) < limit // 2
     if is_short and sum(map(len, rows)) < SCAN_BYTES_MAX // 2:
         return None
     scan = StoredScan(keys, rows, None if resume_prefix is None else decode_key(resume_prefix), len(keys))
-    read_suffix = version_suffix(read_ts)
     if not (keys and _are_all_visible(keys, rows, read_suffix)) and not _keep_visible(scan, read_suffix):
         return None
     return scan if scan.rows or scan.resume_key is None else None
+
+
+def _finds_values(read_suffix: bytes, keys: list[bytes], rows: list[bytes]) -> bool:
+    """Return whether a sample of the latest rows of a bulk read has a value that the scan will return."""
+    for fraction in _SAMPLED_FRACTIONS:
+        index = int(fraction * len(keys))
+        if (
+            rows[index].startswith(_LIVE_VERSION)
+            and keys[index - 1] < keys[index][_PREFIX] + read_suffix <= keys[index]
+        ):
+            return True
+    return False
 
 
 def _keep_visible(scan: StoredScan, read_suffix: bytes) -> bool:

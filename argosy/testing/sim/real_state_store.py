@@ -201,9 +201,14 @@ class RealStateStore(CheckedStateStore):
             raise Violation(f"the state store of node {self._node} read the heads {actual}, expected {expected}")
         return actual
 
-    def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[DurableRow]:
-        """Return the rows with start <= prefix < end. Prefixes descend if `reverse`, but suffixes always ascend."""
-        return self._compare_iterators(self._real.scan(start, end, reverse), super().scan(start, end, reverse))
+    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[DurableRow]:
+        """Return the first row of each prefix in [start, end), descending if `reverse`."""
+        expected = super().first_rows(start, end, reverse)
+        return self._compare_iterators(self._real.first_rows(start, end, reverse), expected)
+
+    def scan(self, start: bytes, end: bytes) -> Iterator[DurableRow]:
+        """Return the rows with start <= prefix < end."""
+        return self._compare_iterators(self._real.scan(start, end), super().scan(start, end))
 
     def span_contents(self, first: bytes, last: bytes) -> Any:
         """Return all rows of a span, read from both stores."""

@@ -103,10 +103,17 @@ class MemoryStateStore:
         """Return the head of each prefix's first row."""
         return [row_head(MemoryStateStore.first_row(self, each)) for each in prefixes]
 
-    def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[DurableRow]:
-        """Yield the rows with start <= prefix < end. Prefixes descend if `reverse`, but suffixes always ascend."""
+    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[DurableRow]:
+        """Yield the first row of each prefix in [start, end), descending if `reverse`."""
         mutation_count = self._mutation_count
         for prefix in self._prefixes.irange(start, end, (True, False), reverse):
+            yield self._rows[prefix][0]
+            assert mutation_count == self._mutation_count, "rows changed during a scan"
+
+    def scan(self, start: bytes, end: bytes) -> Iterator[DurableRow]:
+        """Yield the rows with start <= prefix < end."""
+        mutation_count = self._mutation_count
+        for prefix in self._prefixes.irange(start, end, (True, False)):
             for row in self._rows[prefix]:
                 yield row
                 assert mutation_count == self._mutation_count, "rows changed during a scan"

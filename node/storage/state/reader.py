@@ -4,7 +4,7 @@ An iterator must be consumed within the step that created it, because the read t
 """
 
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import chain, islice
 from pathlib import Path
 from typing import Any, Final
@@ -33,7 +33,8 @@ from argosy.node.storage.state.memtable import FEW_ROWS, SUFFIX_END, MemtableSta
 from argosy.node.storage.state.verify import StateVerifier
 
 _ABSENT: Any = object()
-REVERSE_STEP_ROWS_MAX = 8  # A reverse scan steps over this many rows of one key prefix, and seeks past the rest.
+STEPS_BEFORE_SEEK: Final = 4  # A seek costs about as much as stepping over this many rows.
+EAGER_SEEKS_MAX: Final = 32  # Prefixes in a row that a scan leaves by a seek without trying a step first.
 LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only once per read transaction.
 LARGE_ROWS_MAX: Final = 4096
 SEEK_CACHE_MAX: Final = 32_768  # About 5 MiB with short keys.
@@ -41,6 +42,7 @@ HEAD_CACHE_MAX: Final = 65_536
 LONG_KEYS_CACHED_MAX: Final = 1024  # A long key enters a cache only while that has fewer entries.
 ROWS_PER_MARKER: Final = 4  # In a bulk read, each marker of a long key counts as this many rows.
 CHUNK_ROWS_MAX: Final = 64  # rows that a bulk read takes before it checks its limit on bytes
+JUDGED_ROWS_MIN: Final = 32  # A bulk read is judged once it has this many rows, and again whenever they have doubled.
 # In a store with this many bytes in large rows, a bulk read checks that limit after each row, which is slower.
 OVERFLOW_BYTES_MIN: Final = 16 << 20
 CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
@@ -52,6 +54,9 @@ DENSE_BYTES_MAX: Final = 1 << 20
 # Full keys, their stored rows (node/storage/state/format.py), the prefix at which to resume if any, and whether a limit
 # has ended the read.
 StoredRows = tuple[list[bytes], list[bytes], bytes | None, bool]
+# Tells from the keys and the still unchecked rows of a bulk read whether it is worth continuing.
+BulkJudge = Callable[[list[bytes], list[bytes]], bool]
+Row = tuple[bytes, bytes, bytes]  # prefix, suffix, value
 
 
 @mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
@@ -261,7 +266,7 @@ class StateReader(MemtableStack):
         size, is_empty = DENSE_PREFIXES_INITIAL, True
         while group := prefixes[len(heads) : len(heads) + size]:
             first, last, limit = min(group), max(group) + SUFFIX_END, DENSE_ROWS_PER_PREFIX * len(group)
-            keys, rows, is_full = self._read_chunks(first, last, limit, DENSE_BYTES_MAX)
+            keys, rows, is_full, _ = self._read_chunks(first, last, limit, DENSE_BYTES_MAX)
             size, is_empty = 8 * size, is_empty and not keys
             if is_full:
                 heads += [row_head(self._first_disk_row(each, b"")) for each in prefixes[len(heads) :]]
@@ -310,34 +315,43 @@ class StateReader(MemtableStack):
             yield first
             yield from self._disk_rows_after(prefix, first[0])
 
-    def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """Return the (prefix, suffix, value) of the rows with `start <= prefix < end`.
-
-        Prefixes descend if `reverse` is set. The suffixes of one prefix always ascend.
-        """
-        if reverse:
-            return self._scan_reverse(start, end)
+    def scan(self, start: bytes, end: bytes) -> Iterator[Row]:
+        """Return the rows with `start <= prefix < end`, in ascending order."""
         disk, prefixes = self._scan_disk_forward(start, end), self.prefixes(start, end)
         first = next(prefixes, None)
         return disk if first is None else self._merge_forward(disk, chain((first,), prefixes))
 
-    def stored_rows(self, first: bytes, last: bytes, limit: int, bytes_max: int) -> StoredRows:
+    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[Row]:
+        """Return the first row of each prefix in [start, end). The cost does not grow with the other rows."""
+        disk = self._first_disk_rows_reverse(start, end) if reverse else self._first_disk_rows(start, end)
+        prefixes = self.prefixes_descending(start, end) if reverse else self.prefixes(start, end)
+        first = next(prefixes, None)
+        return disk if first is None else self._merge_first_rows(disk, chain((first,), prefixes), reverse)
+
+    def stored_rows(
+        self, first: bytes, last: bytes, limit: int, bytes_max: int, judge: BulkJudge | None = None
+    ) -> StoredRows:
         """Read about `limit` rows or `bytes_max` bytes of a span from disk, checked but still in their stored form.
 
-        The result has all rows of its prefixes, and ends before the first prefix that a memtable has. It may be empty.
+        The result has all rows of its prefixes, and ends before the first prefix that a memtable has, or where `judge`
+        stops it. It may be empty.
         """
         bound = next(self.prefixes(first, last), last)
-        keys, rows, is_full = self._read_chunks(first, bound, limit, bytes_max) if first < bound else ([], [], False)
-        if is_full:
+        if first >= bound:
+            return [], [], bound if bound < last else None, False
+        keys, rows, is_full, is_stopped = self._read_chunks(first, bound, limit, bytes_max, judge)
+        if is_full or is_stopped:
             bound = keys[-1][: len(keys[-1]) - rows[-1][0]]  # The last prefix may have further rows.
             count = bisect_left(keys, bound)
             del keys[count:], rows[count:]
         return keys, rows, bound if bound < last else None, is_full
 
     def _read_chunks(
-        self, first: bytes, last: bytes, limit: int, bytes_max: int
-    ) -> tuple[list[bytes], list[bytes], bool]:
-        """Return the checked keys and rows of [first, last), and whether they end early because they exceed a limit."""
+        self, first: bytes, last: bytes, limit: int, bytes_max: int, judge: BulkJudge | None = None
+    ) -> tuple[list[bytes], list[bytes], bool, bool]:
+        """Return the checked keys and rows of [first, last), whether a limit ended them, and whether `judge` did."""
+        judge_at = JUDGED_ROWS_MIN
+        is_stopped = False
         try:
             if self._transaction is None:
                 self._begin_read()
@@ -360,6 +374,12 @@ class StateReader(MemtableStack):
                 if len(keys) > limit or size > bytes_max or keys[-1] >= last:
                     reached = min(keys[-1], last)
                     break
+                if judge is not None and len(keys) >= judge_at:
+                    judge_at = 2 * len(keys)
+                    if not judge(keys, rows):
+                        is_stopped = True
+                        reached = keys[-1]
+                        break
                 chunk_rows = min(chunk_rows * 4, CHUNK_ROWS_MAX)
             check_rows(keys, rows, self._path)
             self._ensure_verified(first, reached)
@@ -367,7 +387,7 @@ class StateReader(MemtableStack):
             raise self._on_corruption(error) from None
         count = bisect_left(keys, last)
         del keys[count:], rows[count:]
-        return keys, rows, reached < last
+        return keys, rows, reached < last and not is_stopped, is_stopped
 
     def _verifying(
         self, items: Iterator[tuple[bytes, bytes]], first: bytes, last: bytes
@@ -384,9 +404,7 @@ class StateReader(MemtableStack):
             if item[0] >= last:
                 return
 
-    def _merge_forward(
-        self, disk: Iterator[tuple[bytes, bytes, bytes]], prefixes: Iterator[bytes]
-    ) -> Iterator[tuple[bytes, bytes, bytes]]:
+    def _merge_forward(self, disk: Iterator[Row], prefixes: Iterator[bytes]) -> Iterator[Row]:
         row = next(disk, None)
         for prefix in prefixes:
             while row is not None and row[0] < prefix:
@@ -412,7 +430,7 @@ class StateReader(MemtableStack):
             yield row
             yield from disk
 
-    def _scan_disk_forward(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
+    def _scan_disk_forward(self, first: bytes, last: bytes) -> Iterator[Row]:
         try:
             if self._transaction is None:
                 self._begin_read()
@@ -432,30 +450,89 @@ class StateReader(MemtableStack):
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
 
-    def _scan_reverse(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
-        disk = self._scan_disk_reverse(first, last)
-        disk_item = next(disk, None)
-        for prefix in self.prefixes_descending(first, last):
-            while disk_item is not None and disk_item[0] > prefix:
-                for suffix, value in disk_item[1]:
-                    yield disk_item[0], suffix, value
-                disk_item = next(disk, None)
-            below: Iterator[tuple[bytes, bytes]] = iter(())
-            if disk_item is not None and disk_item[0] == prefix:
-                below = disk_item[1]
-                disk_item = next(disk, None)
-            elif (only := self.only_row(prefix)) is not None:
-                yield only
-                continue
-            for suffix, value in self.merge_rows(prefix, b"", below):
-                yield prefix, suffix, value
-        while disk_item is not None:
-            for suffix, value in disk_item[1]:
-                yield disk_item[0], suffix, value
-            disk_item = next(disk, None)
+    # -- the first row of each prefix -----------------------------------------------------------------------------
 
-    def _scan_disk_reverse(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, Iterator[tuple[bytes, bytes]]]]:
-        """Yield each prefix on disk in descending order, with an iterator over its rows in ascending order."""
+    def _merge_first_rows(self, disk: Iterator[Row], prefixes: Iterator[bytes], reverse: bool) -> Iterator[Row]:
+        row = next(disk, None)
+        for prefix in prefixes:
+            while row is not None and (row[0] > prefix if reverse else row[0] < prefix):
+                yield row
+                row = next(disk, None)
+            if row is not None and row[0] == prefix:
+                merged = self._first_row_over(prefix, row)
+                row = next(disk, None)
+            else:
+                merged = self._first_row_over(prefix, None)
+            if merged is not None:
+                yield merged
+        if row is not None:
+            yield row
+            yield from disk
+
+    def _first_row_over(self, prefix: bytes, row: Row | None) -> Row | None:
+        """Return a prefix's first row in all layers, given its first row on disk."""
+        for memtable in self._memtables[::-1]:
+            suffixes = memtable.suffixes.get(prefix)
+            if suffixes is None:
+                continue
+            for suffix in (suffixes,) if isinstance(suffixes, bytes) else reversed(suffixes):
+                if row is not None and suffix > row[1]:
+                    break
+                value = memtable.rows[prefix + suffix]
+                if value is not None:
+                    row = (prefix, suffix, value)
+                    break
+                if row is not None and suffix == row[1]:  # The row is deleted, and any layer may have the next one.
+                    found = self.first_row(prefix)
+                    return None if found is None else (prefix, found[0], found[1])
+        return row
+
+    def _first_disk_rows(self, first: bytes, last: bytes) -> Iterator[Row]:
+        """Yield the first row of each prefix on disk. Segments that a seek passes over are not verified."""
+        try:
+            if self._transaction is None:
+                self._begin_read()
+            cursor = self._new_cursor()
+            previous = b""
+            steps_left = 0
+            # Neighbours tend to have equally many rows, so each seek of a streak allows more seeks without steps.
+            streak = eager_seeks = 0
+            while self._seek(cursor, first) is not None:
+                bound = last if self._all_verified else min(last, self._ensure_verified(first, first)[1])
+                seek_origin = previous
+                for key, stored in cursor.iternext():
+                    if crc32(stored, crc32(key)) != CRC_RESIDUE:  # `decode_row`, inlined because every row passes here
+                        raise checksum_error(self._path, key)
+                    if key >= bound:
+                        bound = min(last, self._ensure_verified(first, min(key, last))[1])
+                        if key >= last:
+                            return
+                    size = len(key) - stored[0]
+                    prefix = key[:size]
+                    if prefix != previous:
+                        if streak and previous != seek_origin:
+                            streak = 0
+                        previous = prefix
+                        steps_left = STEPS_BEFORE_SEEK
+                        yield prefix, key[size:], stored[1:-CHECKSUM_BYTES]
+                        if eager_seeks:
+                            eager_seeks -= 1
+                            break
+                    elif steps_left and len(stored) <= LARGE_ROW_BYTES:
+                        steps_left -= 1
+                    else:
+                        eager_seeks = min(streak, EAGER_SEEKS_MAX)
+                        streak += eager_seeks + 1
+                        break
+                else:
+                    break
+                first = _after_rows_of(previous)
+            self._ensure_verified(first, last)
+        except CORRUPTION_ERRORS as error:
+            raise self._on_corruption(error) from None
+
+    def _first_disk_rows_reverse(self, first: bytes, last: bytes) -> Iterator[Row]:
+        """Yield the rows of `_first_disk_rows` in descending order."""
         try:
             if self._transaction is None:
                 self._begin_read()
@@ -463,33 +540,42 @@ class StateReader(MemtableStack):
             following = self._seek(cursor, last)
             if following is not None:
                 self._check_row(cursor, following)
-            prefix: bytes | None = None
-            rows: list[tuple[bytes, bytes]] = []
+            lowest: Row | None = None  # It is the first row of its prefix if the row before it has another.
+            steps_left = 0
             covered = self._ensure_verified(last, last)[0]
             for key, stored in cursor.iterprev() if (cursor.last() if following is None else cursor.prev()) else ():
                 value = decode_row(key, stored, self._path)
                 if key < covered:
                     covered = self._ensure_verified(max(key, first), last)[0]
                 size = len(key) - stored[0]
-                row_prefix = key[:size]
-                if row_prefix != prefix:
-                    if prefix is not None:
-                        yield prefix, reversed(rows)
-                    prefix, rows = row_prefix, []
-                    if row_prefix < first:
+                prefix = key[:size]
+                if lowest is None or prefix != lowest[0]:
+                    if lowest is not None:
+                        yield lowest
+                    if prefix < first:
                         return
-                if len(rows) == REVERSE_STEP_ROWS_MAX:
-                    yield row_prefix, self._disk_rows(row_prefix, b"")
-                    # The iteration continues with the row before this prefix's first row.
-                    self._seek(cursor, row_prefix)
-                    prefix = None
-                    continue
-                rows.append((key[size:], value))
+                    steps_left = STEPS_BEFORE_SEEK
+                elif steps_left and len(stored) <= LARGE_ROW_BYTES:
+                    steps_left -= 1
+                else:  # The iteration continues from where this seek lands.
+                    key = self._seek(cursor, prefix)
+                    if key is None or not key.startswith(prefix):
+                        raise corruption_error(self._path, f"the rows of the key {prefix!r} are out of order")
+                    last = key
+                    covered = self._ensure_verified(prefix, last)[0]
+                    value = decode_row(key, cursor.value(), self._path)
+                lowest = (prefix, key[size:], value)
             self._ensure_verified(first, last)
-            if prefix is not None:
-                yield prefix, reversed(rows)
+            if lowest is not None:
+                yield lowest
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
+
+
+def _after_rows_of(prefix: bytes) -> bytes:
+    """Return the lowest key above all that start with a prefix."""
+    stem = prefix.rstrip(b"\xff")
+    return stem[:-1] + bytes((stem[-1] + 1,)) if stem else KEYS_END
 
 
 def _until_exceeded(items: Iterator[tuple[bytes, bytes]], bytes_left: int) -> Iterator[tuple[bytes, bytes]]:

@@ -24,13 +24,15 @@ def no_inline_export(*_: object) -> None:
     """Replace `export_inline`, so that every snapshot counts as large and a child process exports it."""
 
 
+def first_of_each(rows: list[tuple[bytes, bytes, bytes]]) -> list[tuple[bytes, bytes, bytes]]:
+    """Return the first row of each prefix among ascending rows."""
+    return sorted({row[0]: row for row in reversed(rows)}.values())
+
+
 def scan_all(state: StateStore) -> list[tuple[bytes, bytes, bytes]]:
     rows = list(state.scan(*FULL_SPAN))
-    by_prefix: dict[bytes, list[tuple[bytes, bytes, bytes]]] = {}
-    for row in state.scan(*FULL_SPAN, reverse=True):
-        by_prefix.setdefault(row[0], []).append(row)
-    assert [row for _, prefix_rows in sorted(by_prefix.items()) for row in prefix_rows] == rows
-    assert list(by_prefix) == sorted(by_prefix, reverse=True)
+    assert list(state.first_rows(*FULL_SPAN)) == first_of_each(rows)
+    assert list(state.first_rows(*FULL_SPAN, reverse=True)) == first_of_each(rows)[::-1]
     return rows
 
 

@@ -39,9 +39,14 @@ class FakeView:
     def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
         return [row_head(self.first_row(each)) for each in prefixes]
 
-    def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
-        prefixes = [prefix for prefix in sorted(self.suffixes) if start <= prefix < end]
-        for prefix in reversed(prefixes) if reverse else prefixes:
+    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
+        for prefix in sorted((each for each in self.suffixes if start <= each < end), reverse=reverse):
+            self.rows_scanned += 1
+            suffix = self.suffixes[prefix][0]
+            yield prefix, suffix, self.values[prefix, suffix]
+
+    def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
+        for prefix in sorted(each for each in self.suffixes if start <= each < end):
             for suffix in list(self.suffixes[prefix]):
                 self.rows_scanned += 1
                 yield prefix, suffix, self.values[prefix, suffix]

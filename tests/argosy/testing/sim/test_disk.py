@@ -19,6 +19,7 @@ from argosy.node.protocol.events import (
 from argosy.node.raft.messages import Entry
 from argosy.testing.sim.disk import MemoryLogStore, SimDisk
 from argosy.testing.sim.state_store import MemoryStateStore
+from tests.node.support.state_helpers import first_of_each
 
 SPAN = (b"a", b"z")
 
@@ -264,7 +265,7 @@ class StateStoreModel(RuleBasedStateMachine):
     def matches_model(self) -> None:
         expected = sorted((prefix, suffix, value) for (prefix, suffix), value in self.rows.items())
         assert list(self.state.scan(b"", b"z")) == expected
-        assert list(self.state.scan(b"", b"z", reverse=True)) == sorted(expected, key=lambda row: (-row[0][0], row[1]))
+        assert list(self.state.first_rows(b"", b"z", reverse=True)) == first_of_each(expected)[::-1]
 
 
 TestStateStoreModel = StateStoreModel.TestCase

@@ -35,8 +35,10 @@ READS = {
     "rows": lambda state: list(state.rows(VICTIM)),
     "scan": lambda state: list(state.scan(prefix(2), prefix(COUNT))),
     "scan of one key": lambda state: list(state.scan(VICTIM, prefix(701))),
-    "reverse scan": lambda state: list(state.scan(prefix(2), prefix(COUNT - 2), reverse=True)),
-    "reverse scan of one key": lambda state: list(state.scan(VICTIM, prefix(701), reverse=True)),
+    "first rows": lambda state: list(state.first_rows(prefix(2), prefix(COUNT))),
+    "first row of one key": lambda state: list(state.first_rows(VICTIM, prefix(701))),
+    "reverse scan": lambda state: list(state.first_rows(prefix(2), prefix(COUNT - 2), reverse=True)),
+    "reverse scan of one key": lambda state: list(state.first_rows(VICTIM, prefix(701), reverse=True)),
     "snapshot": lambda state: state.export_snapshot(1, 1, VICTIM, prefix(701)),
 }
 

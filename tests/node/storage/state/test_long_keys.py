@@ -182,6 +182,6 @@ def test_damage_after_the_verification_does_not_hide_a_row(path, kind, read):
         store.verify(b"", KEYS_END, 1000)
         DAMAGE[kind](path, _entry_keys(prefix(100) + b"\3"))
         with pytest.raises(CorruptionError):
-            store.get(prefix(100), b"\3") if read == "get" else list(store.scan(b"", b"\xff", read == "reverse"))
+            store.get(prefix(100), b"\3") if read == "get" else list(store.first_rows(b"", b"\xff", read == "reverse"))
     finally:
         store.close(flush=False)

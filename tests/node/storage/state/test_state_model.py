@@ -16,6 +16,7 @@ from argosy.node.protocol.state_machine import row_head
 from argosy.node.storage.state import memtable, reader
 from argosy.node.storage.state import store as state_module
 from argosy.node.storage.state.store import StateStore
+from tests.node.support.state_helpers import first_of_each, scan_all
 
 # The second group has long keys: one whose rows lie on both sides of LMDB's limit, and two that share many chunks.
 STEMS = {1: [b"a", b"b", b"c", b"d"], 2: [b"e", b"f" * 507, b"g" * 3000 + b"1", b"g" * 3000 + b"2" * 5000]}
@@ -43,7 +44,7 @@ class StateStoreMachine(RuleBasedStateMachine):
         self.patch = pytest.MonkeyPatch()
         self.patch.setattr(memtable, "UNSORTED_PREFIXES_MAX", 2)
         self.patch.setattr(memtable, "SCAN_WINDOW_INITIAL", 1)
-        self.patch.setattr(reader, "REVERSE_STEP_ROWS_MAX", 2)
+        self.patch.setattr(reader, "STEPS_BEFORE_SEEK", 1)
         self.patch.setattr(state_module, "FRAME_ROWS", 3)
         self.patch.setattr(state_module, "FLUSH_ROWS", 7)
         self.state = shared_store[0]
@@ -129,7 +130,7 @@ class StateStoreMachine(RuleBasedStateMachine):
         self.state.check_invariants()
         assert self.state.verify(b"", b"\xff", 1000)[0] >= b"\xff"
         model = sorted([*self.rows[1].items(), *self.rows[2].items()])
-        assert list(self.state.scan(b"", b"\xff")) == [(*key, value) for key, value in model]
+        assert scan_all(self.state) == [(*key, value) for key, value in model]
 
     @rule(first=st.sampled_from(b"abcdefghij"), last=st.sampled_from(b"abcdefghij"))
     def scan(self, first: int, last: int) -> None:
@@ -137,9 +138,8 @@ class StateStoreMachine(RuleBasedStateMachine):
         model = sorted([*self.rows[1].items(), *self.rows[2].items()])
         inside = [(*key, value) for key, value in model if begin <= key[0] < end]
         assert list(self.state.scan(begin, end)) == inside
-        descending = sorted(inside, key=lambda row: row[1])
-        descending.sort(key=lambda row: row[0], reverse=True)
-        assert list(self.state.scan(begin, end, reverse=True)) == descending
+        assert list(self.state.first_rows(begin, end)) == first_of_each(inside)
+        assert list(self.state.first_rows(begin, end, reverse=True)) == first_of_each(inside)[::-1]
 
     @rule(group=st.integers(1, 2), position=st.integers(0, 3), start=st.sampled_from([*SUFFIXES, b"", b"\3ac", b"\4"]))
     def seek(self, group: int, position: int, start: bytes) -> None:

@@ -371,7 +371,7 @@ def test_reverse_scan_does_not_visit_all_rows_of_a_prefix(state: StateStore) -> 
         state.commit_batch(1, count, b"m")
         state.wait_flushed()
         state.verify(*FULL_SPAN, 1000)  # The first read after a start verifies whole segments, once.
-        return lines_of(lambda: next(state.scan(prefix, prefix + b"\xff", reverse=True)))
+        return lines_of(lambda: next(state.first_rows(prefix, prefix + b"\xff", reverse=True)))
 
     assert cost(b"b", 1000) < cost(b"a", 10) * 1.5
     assert [row[1] for row in scan_all(state)] == [b"%4d" % number for count in (10, 1000) for number in range(count)]

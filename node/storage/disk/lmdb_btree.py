@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from operator import lt
 from struct import Struct, unpack_from
-from typing import Final
+from typing import Final, NamedTuple
 
 from argosy.node.storage.disk.lmdb_pages import (
     BIG_DATA,
@@ -34,6 +34,13 @@ KEYS_END: Final = b"\xff" * 512  # This sorts after every key of LMDB, and after
 CACHED_PAGES_MAX: Final = 128  # The limit for branches and for leaves. A parsed page takes about 20 KiB.
 
 _overflow_header: Final = Struct("=QHHI")  # Page number, padding, flags, number of pages.
+
+
+class Extent(NamedTuple):
+    """A run of bytes in the file."""
+
+    offset: int
+    size: int
 
 
 class TreeReader:
@@ -125,6 +132,36 @@ class TreeReader:
             raise CorruptPageError(f"overflow page {page_number} has a wrong header")
         return stored[HEADER_BYTES:]
 
+    # -- locating ------------------------------------------------------------------------------------------------
+
+    def extents_ahead(self, tree: Tree, key: bytes, end: bytes) -> Iterator[Extent]:
+        """Yield the leaves and large values that a cursor passes from `key` through `end`, which may be lower.
+
+        Only a leaf knows where its large values are. Leaves are therefore read, up to the first that has none.
+        """
+        if tree.root == NO_PAGE or not 0 < tree.depth <= DEPTH_MAX:
+            return
+        low, high = sorted((key, end))
+        has_large_values = True
+        for number in self._leaf_numbers(tree.root, tree.depth, low, high, end < key):
+            yield self._extent(number, self._page_bytes)
+            if has_large_values:
+                page = self._checked_page(number, LEAF, b"", KEYS_END)
+                has_large_values = any(flags == BIG_DATA for _, _, flags in page.nodes)
+                nodes = page.nodes[bisect_left(page.keys, low) : bisect_right(page.keys, high)]
+                for offset, size, flags in reversed(nodes) if end < key else nodes:
+                    if flags == BIG_DATA:
+                        yield self._extent(unpack_from("=Q", page.data, offset)[0], HEADER_BYTES + size)
+
+    def _leaf_numbers(self, number: int, depth: int, low: bytes, high: bytes, reverse: bool) -> Iterator[int]:
+        if depth == 1:
+            yield number
+            return
+        page = self._checked_page(number, BRANCH, b"", KEYS_END)
+        slots = range(bisect_right(page.keys, low, 1) - 1, bisect_right(page.keys, high, 1))
+        for slot in reversed(slots) if reverse else slots:
+            yield from self._leaf_numbers(_child_page(page, slot), depth - 1, low, high, reverse)
+
     # -- salvaging ---------------------------------------------------------------------------------------------------
 
     def salvage_rows(self, tree: Tree, first: bytes = b"", last: bytes = b"") -> Iterator[tuple[bytes, bytes] | None]:
@@ -179,11 +216,15 @@ class TreeReader:
         page_number: int = unpack_from("=Q", page.data, offset)[0]
         return page_number, self._read(page_number, HEADER_BYTES + size)
 
-    def _read(self, page_number: int, size: int) -> bytes:
+    def _extent(self, page_number: int, size: int) -> Extent:
+        """Return the whole pages that hold `size` bytes from a page on."""
         offset = page_number * self._page_bytes
         if page_number < 2 or offset + size > (self._last_page + 1) * self._page_bytes or offset + size >= 1 << 63:
             raise CorruptPageError(f"a pointer leads to page {page_number}, which is outside the file")
-        data = os.pread(self._fd, size, offset)
+        return Extent(offset, size + -size % self._page_bytes)
+
+    def _read(self, page_number: int, size: int) -> bytes:
+        data = os.pread(self._fd, size, self._extent(page_number, size).offset)
         if len(data) < size:
             raise CorruptPageError(f"the file ends before page {page_number} does")
         return data

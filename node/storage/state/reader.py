@@ -30,6 +30,7 @@ from argosy.node.storage.state.format import (
 )
 from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeyCursor
 from argosy.node.storage.state.memtable import FEW_ROWS, SUFFIX_END, MemtableStack
+from argosy.node.storage.state.read_ahead import CHECK_BYTES, HUGE_ROW_BYTES, NOT_STARTED, ReadAhead
 from argosy.node.storage.state.verify import StateVerifier
 
 _ABSENT: Any = object()
@@ -82,6 +83,7 @@ class StateReader(MemtableStack):
         self._cursor: Any = None
         self._has_long_keys = self._has_large_rows = False  # as of the read transaction
         self._data_fd = -1  # The descriptor of the LMDB data file.
+        self._read_ahead = ReadAhead(self._data_fd)
         self._verified = SpanSet()
         self._all_verified = False
         # It caches branch pages for as long as the read transaction lasts.
@@ -133,7 +135,10 @@ class StateReader(MemtableStack):
         self._verifier = self._verifier or StateVerifier(self._path, self._data_fd)
         with self._verifier as verifier:
             for segment in islice(verifier.segments(first), count):
-                rows += sum([first <= key < last for key, _ in verifier.verify_segment(segment)])
+                for key, stored in verifier.verify_segment(segment):
+                    rows += first <= key < last
+                    if len(stored) >= HUGE_ROW_BYTES:
+                        self._read_ahead.note_huge_row(key)
                 self._verified.add(segment.start, segment.end)
                 end = segment.end
                 if end >= last:
@@ -175,10 +180,17 @@ class StateReader(MemtableStack):
                 self._seek_cache[target] = key
         return key
 
+    def _stored_value(self, cursor: Any, key: bytes) -> bytes:
+        """Return the unchecked row under a cursor. The pages of a huge one are requested together."""
+        if key in self._read_ahead.huge_rows:
+            self._read_ahead.fetch_huge_row(key)
+        stored: bytes = cursor.value()
+        return stored
+
     def _check_row(self, cursor: Any, key: bytes) -> None:
         """Check the row under a cursor, whose value is not needed."""
         if key not in self._large_rows:
-            stored = cursor.value()
+            stored = self._stored_value(cursor, key)
             if crc32(stored, crc32(key)) != CRC_RESIDUE:
                 raise checksum_error(self._path, key)
             if len(stored) > LARGE_ROW_BYTES and len(self._large_rows) < LARGE_ROWS_MAX:
@@ -198,7 +210,7 @@ class StateReader(MemtableStack):
             cursor = self._cursor or self._begin_read()
             found_key = self._seek(cursor, key)
             if found_key == key:
-                return decode_row(key, cursor.value(), self._path)
+                return decode_row(key, self._stored_value(cursor, key), self._path)
             if found_key is not None:
                 self._check_row(cursor, found_key)
             return None
@@ -298,7 +310,7 @@ class StateReader(MemtableStack):
             if key is None:
                 return None
             if key.startswith(prefix):
-                return key[len(prefix) :], decode_row(key, cursor.value(), self._path)
+                return key[len(prefix) :], decode_row(key, self._stored_value(cursor, key), self._path)
             self._check_row(cursor, key)
             return None
         except CORRUPTION_ERRORS as error:
@@ -351,6 +363,8 @@ class StateReader(MemtableStack):
     ) -> tuple[list[bytes], list[bytes], bool, bool]:
         """Return the checked keys and rows of [first, last), whether a limit ended them, and whether `judge` did."""
         judge_at = JUDGED_ROWS_MIN
+        advance_at = CHECK_BYTES
+        faults = NOT_STARTED
         is_stopped = False
         try:
             if self._transaction is None:
@@ -380,6 +394,9 @@ class StateReader(MemtableStack):
                         is_stopped = True
                         reached = keys[-1]
                         break
+                if size >= advance_at:
+                    advance_at = size + CHECK_BYTES
+                    faults = self._read_ahead.advance(faults, keys[-1], last)
                 chunk_rows = min(chunk_rows * 4, CHUNK_ROWS_MAX)
             check_rows(keys, rows, self._path)
             self._ensure_verified(first, reached)
@@ -500,6 +517,8 @@ class StateReader(MemtableStack):
             while self._seek(cursor, first) is not None:
                 bound = last if self._all_verified else min(last, self._ensure_verified(first, first)[1])
                 seek_origin = previous
+                bytes_left = CHECK_BYTES
+                faults = NOT_STARTED
                 for key, stored in cursor.iternext():
                     if crc32(stored, crc32(key)) != CRC_RESIDUE:  # `decode_row`, inlined because every row passes here
                         raise checksum_error(self._path, key)
@@ -507,6 +526,9 @@ class StateReader(MemtableStack):
                         bound = min(last, self._ensure_verified(first, min(key, last))[1])
                         if key >= last:
                             return
+                    if (bytes_left := bytes_left - len(stored)) < 0:
+                        bytes_left = CHECK_BYTES
+                        faults = self._read_ahead.advance(faults, key, last)
                     size = len(key) - stored[0]
                     prefix = key[:size]
                     if prefix != previous:
@@ -542,11 +564,16 @@ class StateReader(MemtableStack):
                 self._check_row(cursor, following)
             lowest: Row | None = None  # It is the first row of its prefix if the row before it has another.
             steps_left = 0
+            bytes_left = CHECK_BYTES
+            faults = NOT_STARTED
             covered = self._ensure_verified(last, last)[0]
             for key, stored in cursor.iterprev() if (cursor.last() if following is None else cursor.prev()) else ():
                 value = decode_row(key, stored, self._path)
                 if key < covered:
                     covered = self._ensure_verified(max(key, first), last)[0]
+                if (bytes_left := bytes_left - len(stored)) < 0:
+                    bytes_left = CHECK_BYTES
+                    faults = self._read_ahead.advance(faults, key, first)
                 size = len(key) - stored[0]
                 prefix = key[:size]
                 if lowest is None or prefix != lowest[0]:
@@ -562,6 +589,8 @@ class StateReader(MemtableStack):
                     if key is None or not key.startswith(prefix):
                         raise corruption_error(self._path, f"the rows of the key {prefix!r} are out of order")
                     last = key
+                    bytes_left = CHECK_BYTES
+                    faults = NOT_STARTED
                     covered = self._ensure_verified(prefix, last)[0]
                     value = decode_row(key, cursor.value(), self._path)
                 lowest = (prefix, key[size:], value)

@@ -33,6 +33,7 @@ from argosy.node.storage.state.chunk_file import ChunkFile, new_chunk_list
 from argosy.node.storage.state.export_client import ExportClient
 from argosy.node.storage.state.format import StateTrees, corruption_error
 from argosy.node.storage.state.memtable import NO_LOOKUP, ROW_MEMORY_BYTES
+from argosy.node.storage.state.read_ahead import HUGE_ROW_BYTES, ReadAhead
 from argosy.node.storage.state.reader import CORRUPTION_ERRORS, StateReader
 from argosy.node.storage.state.snapshot_export import EMPTY_EXPORT, SnapshotExport, export_inline
 from argosy.node.storage.state.verify import StateVerifier
@@ -112,12 +113,16 @@ class StateStore(StateReader):
             if meanwhile is not None:
                 meanwhile()
             self._sequence = self._await_writer_hello()
-            self._trees = StateTrees(self._path, readonly=True, map_bytes=self._writer.map_bytes)
-            self._initial_replica_states = self._trees.read_replica_states()
-            self._data_fd = os.open(self._path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
+            self._open_for_reading()
         except BaseException:
             self._writer.close()
             raise
+
+    def _open_for_reading(self) -> None:
+        self._trees = StateTrees(self._path, readonly=True, map_bytes=self._writer.map_bytes)
+        self._initial_replica_states = self._trees.read_replica_states()
+        self._data_fd = os.open(self._path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
+        self._read_ahead = ReadAhead(self._data_fd)
 
     def _await_writer_hello(self) -> int:
         """Wait until the writer has created or opened the environment, and return its last committed sequence."""
@@ -286,6 +291,10 @@ class StateStore(StateReader):
                 )
             ),
         )  # fmt: skip
+        if self._value_bytes >= HUGE_ROW_BYTES and max(map(len, filter(None, self._values))) >= HUGE_ROW_BYTES:
+            for key, value in zip(self._keys, self._values, strict=True):
+                if value is not None and len(value) >= HUGE_ROW_BYTES:
+                    self._read_ahead.note_huge_row(key)
         # Bulk work can write more rows between two calls of `pump` than one of them frees.
         self.free_retired(CONTAINERS_PER_ROW * len(self._keys))
         for column in (

@@ -11,6 +11,7 @@ ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/`
 - `export`: the cluster's side of a backup: its hold, its pages, its pace and its timeline.
 - `leases`: the restore of keys with a TTL or a lease.
 - `merge`: the rows that a chain of backups holds at one timestamp.
+- `dropped`: the rows of dropped SQL tables, which are left out.
 - `repository`: the backups in one place, and the one that is being written.
 - `retention`: the choice of the backups that have expired.
 - `storage/`: those places, which are directories and S3-compatible storage.

@@ -7,6 +7,7 @@ from itertools import pairwise
 from math import inf
 from typing import Any, Final
 
+from argosy.backup.dropped import DroppedSpans
 from argosy.backup.manifest import BackupError, Period
 from argosy.backup.scope import LEASE_RECORDS, NOT_BACKED_UP, spans_without
 from argosy.node.base.coroutine import Coro, Gather, Sleep
@@ -21,6 +22,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.evaluation.export import Version
 from argosy.txn.gc.holds import HOLDS_START, Hold
 from argosy.txn.gc.safe_point import read_samples
+from argosy.txn.protocol.drop_markers import DROP_MARKERS
 from argosy.txn.protocol.errors import (
     NO_TIMESTAMP_MESSAGE,
     QUORUM_HINT,
@@ -143,7 +145,7 @@ class SpanReader:
         """Whether all pages have been read."""
         return not self._requests
 
-    def next_page(self) -> Coro[ExportResponse]:
+    def next_page(self, skipped: DroppedSpans | None = None) -> Coro[ExportResponse]:
         """Read the next page, which may be empty. Raises HistoryCollected or Unavailable."""
         request, timeout = self._requests[0], PAGE_TIMEOUT_FACTOR * self._database.timeout
         result = yield from self._database.router.call(request.start, request, timeout)
@@ -152,6 +154,8 @@ class SpanReader:
             raise HistoryCollected(page.safe_point)
         if type(page) is not ExportResponse:
             raise read_error(result)
+        if skipped is not None:
+            page = skipped.filter_page(page)
         self._requests.popleft()
         if page.resume_key < request.end:
             self._requests.appendleft(request.replace(start=page.resume_key, start_ts=page.resume_ts))
@@ -173,6 +177,9 @@ class Exporter:
         records = SpanReader(database, [LEASE_RECORDS] if after else [], 0, after)
         records.extend([LEASE_RECORDS], after, read_ts)
         self._readers.append(records)
+        # An incremental backup keeps dropped rows, because it can be restored to a time before the drop.
+        self._markers = SpanReader(database, [] if after else [DROP_MARKERS], 0, read_ts)
+        self._dropped = DroppedSpans()
         self._sampled_ts = read_ts + 1
         self._sampled_at = self._resumed_at = database.context.clock()
         self._is_busy = False
@@ -188,9 +195,12 @@ class Exporter:
         yield from self._hold.renew_if_due()
         if self._throttle:
             yield from self._pause()
+        while not self._markers.done:
+            for _, _, prefix in (yield from self._markers.next_page()).versions:
+                self._dropped.add_marker(prefix)
         indexes = [index for index, reader in enumerate(self._readers) if not reader.done]
         indexes = indexes[:1] if self._is_busy else indexes
-        pages = yield from Gather(tuple([self._readers[index].next_page() for index in indexes]))
+        pages = yield from Gather(tuple([self._readers[index].next_page(self._dropped) for index in indexes]))
         self.bytes_read += sum(page.size for page in pages)
         return [(index, page.versions) for index, page in zip(indexes, pages, strict=True)]
 

@@ -41,7 +41,7 @@ def run(rows: int, runs: int, seed: int, progress: ProgressFn) -> list[ResultRow
         for number in range(runs):
             for name, url in urls.items():
                 progress(f"sql-bulk: {name}, run {number + 1} of {runs}")
-                # The tables stay, because Argosy would purge a dropped one during the next measurement.
+                # The tables stay, so that no removal runs during the next measurement.
                 for operation, taken in _measure(url, f"bulk_{number}", table):
                     seconds.setdefault(operation, {}).setdefault(name, []).append(taken)
     return [row for operation, by_system in seconds.items() for row in _summarize(operation, rows, by_system)]

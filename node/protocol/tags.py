@@ -359,6 +359,10 @@ class Tag:
     QUESTION_ASKED: Final = 715
     ANSWER_QUESTION: Final = 716
 
+    # txn/requests/clear.py
+    CLEAR_SPAN: Final = 750
+    PUSH_WRITERS: Final = 751
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

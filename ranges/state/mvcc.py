@@ -7,6 +7,7 @@ Lookups for anything else therefore seek past them.
 In this module, `prefix`, `first` and `last` are encoded keys (see `ranges/base/keys.py`).
 """
 
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice
 from struct import Struct
@@ -19,6 +20,7 @@ from argosy.ranges.base.keys import (
     HEAVY_KEY_BYTES,
     INTENT_KIND,
     INTENT_SUFFIX,
+    RECORD_KIND,
     ROLLBACK_SUFFIX,
     SPAN_RECORD_SUFFIX,
     TXN_RECORD_SUFFIX,
@@ -55,6 +57,7 @@ _TOMBSTONE: Final = b"\x01"
 VERSION_TXN_ID: Final = slice(1, 1 + TXN_ID_BYTES)
 VERSION_VALUE: Final = slice(1 + TXN_ID_BYTES, None)
 ROWS_BEFORE_SEEK: Final = 8  # rows of one key that the search for garbage steps over before it starts a new scan
+CLEARED_BYTES_MAX: Final = 4 << 20  # the rows that one call of `clear_span` reads
 BLOCKED: Final = -1  # a result of `MvccStorage.visible_ts`
 REFRESHING_TXNS_MAX: Final = 4  # large transactions whose refreshes a replica remembers
 REFRESHED_SPANS_FEW: Final = 64  # Beyond this number, only spans with at least as many keys are remembered.
@@ -112,6 +115,10 @@ def _intent_value(row: bytes) -> bytes | None:
     for _ in range(count):
         offset += 2 + _KEY_LENGTH.unpack_from(row, offset)[0]
     return row[offset:]
+
+
+def _is_expired_record(suffix: bytes, row: bytes, safe_point: int) -> bool:
+    return suffix[0] == RECORD_KIND and int.from_bytes(row[:8], "big") <= safe_point
 
 
 def _report_intent(observer: WriteObserver, key: bytes, sample: Intent) -> None:
@@ -660,6 +667,36 @@ class MvccStorage:
                 return
             if int.from_bytes(row[:8], "big") <= safe_point:
                 yield suffix, row
+
+    def clear_span(self, first: bytes, last: bytes, safe_point: int, limit: int) -> tuple[int, bytes | None]:
+        """Delete about `limit` rows of a dropped span. Returns their number, and the prefix to resume at, if any.
+
+        It stops at an intent or any row above `safe_point`, which may still decide a transaction (rule DR2). A key's
+        newest version goes last, so that an older one never becomes visible.
+        """
+        expired_suffix = version_suffix(safe_point)
+        cleared: list[tuple[bytes, bytes, bytes]] = []
+        resume_prefix = None
+        size = 0
+        for found in self.view.scan(first, last):
+            prefix, suffix, row = found
+            if suffix < expired_suffix and not _is_expired_record(suffix, row, safe_point):
+                resume_prefix = prefix
+                break
+            if (limit <= 0 or size >= CLEARED_BYTES_MAX) and len(cleared) > 1:  # One of the rows may have to stay.
+                resume_prefix = prefix
+                break
+            cleared.append(found)
+            size += len(row)
+            limit -= 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
+        if resume_prefix is not None:
+            newest = bisect_left(cleared, (resume_prefix, VERSION_SUFFIX, b""))
+            del cleared[newest : newest + 1]
+        for prefix, suffix, row in cleared:
+            self._delete(prefix, suffix, row)
+        if self.first_counted(first, last) is not None:  # The other noted spans stay true when rows vanish.
+            self.forget_spans()
+        return len(cleared), resume_prefix
 
     def _put(self, prefix: bytes, suffix: bytes, row: bytes) -> None:
         self.view.put(prefix, suffix, row)

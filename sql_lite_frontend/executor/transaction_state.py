@@ -180,6 +180,7 @@ class PendingWork:
     """
 
     needs_cleanup: bool = False
+    dropped_storage: tuple[bytes, ...] = ()  # the prefixes of tables and indexes
     backfill: Any = None
     new_storage: frozenset[int] = frozenset()
     conversions: Mapping[tuple[int, int], int] = field(default_factory=dict)

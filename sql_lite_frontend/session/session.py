@@ -435,7 +435,7 @@ class Session:
     def _after_commit(self, pending: PendingWork) -> Coro[None]:
         """Do the work that follows a committed schema change: purge dropped data and backfill a new index."""
         if pending.needs_cleanup:
-            yield from purge_dropped(self._engine.database, self.progress)
+            yield from purge_dropped(self._engine.database, self.progress, pending.dropped_storage)
         if pending.backfill is not None:
             engine = self._engine
             yield from run_backfill(

@@ -1,8 +1,8 @@
 """The purge of dropped data, and helpers for the keys of a table.
 
 Each schema change writes a new, unique catalog version (see sql_lite_frontend/storage/catalog.py). A dropped table is
-unreachable as soon as the change commits, and its rows are purged afterwards in batches. A marker in the catalog
-records the pending purge, so the next DROP TABLE or DROP INDEX finishes one that was interrupted.
+unreachable as soon as the change commits. A marker in the catalog names its rows, which garbage collection clears
+(txn/gc/dropped_tables.py).
 """
 
 from collections.abc import Callable, Sequence
@@ -15,12 +15,18 @@ from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.parser import ast
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.key_encoding import (
+    CATALOG_TABLE_ID,
     DROPPED_PREFIX,
+    dropped_key,
     index_key,
     prefix_end,
+    table_prefix,
 )
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.dropped_spans import push_writers
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.config import CLEAR_SPAN_VERSION
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
 # Most rows per batch. A batch is one scan page, which is also bounded by bytes and by keys visited.
@@ -71,13 +77,21 @@ def column_positions(names: Sequence[str], columns: Sequence[ast.Column], contex
     return tuple(positions)
 
 
-def purge_dropped(database: KvDatabase, progress: ProgressCallback) -> Coro[None]:
-    """Delete the data of all dropped tables and indexes, reporting the number of rows to `progress`.
+def purge_dropped(database: KvDatabase, progress: ProgressCallback, storage: Sequence[bytes] = ()) -> Coro[None]:
+    """Delete the dropped keys that garbage collection does not clear, reporting their number to `progress`.
+
+    Those are the counters of sequences and the catalogs of databases, whose watchers must see the deletes. Below
+    cluster version 10, they include the rows of tables and indexes. `storage` has the prefixes of the tables and
+    indexes that the caller has just dropped.
 
     If a transaction fails, the remaining data is left for the next DROP to purge.
     """
     try:
-        markers = yield from database.scan(DROPPED_PREFIX, prefix_end(DROPPED_PREFIX))
+        clears_spans = yield from has_cluster_version(database, CLEAR_SPAN_VERSION)
+        if clears_spans:
+            yield from push_writers(database, storage)
+        end = dropped_key(table_prefix(CATALOG_TABLE_ID + 1)) if clears_spans else prefix_end(DROPPED_PREFIX)
+        markers = yield from database.scan(DROPPED_PREFIX, end)
         rows_done = 0
         for marker_key, prefix in markers:
             start: bytes | None = prefix

@@ -148,19 +148,21 @@ def _copy_rows(snapshot: KvTransaction, source: bytes, target: bytes, transactio
         start = page.resume_key
 
 
-def drop_database(name: str, transaction: KvTransaction) -> Coro[bool]:
-    """Drop a created database, and mark all its keys for the purge. Returns False if there is none of that name."""
+def drop_database(name: str, transaction: KvTransaction) -> Coro[list[bytes] | None]:
+    """Mark all keys of a created database as dropped. Returns its tables' prefixes, or None if it does not exist."""
     stored = yield from transaction.get(_name_key(name))
     if stored is None:
-        return False
+        return None
     prefix = catalog_prefix(decode_plain(stored)[1])
-    for _, value in (yield from _scan(transaction, prefix + keys.TABLES_PREFIX)):
-        mark_dropped(keys.table_prefix(decode_table(value).storage_id), transaction)
+    tables = yield from _scan(transaction, prefix + keys.TABLES_PREFIX)
+    storage = [keys.table_prefix(decode_table(value).storage_id) for _, value in tables]
+    for each in storage:
+        mark_dropped(each, transaction)
     for _, value in (yield from _scan(transaction, prefix + keys.SEQUENCES_PREFIX)):
         mark_dropped(keys.sequence_counter_key(decode_descriptor(Sequence, value).counter_id), transaction)
     mark_dropped(prefix, transaction)
     transaction.write_many({prefix + keys.VERSION_KEY: None, _name_key(name): None, _dropped_name_key(name): b""})
-    return True
+    return storage
 
 
 def _scan(transaction: KvTransaction, prefix: bytes) -> Coro[list[Row]]:

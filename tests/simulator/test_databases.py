@@ -12,8 +12,10 @@ from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.databases import resolve_database
 from argosy.sql.storage.key_encoding import CATALOGS_PREFIX, DROPPED_PREFIX, prefix_end, table_prefix
 from argosy.testing.checkers.history import Violation
+from argosy.testing.invariants.convergence import run_full_gc
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
+from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
 from tests.sql.support.postgres_client import simple_query
 
@@ -63,6 +65,7 @@ class DatabasesWorkload(Workload):
         for name in NAMES:
             yield from self._send(database, "argosy", f'DROP DATABASE IF EXISTS "{name}"')
         yield from purge_dropped(sql, lambda *_: None)
+        yield from DroppedTableCleaner(sql).resume((yield from run_full_gc(sql.router)))
         if (yield from sql.count(DROPPED_PREFIX, prefix_end(DROPPED_PREFIX))):
             raise Aborted("the purge did not finish")
         self._left = yield from sql.scan(CATALOGS_PREFIX)

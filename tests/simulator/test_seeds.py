@@ -19,6 +19,7 @@ SEEDS = 4  # Seeds for a workload that exercises one feature. The general worklo
 SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "registers", "sets"), 15) | {
     "backups": 3,
     "crowd": 15,
+    "drops": 2,
     "etcd": 3,
     "locks": 2,
     "long-keys": 4,

@@ -7,6 +7,7 @@ from hypothesis import HealthCheck, settings
 
 import argosy
 from argosy import dbapi
+from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.base.lexical import quote_identifier
 from tests.sql.support.shrinking import shrink_batches, shrink_budgets
 from tests.sql.support.sync_session import open_session
@@ -28,6 +29,14 @@ def run(module_session):
     yield session
     if session.session.transaction is not None:
         session("ROLLBACK")
+
+
+@pytest.fixture
+def purging(run, monkeypatch):
+    """Start without dropped rows, and have sessions delete them one by one, as they do below cluster version 10."""
+    run.collect()
+    for module in ("sql.statements.table", "txn.gc.dropped_tables"):
+        monkeypatch.setattr(f"argosy.{module}.CLEAR_SPAN_VERSION", VERSION_MAX)
 
 
 @pytest.fixture

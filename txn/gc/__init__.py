@@ -3,5 +3,5 @@
 - `safe_point`: the schedule, and the mapping from the retention period to a timestamp.
 - `holds`: the limits that backups put on the safe point.
 - `worker`: one collection pass over all ranges.
-- `dropped_tables`: removal of the remaining rows of dropped SQL tables and indexes.
+- `dropped_tables`: removal of the rows of dropped SQL tables and indexes.
 """

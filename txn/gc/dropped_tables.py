@@ -1,8 +1,10 @@
 """Background removal of the rows of dropped SQL tables and indexes.
 
-DROP commits a marker that names a key prefix, and its session then deletes the rows. Each delete writes a tombstone, so
-on a full disk the session stops when the reserve is used up. This module continues after garbage collection has freed
-that space, so that a dropped table of any size disappears without another statement.
+DROP commits a marker that names a key prefix. Once the GC safe point has reached it, this module clears the span
+and deletes the marker (rules DR1 to DR3 in docs/internals/schema-changes.md).
+
+The session itself deletes a dropped part of the catalog, and below cluster version 10 all rows. Each delete writes a
+tombstone, so on a full disk it stops when the reserve is used up. This module then continues after each collection.
 
 It also drops the storage that a SQL transaction was loading when its process died. Such storage has a lease with the
 transaction's start timestamp (sql_lite_frontend/storage/unpublished/leases.py). The lease is revoked only once that
@@ -11,44 +13,130 @@ timestamp is below the GC safe point, when the transaction can no longer read or
 
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from argosy.node.base.codec import decode_plain
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.protocol.disk_messages import DiskFull
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.config import CLEAR_SPAN_VERSION, GC_BATCH_ROWS
+from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, counter_key, is_storage, prefix_span
 from argosy.txn.protocol.errors import OPERATION_ERRORS
+from argosy.txn.protocol.replies import GcResponse
+from argosy.txn.requests.clear import ClearSpan
 
-# The prefix of the markers in the SQL key space (sql_lite_frontend/storage/key_encoding.py).
-DROP_MARKER_PREFIX: Final = b"\x20\x21\x03"
 LEASE_PREFIX: Final = b"\x20\x21\x09"
-PREFIX_END: Final = b"\xff"
 ROWS_PER_TRANSACTION: Final = 500
+MARKERS_PER_PAGE: Final = 128
+PAGE_PAUSE_SECONDS: Final = 0.005  # about as long as a range takes to clear a full page
+
+
+class DropMarker(NamedTuple):
+    """The row that says that the keys with `prefix` were dropped at `timestamp`."""
+
+    key: bytes
+    prefix: bytes
+    timestamp: int
 
 
 class DroppedTableCleaner:
-    """The removals that sessions have left unfinished."""
+    """The removal of dropped storage. Its only progress is the rows that are gone, so it can stop at any point."""
 
-    def __init__(self, database: KvDatabase) -> None:
+    def __init__(
+        self, database: KvDatabase, pause_seconds: float = PAGE_PAUSE_SECONDS, page_rows: int = GC_BATCH_ROWS
+    ) -> None:
         self._database = database
-        self._seen: set[bytes] = set()
+        self._pause_seconds = pause_seconds
+        self._page_rows = page_rows
+        self._seen: set[DropMarker] = set()  # the markers that the previous call has left to their sessions
         self._running = False
 
     def resume(self, safe_point: int = 0) -> Coro[None]:
-        """Continue the removals whose markers existed at the previous call. Newer ones are left to their sessions."""
+        """Clear what was dropped up to `safe_point`, and continue the deletes that sessions have left unfinished."""
         if self._running:
             return
         self._running = True
-        with suppress(*OPERATION_ERRORS):  # The disk is full again, or a range is unavailable. The next call continues.
-            if safe_point:
+        if safe_point:
+            with suppress(*OPERATION_ERRORS):  # A full disk may refuse this until spans are cleared.
                 yield from self._database.run(partial(_revoke_leases, safe_point))
-            markers = yield from self._database.scan(DROP_MARKER_PREFIX, DROP_MARKER_PREFIX + PREFIX_END)
-            seen, self._seen = self._seen, {marker for marker, _ in markers}
-            for marker, prefix in markers:
-                start = prefix if marker in seen else None
-                while start is not None:
-                    start = yield from self._database.run(partial(_remove_page, marker, prefix, start))
+        with suppress(*OPERATION_ERRORS):  # The disk is full again, or a range is unavailable. The next call continues.
+            unfinished = yield from self._clear_expired(safe_point)
+            yield from self._continue_deletes(unfinished)
         self._running = False
+
+    def _clear_expired(self, safe_point: int) -> Coro[set[DropMarker]]:
+        """Clear the storage that was dropped up to `safe_point`. Returns the markers whose keys need tombstones."""
+        database = self._database
+        others: set[DropMarker] = set()
+        start = DROP_MARKER_PREFIX
+        end = DROP_MARKER_PREFIX + PREFIX_END
+        while rows := (yield from database.begin().scan_versioned(start, end, MARKERS_PER_PAGE)):
+            can_clear = yield from has_cluster_version(database, CLEAR_SPAN_VERSION)
+            expired = []
+            for marker in map(DropMarker._make, rows):
+                if not (can_clear and is_storage(marker.prefix)):
+                    others.add(marker)
+                elif marker.timestamp <= safe_point:
+                    expired.append(marker)
+            yield from self._clear_all(expired)
+            yield Sleep(0.0)  # Local ranges answer within the current step.
+            start = rows[-1][0] + b"\x00"
+        return others
+
+    def _clear_all(self, markers: list[DropMarker]) -> Coro[None]:
+        """Clear the spans of ascending markers, and delete the markers of those that are empty then."""
+        finished = []
+        cleared_prefix = None
+        for marker in markers:
+            if cleared_prefix is not None and marker.prefix.startswith(cleared_prefix):  # an index of that table
+                finished.append(marker)
+            elif (yield from self._clear(marker)):
+                finished.append(marker)
+                cleared_prefix = marker.prefix
+        if finished:
+            with suppress(*OPERATION_ERRORS):  # A full disk may refuse this until further spans are cleared.
+                yield from self._database.run(partial(_delete_markers, finished))
+
+    def _clear(self, marker: DropMarker) -> Coro[bool]:
+        """Remove all rows under a marker except a table's counter. Returns False if some have to wait."""
+        start, end = prefix_span(marker.prefix)
+        if (counter := counter_key(marker.prefix)) is not None:
+            start = SQL_SPACE + counter + b"\x00"
+        command = ClearSpan(start, end, marker.timestamp, self._page_rows)
+        while True:
+            reply = (yield from self._database.router.call(command.start, command, self._database.timeout)).reply
+            if type(reply) is DiskFull and command.limit > 1:
+                command = command.replace(limit=command.limit // 2)
+                continue
+            if type(reply) is not GcResponse or (reply.resume_key == command.start and not reply.removed):
+                return False
+            if reply.resume_key is None:
+                return True
+            command = command.replace(start=reply.resume_key)
+            yield Sleep(0.0)  # The clock is frozen within a step, so end the step before timing the pause.
+            yield Sleep(self._pause_seconds * reply.removed / GC_BATCH_ROWS)
+
+    def _continue_deletes(self, markers: set[DropMarker]) -> Coro[None]:
+        """Delete the keys of the markers that existed at the previous call. Newer ones are left to their sessions."""
+        abandoned = sorted(markers & self._seen)
+        self._seen = markers
+        for marker in abandoned:
+            start: bytes | None = marker.prefix
+            while start is not None:
+                start = yield from self._database.run(partial(delete_page, marker.key, marker.prefix, start))
+
+
+def _delete_markers(markers: list[DropMarker], transaction: KvTransaction) -> Coro[None]:
+    """Delete the markers of cleared spans. A counter gets a tombstone, which aborts a late reservation (rule DR3)."""
+    counters = [key for each in markers if (key := counter_key(each.prefix)) is not None]
+    for key, value in zip(counters, (yield from transaction.get_many(counters)), strict=True):
+        if value is not None:
+            transaction.delete(key)
+    for marker in markers:
+        transaction.delete(marker.key)
 
 
 def _revoke_leases(safe_point: int, transaction: KvTransaction) -> Coro[None]:
@@ -61,7 +149,7 @@ def _revoke_leases(safe_point: int, transaction: KvTransaction) -> Coro[None]:
             transaction.put(DROP_MARKER_PREFIX + key[len(LEASE_PREFIX) :], prefix)
 
 
-def _remove_page(marker: bytes, prefix: bytes, start: bytes, transaction: KvTransaction) -> Coro[bytes | None]:
+def delete_page(marker: bytes, prefix: bytes, start: bytes, transaction: KvTransaction) -> Coro[bytes | None]:
     """Delete the next rows, and the marker with the last of them. Returns the key at which to continue."""
     page = yield from transaction.scan_page(start, prefix + PREFIX_END, ROWS_PER_TRANSACTION)
     for key, _ in page.rows:

@@ -7,5 +7,6 @@
 - `config`: limits, timeouts and the retention period.
 - `programs`: the interface of the programs that a range runs over its values.
 - `validation`: checks on the fields of incoming messages.
+- `drop_markers`: the keys that name dropped SQL storage.
 - `reclaiming`: the writes that a full disk must still accept.
 """

@@ -19,4 +19,5 @@ in one step (`read`). `check` validates a message when it is decoded.
 - `resolve`: rollback records, transaction records and intent resolution.
 - `large`: the steps of a large transaction, pushes and heartbeats.
 - `gc`: the steps of garbage collection.
+- `clear`: the removal of a dropped span.
 """

@@ -18,13 +18,14 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.storage.compaction import compact_files, directory_bytes
 from argosy.node.storage.disk.data_dir import store_directories
 from argosy.node.storage.recovery import open_stopped_node
-from argosy.ranges.base.keys import SYSTEM_SPACE
+from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
 from argosy.ranges.placement.metadata.format import CatalogStorage
 from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.runtime.embedded import open_blocking
 from argosy.runtime.local_node import NodeOptions
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.gc.holds import HoldMonitor
 from argosy.txn.gc.safe_point import read_samples
 from argosy.txn.gc.worker import GcWorker
@@ -96,4 +97,5 @@ def _collect(database: KvDatabase, retention_seconds: float) -> Coro[bool]:
     worker = GcWorker(router, IntentResolver(router), pause_seconds=0.0)
     if safe_point and not (yield from worker.collect(min(safe_point, limit))):
         raise Unavailable("garbage collection did not finish, so the files were left as they are; run it again")
+    yield from DroppedTableCleaner(database.with_keyspace(SQL_SPACE), pause_seconds=0.0).resume(min(safe_point, limit))
     return limit < safe_point

@@ -12,6 +12,7 @@ from argosy.ranges.base.keys import (
     INTENT_KIND,
     NOTIFICATIONS,
     RECORD_KIND,
+    SQL_SPACE,
     USER_SPACE,
     version_commit_ts,
 )
@@ -44,12 +45,15 @@ def write_to_every_range(router: Router, database: KvDatabase) -> Coro[bool]:
     """Write to every current range, by rewriting its first key with the value that it already has.
 
     In the coordination and etcd key spaces a version has a meaning, so the unused key right after the first is taken.
+    The same goes for SQL, where the first key may be that of a dropped row.
     """
     ranges = None
     while not isinstance(ranges, ListRangesResponse) or not ranges.ranges:
         ranges = yield from router.call_pd(ListRanges(USER_SPACE, RANGES_MAX), RECOVERY_TIMEOUT_SECONDS)
     starts = [max(each.descriptor.start, USER_SPACE) for each in ranges.ranges]
-    starts = [start + b"\x00" if start[:1] in (COORDINATION_SPACE, ETCD_SPACE) else start for start in starts]
+    starts = [
+        start + b"\x00" if start[:1] in (SQL_SPACE, COORDINATION_SPACE, ETCD_SPACE) else start for start in starts
+    ]
     yield from Gather(tuple(_rewrite_key(database.with_keyspace(start[:1]), start[1:] or b"\x00") for start in starts))
     return True
 

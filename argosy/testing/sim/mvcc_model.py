@@ -11,6 +11,7 @@ Workloads detect a broken rule only if a client observes an anomaly. This model 
 - No version is written under another transaction's intent (rules C2 and C2a).
 - An abort is final, and the transaction leaves no version (rule F3).
 - No intent is written at or below min_start_ts, and none remains at or below the safe point (rules F4 and F5).
+- A SQL row vanishes without a tombstone only after the safe point has reached its drop (rules DR1 and DR2).
 """
 
 from bisect import bisect_left
@@ -22,10 +23,11 @@ from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.base.config import READ_BYTES_MAX
-from argosy.ranges.base.keys import INTENT_SUFFIX, VERSION_SUFFIX, decode_key, version_commit_ts
+from argosy.ranges.base.keys import INTENT_SUFFIX, SQL_SPACE, VERSION_SUFFIX, decode_key, version_commit_ts
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE, decode_intent
 from argosy.testing.checkers.history import Violation
+from argosy.testing.sim.clearing_model import Removal, check_removals
 from argosy.testing.sim.state_store import RowMutation
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.protocol.programs import PROGRAM_LOADERS
@@ -74,6 +76,8 @@ class MvccModel:
         self._rows: list[RowMutation] = []  # all applied mutations
         self._write_sets: dict[bytes, tuple[bytes, ...]] = {}  # txn_id -> write set, for multi-range transactions
         self.safe_point = 0  # the highest safe point of any range
+        self._safe_point_bound = 0  # No range has a higher safe point, even if a reply to RaiseSafePoint was lost.
+        self._removals: list[Removal] = []
         self._min_start_ts: dict[int, int] = {}  # by group
         self._pending_min_start_ts: dict[int, int] = {}  # by group; takes effect with the next `record_rows`
         self._intents: dict[bytes, Intent] = {}  # by key
@@ -123,6 +127,8 @@ class MvccModel:
                 self._record_intent(group_id, decode_key(prefix), value)
             elif self._intents and value is not None and suffix[:1] == VERSION_SUFFIX:
                 self._record_version(decode_key(prefix), value[VERSION_TXN_ID])
+            elif value is None and prefix[:1] == SQL_SPACE and suffix[:1] == VERSION_SUFFIX:
+                self._removals.append(Removal(decode_key(prefix), version_commit_ts(suffix), self._safe_point_bound))
         if group_id in self._pending_min_start_ts:
             self._min_start_ts[group_id] = self._pending_min_start_ts.pop(group_id)
         if group_id in self._pending_rollbacks:
@@ -158,6 +164,7 @@ class MvccModel:
         if type(message) is LargeRefresh:
             self._large_refreshes.append(message)
         elif type(message) is RaiseMinStartTs:
+            self._safe_point_bound = max(message.timestamp, self._safe_point_bound)
             self._pending_min_start_ts[request.group_id] = max(
                 message.timestamp, self._min_start_ts.get(request.group_id, 0)
             )
@@ -251,7 +258,7 @@ class MvccModel:
     def check(self) -> None:
         """Check all recorded replies against the versions. Every intent must be resolved first."""
         versions = self.versions()
-        history = _VersionHistory(versions)
+        history = _VersionHistory(versions, check_removals(self._removals, versions))
         for message, response in self._reads:
             if type(message) is ReadRequest:
                 is_full = sum(len(each or b"") for each in response.values) >= READ_BYTES_MAX  # It may then end early.
@@ -287,6 +294,8 @@ class MvccModel:
     def _check_versions(self, history: "_VersionHistory") -> None:
         """Check the versions that reads returned, and what each conditional put and add must have found."""
         for key, read_ts, version in self._versioned_reads:
+            if not version and history.may_be_cleared(key, read_ts):
+                continue
             if version not in (history.version_before(key, read_ts), history.version_before(key, read_ts + 1)):
                 raise Violation(f"a read of {key!r} at {read_ts} returned the wrong version, {version}")
         for message, response in self._refusals:
@@ -331,7 +340,8 @@ class MvccModel:
 class _VersionHistory:
     """All versions of all keys, sorted for lookup by timestamp."""
 
-    def __init__(self, versions: Versions) -> None:
+    def __init__(self, versions: Versions, dropped_at: dict[bytes, int]) -> None:
+        self._dropped_at = dropped_at
         self._keys = sorted(versions)
         self._versions = versions
         self._timestamps = {key: sorted(rows) for key, rows in versions.items()}
@@ -340,6 +350,10 @@ class _VersionHistory:
         """Return the keys in [first, last) that ever had a version."""
         return self._keys[bisect_left(self._keys, first) : bisect_left(self._keys, last)]
 
+    def may_be_cleared(self, key: bytes, read_ts: int) -> bool:
+        """Return whether a read may miss a key, because its snapshot has the drop of the key's table or index."""
+        return key in self._dropped_at and self._dropped_at[key] <= read_ts
+
     def check_values(self, values: Iterable[tuple[bytes, bytes | None]], read_ts: int) -> None:
         """Check the values returned by a read at `read_ts`.
 
@@ -347,6 +361,8 @@ class _VersionHistory:
         exactly `read_ts` is accepted.
         """
         for key, value in values:
+            if value is None and self.may_be_cleared(key, read_ts):
+                continue
             if value != self._value_before(key, read_ts) and value != self._value_before(key, read_ts + 1):
                 raise Violation(
                     f"a read of {key!r} at {read_ts} returned {value!r}, but the committed value is "
@@ -368,7 +384,8 @@ class _VersionHistory:
         read_ts, least, most = response.read_ts, 0, 0
         for key in set(self.keys_in_span(message.start, response.resume_key or message.end)) - set(message.excluded):
             exists = [self._value_before(key, ts) is not None for ts in (read_ts, read_ts + 1)]
-            least, most = least + all(exists), most + any(exists)
+            least += all(exists) and not self.may_be_cleared(key, read_ts)
+            most += any(exists)
         if not least <= response.count <= most:
             raise Violation(
                 f"a count from {message.start!r} at {read_ts} returned {response.count}, but between {least} and "
@@ -378,7 +395,7 @@ class _VersionHistory:
     def check_computation(self, message: ComputeRequest, response: ComputeResponse) -> None:
         """Run the program again over the committed values, unless a write at exactly the read timestamp blurs them."""
         keys, read_ts = self.keys_in_span(message.start, response.covered_end), response.read_ts
-        if any(read_ts in self._versions[key] for key in keys):
+        if any(read_ts in self._versions[key] or self.may_be_cleared(key, read_ts) for key in keys):
             return
         values = [value for key in keys if (value := self._value_before(key, read_ts)) is not None]
         run = PROGRAM_LOADERS[message.start[:1]](message.program, message.arguments)

@@ -10,6 +10,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     counters    counters.py         increments in retried transactions; none is lost or applied twice
     crowd       contention.py       concurrent operations of every kind on a few keys; checked by the MVCC model
     cycle       cycle.py            dependent reads reorder a ring of pointers; every snapshot shows one ring
+    drops       drops.py            `backups` while tables are dropped; rows are cleared, but not too early
     etcd        etcd.py             all etcd requests, leases and watches; revisions are unique and follow real time
     followers   follower_reads.py   `lists` with follower reads and historical snapshots; strictly serializable
     lists       list_append.py      reads, scans and appends over several lists; strictly serializable
@@ -45,6 +46,7 @@ from argosy.testing.workloads.bulk import BulkWorkload
 from argosy.testing.workloads.contention import ContentionWorkload
 from argosy.testing.workloads.counters import CounterWorkload, TurnWorkload
 from argosy.testing.workloads.cycle import CycleWorkload
+from argosy.testing.workloads.drops import DropWorkload
 from argosy.testing.workloads.follower_reads import FollowerReadWorkload, LongKeyWorkload
 from argosy.testing.workloads.list_append import ListAppendWorkload
 from argosy.testing.workloads.recipes.locks import LockWorkload
@@ -167,4 +169,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-mixed": _create_sql_mixed_workload,
     "sql-watch": _create_sql_watch_workload,
     "sql-code": _create_sql_code_workload,
+    "drops": DropWorkload,
 }

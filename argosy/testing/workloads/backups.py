@@ -17,7 +17,7 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.mvcc import VERSION_VALUE
 from argosy.testing.checkers.history import Violation
-from argosy.testing.sim.mvcc_model import MvccModel
+from argosy.testing.sim.mvcc_model import MvccModel, Versions
 from argosy.testing.workloads.base import Workload
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
@@ -47,6 +47,7 @@ class BackupWorkload(Workload):
     """Client 0 takes backups while the others write. The MVCC model says what each backup must restore."""
 
     name = "backups"
+    checked_prefix = b"b"
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
@@ -98,16 +99,26 @@ class BackupWorkload(Workload):
         """Check each chain at the timestamp of every backup, and at some timestamps in between."""
         if self._problem:
             raise Violation(self._problem)
-        history = {key: rows for key, rows in self._model.versions().items() if key.startswith(self.keyspace + b"b")}
+        history = {key: rows for key, rows in self._model.versions().items() if key.startswith(self.keyspace)}
         for chain in self._chains:
             for count, backup in enumerate(chain, 1):
                 between = sorted({ts for _, ts, _ in backup.versions})[:3] if backup.after else []
                 for timestamp in (backup.timestamp, *between):
-                    restored, expected = _restore(chain[:count], timestamp), _state_at(history, timestamp)
+                    restored, expected = _restore(chain[:count], timestamp), self._state_at(history, timestamp)
                     if wrong := sorted(
-                        {each for each in restored ^ expected if each[0].startswith(self.keyspace + b"b")}
+                        {
+                            each
+                            for each in restored ^ expected
+                            if each[0].startswith(self.keyspace + self.checked_prefix)
+                        }
                     ):
                         raise Violation(f"backup {count} of a chain differs from the data at {timestamp} in {wrong}")
+
+    def _state_at(self, history: Versions, timestamp: int) -> set[Version]:
+        newest = {key: max((ts for ts in rows if ts <= timestamp), default=0) for key, rows in history.items()}
+        return {
+            (key, ts, history[key][ts][VERSION_VALUE]) for key, ts in newest.items() if ts and not history[key][ts][0]
+        }
 
     def _value(self) -> bytes:
         return b"%d" % self.next_unique_id()
@@ -153,8 +164,3 @@ class BackupWorkload(Workload):
 def _restore(chain: list[_Backup], timestamp: int) -> set[Version]:
     with ExitStack() as resources:
         return set(visible_versions(merge_streams([iter(each.versions) for each in chain[::-1]], resources), timestamp))
-
-
-def _state_at(history: dict[bytes, dict[int, bytes]], timestamp: int) -> set[Version]:
-    newest = {key: max((ts for ts in rows if ts <= timestamp), default=0) for key, rows in history.items()}
-    return {(key, ts, history[key][ts][VERSION_VALUE]) for key, ts in newest.items() if ts and not history[key][ts][0]}

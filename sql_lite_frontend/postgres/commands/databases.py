@@ -43,8 +43,8 @@ def change_databases(
         raise SqlError("42809", f'cannot drop "{name}", which is a name of the default database')
     elif (yield from created_databases(state.transaction)).get(name) == engine.database_id:
         raise SqlError("55006", "cannot drop the currently open database")
-    elif (yield from drop_database(name, state.transaction)):
-        state.schedule(needs_cleanup=True)
+    elif (storage := (yield from drop_database(name, state.transaction))) is not None:
+        state.schedule(needs_cleanup=True, dropped_storage=(*state.pending.dropped_storage, *storage))
     elif statement.if_exists:
         state.session.notify(f'database "{name}" does not exist, skipping')
     else:

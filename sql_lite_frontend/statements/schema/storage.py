@@ -32,9 +32,9 @@ def with_new_storage(context: SchemaContext, table: Table) -> Coro[Table]:
 
 
 def discard_storage(context: SchemaContext, prefix: bytes) -> None:
-    """Have all keys with `prefix` purged after the commit."""
+    """Have all keys with `prefix` removed once the transaction has committed."""
     mark_dropped(prefix, context.transaction)
-    context.state.schedule(needs_cleanup=True)
+    context.state.schedule(needs_cleanup=True, dropped_storage=(*context.state.pending.dropped_storage, prefix))
 
 
 def empty_table(context: SchemaContext, table: Table) -> Coro[Table]:

@@ -5,15 +5,18 @@ from functools import partial
 import pytest
 
 from argosy.node.base.config import FREE_BYTES_MIN
+from argosy.node.protocol.versions import VERSION_MAX
 from argosy.node.raft.messages import Compact
 from argosy.node.replica.lifecycle import ReplicaManager
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage.key_encoding import DROPPED_PREFIX, VERSION_KEY, dropped_key, table_key, table_prefix
+from argosy.testing.invariants.convergence import run_full_gc
 from argosy.testing.sim.disk import DISK_CAPACITY_BYTES
 from argosy.txn.coordinator.intent_resolver import IntentResolver
-from argosy.txn.gc.dropped_tables import DROP_MARKER_PREFIX, DroppedTableCleaner
+from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.gc.worker import GcWorker
+from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.protocol.reclaiming import only_deletes
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
@@ -126,7 +129,10 @@ def test_completely_full_disks_are_reported_too(harness: ClusterHarness):
     assert "almost full" in refusal(harness, harness.admin_client.database.put(b"new", b"x"))
 
 
-def test_unfinished_drop_is_completed_on_full_disks(harness: ClusterHarness):
+@pytest.mark.parametrize("clears", [False, True])
+def test_unfinished_drop_is_completed_on_full_disks(harness: ClusterHarness, monkeypatch, clears):
+    if not clears:
+        monkeypatch.setattr("argosy.txn.gc.dropped_tables.CLEAR_SPAN_VERSION", VERSION_MAX)
     database = harness.admin_client.database.with_keyspace(SQL_SPACE)
     dropped, kept = table_prefix(16), table_prefix(17) + b"row"
     harness.execute(write(harness, [kept, *[dropped + b"%04d" % number for number in range(600)]], b"row", database))
@@ -141,7 +147,7 @@ def test_unfinished_drop_is_completed_on_full_disks(harness: ClusterHarness):
     cleaner = DroppedTableCleaner(database)
     harness.execute(cleaner.resume())
     assert len(harness.execute(database.scan())) == 602, "the first pass leaves the cleanup to the dropping session"
-    harness.execute(cleaner.resume())
+    harness.execute(cleaner.resume(harness.execute(run_full_gc(database.router)) if clears else 0))
     assert harness.execute(database.scan()) == [(kept, b"row")]
     assert DROP_MARKER_PREFIX == DROPPED_PREFIX
 

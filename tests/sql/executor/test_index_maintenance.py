@@ -151,6 +151,7 @@ def test_drop_deletes_the_index_entries(table):
     database = table.engine.database
 
     def stored_key_count():
+        table.collect()
         return len(table._run(database.scan(b"\x21")))
 
     assert stored_key_count() == 16

@@ -8,6 +8,7 @@ from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.storage.databases import catalog_prefix, resolve_database
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from tests.sql.support.postgres_client import PostgresClient
+from tests.sql.support.sync_session import SyncSession
 
 ITEMS = "CREATE TABLE items (id serial PRIMARY KEY, name text UNIQUE)"
 
@@ -36,6 +37,7 @@ def shop(pg, connect):
 
 
 def stored_keys(pg):
+    SyncSession(pg.engine, pg.wait).collect()
     return {key for key, _ in pg.wait(pg.engine.database.scan())}
 
 
@@ -68,6 +70,13 @@ def test_a_schema_change_aborts_only_the_writers_of_its_table_in_its_database(pg
     shop("COMMIT; BEGIN; INSERT INTO items (name) VALUES ('lime')")
     connect("shop")("ALTER TABLE items ADD COLUMN price integer")
     assert "changed the schema" in shop.error("COMMIT").fields["detail"]
+
+
+def test_a_drop_aborts_an_open_writer(pg, shop):
+    shop("BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO items VALUES (7, 'lost')")
+    pg("DROP DATABASE shop WITH (FORCE)")
+    with pytest.raises(SqlError, match="40001"):
+        shop("COMMIT")
 
 
 def test_a_drop_removes_all_keys_but_the_name(pg, connect):

@@ -93,7 +93,7 @@ def test_rolled_back_schema_is_not_cached(run):
 
 
 @pytest.mark.parametrize("error", [Aborted, OutcomeUnknown, Unavailable])
-def test_drop_commits_even_if_cleanup_fails(table, monkeypatch, error):
+def test_drop_commits_even_if_cleanup_fails(table, purging, monkeypatch, error):
     def fail(*_):
         raise error("no response")
         yield
@@ -130,7 +130,7 @@ def test_failed_statement_discards_its_follow_up_work(table, monkeypatch, later)
     assert table.verify_indexes("t") == {}
 
 
-def test_drop_leaves_the_purge_to_a_session_that_has_deleted_its_batch(table, monkeypatch):
+def test_drop_leaves_the_purge_to_a_session_that_has_deleted_its_batch(table, purging, monkeypatch):
     table("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')")
     database, original = table.engine.database, KvTransaction.scan_page
 
@@ -148,7 +148,7 @@ def test_drop_leaves_the_purge_to_a_session_that_has_deleted_its_batch(table, mo
     assert not table._run(database.scan(b"\x21"))
 
 
-def test_drop_table_deletes_its_rows_in_batches(table, monkeypatch):
+def test_drop_table_deletes_its_rows_in_batches(table, purging, monkeypatch):
     monkeypatch.setattr("argosy.sql.statements.table.PURGE_BATCH_ROWS", 2)
     table("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd'), (5, 'e')")
     database = table.engine.database

@@ -79,7 +79,7 @@ def test_transaction_can_build_an_index_but_not_resume_one(table):
     table("ROLLBACK")
 
 
-def test_large_rows_make_batches_smaller(run):
+def test_large_rows_make_batches_smaller(run, purging):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, b TEXT)")
     run.execute_many("INSERT INTO t VALUES (?, ?)", [(k, "x" * 400_000) for k in range(7)])
     progress = []
@@ -156,6 +156,7 @@ def test_failed_batch_leaves_a_resumable_index(table, monkeypatch, error):
 def test_drop_table_during_backfill_leaves_no_data(table):
     interrupt_backfill(table, "CREATE INDEX i ON t (a)")
     table("DROP TABLE t")
+    table.collect()
     stored_keys = [key for key, _ in table._run(table.engine.database.scan())]
     assert stored_keys == [VERSION_KEY, NEXT_ID_KEY]
 

@@ -47,6 +47,7 @@ def test_missing_stale_and_dangling_entries_are_repaired(run, monkeypatch, targe
     assert run(query) == [(0, 0), (1, 7)]
     assert run.verify_indexes("t") == {"By_a": 20, "by_b": 20}
     assert run("SHOW CREATE TABLE t") == definition
+    run.collect()
     assert not run.wait(run.engine.database.scan(*old_span))
 
 

@@ -19,7 +19,7 @@ INSERT = "INSERT INTO t SELECT k + 1 FROM t"
 
 
 @pytest.fixture(autouse=True)
-def spill_every_write(run, monkeypatch):
+def spill_every_write(run, purging, monkeypatch):
     monkeypatch.setattr(run.engine, "load_limits", LoadLimits(spill_bytes=1, inline_bytes=0))
 
 

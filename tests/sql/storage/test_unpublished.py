@@ -60,10 +60,12 @@ def test_load_is_invisible_until_its_commit(run):
 def test_rollback_reclaims_the_load(run):
     load(run)
     run("ROLLBACK")
-    assert (leases(run), stored_keys(run)) == ([], 0)
+    assert not leases(run)
+    run.collect()
+    assert stored_keys(run) == 0
 
 
-def test_garbage_collection_reclaims_a_load_only_when_it_is_too_old_to_commit(run):
+def test_garbage_collection_reclaims_a_load_only_when_it_is_too_old_to_commit(run, purging):
     load(run)
     cleaner = DroppedTableCleaner(run.engine.database)
     for _ in range(2):
@@ -123,6 +125,7 @@ def test_whole_table_statements_work_at_any_size(run):
     run("ROLLBACK")
     assert run("DELETE FROM t") == ROWS
     run("TRUNCATE u")
+    run.collect()
     assert stored_keys(run) <= 1, "only a counter may be left"
 
 

@@ -16,6 +16,9 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.testing.checkers.sql_indexes import expected_index_entries
+from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc.dropped_tables import DroppedTableCleaner
+from argosy.txn.gc.worker import GcWorker
 
 
 class SyncSession:
@@ -71,6 +74,13 @@ class SyncSession:
         keys = self._run(self.engine.database.run(row_keys))
         bounds = sorted({keys[len(keys) * part // parts] for part in range(1, parts)}) if keys else []
         return sum(self.call_pd(AdminSplit(SQL_SPACE + key)) == Done() for key in bounds)
+
+    def collect(self, safe_point: int = 0) -> None:
+        """Collect garbage and clear dropped storage up to a safe point, by default the present."""
+        router = self.engine.database.router
+        safe_point = safe_point or self._run(router.get_timestamps())
+        assert self._run(GcWorker(router, IntentResolver(router), pause_seconds=0.0).collect(safe_point))
+        self._run(DroppedTableCleaner(self.engine.database).resume(safe_point))
 
     def verify_indexes(self, table: str) -> dict[str, int]:
         """Return the entry count of each index. Raises AssertionError for a missing, wrong or extra entry."""

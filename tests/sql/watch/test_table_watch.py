@@ -188,6 +188,9 @@ def test_schemas_databases_and_the_types_of_postgres(db, sql):
         for script in ("INSERT INTO t VALUES ('x')", "ALTER TABLE t RENAME TO u", "TRUNCATE u"):
             db.runner.run(query(shop, script))
         assert drain(watch) == [[(None, ("x",))], [(("x",), None)]]
+        run("DROP DATABASE shop WITH (FORCE)")
+        with pytest.raises(argosy.BadInput, match="was dropped"):
+            drain(watch)
 
 
 @pytest.mark.parametrize(

@@ -72,6 +72,7 @@ def reads_of(key):
         make("CountRequest", key, end, (), 0),
     )
     return [
+        make("PushWriters", key, end),
         *(read, scan, count, make("FollowerCount", count, False)),
         *[make("VersionedRead", each) for each in (read, scan)],
         make("ScanHeads", scan, 0),

@@ -14,6 +14,7 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_STEP
 from argosy.txn.protocol import replies
 from argosy.txn.protocol.config import WAIT_DIE_GRACE_SECONDS
+from argosy.txn.requests.clear import ClearSpan
 from argosy.txn.requests.gc import CollectGarbage, RaiseMinStartTs, RaiseSafePoint
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.resolve import PutTxnRecord, ResolveIntents, RollbackKey
@@ -289,6 +290,7 @@ VALID: list[Any] = [
     RaiseMinStartTs(5),
     RaiseSafePoint(5),
     CollectGarbage(b"", 7),
+    ClearSpan(KEY, OTHER_KEY, 5, 7),
     replies.Committed(5),
     replies.TxnAborted(),
     replies.Locked(Intent(KEY, TXN_1, 1, 2, 3, KEY, (KEY, OTHER_KEY), True)),
@@ -343,6 +345,8 @@ INVALID: list[tuple[Callable[..., Any], tuple[Any, ...]]] = [
     (ResolveIntents, ((OTHER_KEY, KEY), TXN_1, 1, 1)),
     (RaiseMinStartTs, ("5",)),
     (RaiseSafePoint, (-1,)),
+    (ClearSpan, (KEY, KEY, 5, 7)),
+    (ClearSpan, (KEY, OTHER_KEY, 5, 0)),
     (CollectGarbage, (b"", 0)),
     (CollectGarbage, (b"", 10**9)),
 ]

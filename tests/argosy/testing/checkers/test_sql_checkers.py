@@ -2,6 +2,7 @@
 
 import pytest
 
+from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.statements import index as indexes
 from argosy.sql.statements import table as ddl
 from argosy.sql.storage.catalog import decode_table
@@ -161,6 +162,7 @@ def test_missing_wrong_or_dangling_index_entry_is_reported(run, index, count):
 
 
 def test_orphaned_keys_are_reported(run):
+    run.collect()
     database, descriptor = run.engine.database, table(run)
     orphan_prefix = index_prefix(descriptor.id, descriptor.next_index_id)
     run._run(database.put(orphan_prefix + b"\x21\x05", b"row"))
@@ -219,4 +221,5 @@ def test_simulation_backfills_in_small_batches_and_restores_the_batch_size(monke
 
 def test_transfer_does_not_time_out_while_purging_dropped_data(monkeypatch):
     monkeypatch.setattr(ddl, "PURGE_BATCH_ROWS", 1)
+    monkeypatch.setattr(ddl, "CLEAR_SPAN_VERSION", VERSION_MAX)
     assert Simulation(2, "sql", 15.0, nodes=3, faults=(), ranges=1).run().totals()["committed"] > 50

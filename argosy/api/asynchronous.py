@@ -93,8 +93,9 @@ class AsyncKeyValueBase:
         attempt, (first, last) = self._read_txn(), as_span(start, end, prefix)
         while True:
             page = await self._runner.run(attempt.scan_page(first, last, limit, reverse))
-            for row in page.rows:
-                yield row
+            for rows in attempt.state.activity.slices(page.rows):
+                for row in rows:
+                    yield row
             if limit is not None:
                 limit -= len(page.rows)
             if page.resume_key is None or limit == 0:
@@ -360,7 +361,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
           long before the call. A larger value causes less waiting, for this reader and for writers.
 
         Reads go to the nearest replica, and to the leader only if that replica cannot answer. Raises `BadInput` if `at`
-        is in the future. A read raises `Aborted` if the snapshot is older than the retention period.
+        is in the future. A read raises `Aborted` if the snapshot has been idle beyond the retention period.
         """
         attempt = await self._runner.run(self._core.snapshot(at, staleness))
         try:

@@ -51,7 +51,7 @@ from argosy.node.transport.address import (
 from argosy.ranges.placement.protocol.admin import ListNodes, ListNodesResponse
 from argosy.runtime.local_node import LocalNode, NodeOptions, require_cores, validate_options
 from argosy.runtime.monitoring.endpoint import monitoring_of
-from argosy.txn.protocol.config import retention_for
+from argosy.txn.protocol.config import MAX_HOLD_SECONDS, retention_for
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 
 DISCOVERY_INTERVAL_SECONDS = 2.0  # The time between attempts to reach a --join address.
@@ -113,6 +113,13 @@ option = partial(click.option, cls=VariableOption)
     show_default=True,
     type=StrictFloatRange(min=1.0),
     help="Keep old versions for this long, for transactions and snapshots. Use the same value on all nodes.",
+)
+@option(
+    "--max-hold-seconds",
+    default=MAX_HOLD_SECONDS,
+    show_default=True,
+    type=StrictFloatRange(min=0.0),
+    help="Let active transactions hold back garbage collection for this long. Use the same value on all nodes.",
 )
 @option("--http", metavar="HOST:PORT", help="Serve metrics, health checks and the web console at this address.")
 @option(
@@ -207,6 +214,7 @@ def _node_options(
     cores: int = 1,
     etcd: str | None = None,
     etcd_advertise: str | None = None,
+    max_hold_seconds: float = MAX_HOLD_SECONDS,
     **_others: object,
 ) -> NodeOptions:
     """Check the command's options, and return those of the node."""
@@ -216,7 +224,8 @@ def _node_options(
     _check_etcd_advertise(etcd_advertise, etcd)
     if join is not None:
         parse_address_list(join)
-    parsed_labels, retention = tuple(map(_parse_label, labels)), retention_for(retention_seconds)
+    parsed_labels = tuple(map(_parse_label, labels))
+    retention = retention_for(retention_seconds, max_hold_seconds)
     return NodeOptions(
         data, listen, advertise, join, parsed_labels, tls_dir, insecure, retention, join_seconds=inf, cores=cores
     )

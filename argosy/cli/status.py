@@ -8,6 +8,7 @@ import click
 
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession
+from argosy.cli.support.holds import describe_holds, fetch_holds, holds_json
 from argosy.cli.support.hot_spots import describe_hot_spot
 from argosy.cli.support.json_output import node_json, status_json
 from argosy.cli.support.options import cluster_options
@@ -48,13 +49,15 @@ def print_status(session: AdminSession) -> bool:
     """Print the cluster's status, and return whether it is healthy."""
     status: ClusterStatusResponse = session.request(GetClusterStatus())
     certificates = _fetch_certificates(session, status)
+    holds = fetch_holds(session, status)
     if session.as_json:
         output.print_json(
             status_json(status)
             | {"certificates": [] if certificates is None else certificates.to_json(), "upgrade": upgrade_json(status)}
+            | {"holds": holds_json(holds)}
         )
         return status.healthy
-    for line in _status_lines(status, certificates):
+    for line in (*_status_lines(status, certificates), *describe_holds(holds)):
         click.echo(line)
     return status.healthy
 

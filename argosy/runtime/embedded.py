@@ -11,10 +11,11 @@ from contextlib import contextmanager
 
 from argosy.api.sync import Database
 from argosy.node.base.config import NodeSettings
+from argosy.node.base.coroutine import Coro
 from argosy.node.drivers.blocking import BlockingDriver
 from argosy.ranges.base.locality import locality_of
 from argosy.ranges.routing.range_cache import RangeCache
-from argosy.ranges.routing.router import Router
+from argosy.ranges.routing.router import Background, Router
 from argosy.runtime.closing import open_database
 from argosy.runtime.local_node import LocalNode, NodeOptions
 from argosy.txn.client.database import KvDatabase
@@ -35,7 +36,13 @@ def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT
         connected = node.store.outbox.connection_by_node
         return next((each for each in routes.closest(nodes, locality) if each in connected), 0)
 
+    def start_in_background(task: Coro[None]) -> None:
+        if node.event_loop.stop_reason is None:
+            node.store.start_task(task)
+            node.event_loop.transport.wake()
+
     router.nearest_node = nearest_node
+    router.background = Background(router.now, start_in_background)
     return KvDatabase(router, timeout=timeout, nearest=nearest)
 
 

@@ -110,6 +110,7 @@ def open(
     tls_dir: str | PathLike[str] | None = None,
     insecure: bool = False,
     retention_seconds: float = 3_600.0,
+    max_hold_seconds: float = 86_400.0,
     reads: ReadMode = "leader",
     locality: str | None = None,
 ) -> DatabaseHandle:
@@ -124,7 +125,7 @@ def open(
     - `listen` is the `host:port` on which other nodes and clients can connect. Without it, no port is opened.
     - `join` is the `host:port` of any node of a cluster to join. While that cluster does not answer, a new node retries
       for `join_seconds` (0 for one attempt) and logs the reason to the "argosy" logger. Then it raises `AddressError`.
-    - `retention_seconds` is how long old versions are kept. A transaction or scan that takes longer may be aborted.
+    - `retention_seconds` is how long old versions are kept. Active work keeps them for up to `max_hold_seconds`.
     - `reads` is the same as for `connect`. The nearest replica is the one on this node, or else the closest to it.
     - `advertise`, `tls_dir` and `insecure` match the options of `argosy start`, and `locality` its labels.
 
@@ -134,7 +135,8 @@ def open(
 
     _check_path(path, shared=shared, listen=listen is not None, join=join is not None)
     _check_join_seconds(join_seconds)
-    retention, nearest, timeout = retention_for(retention_seconds), is_nearest(reads), check_timeout(timeout)
+    retention = retention_for(retention_seconds, max_hold_seconds)
+    nearest, timeout = is_nearest(reads), check_timeout(timeout)
     # The paths are absolute because a first use, a takeover or a forked child may come after a chdir.
     directory, tls_dir = (path if path == MEMORY_PATH else Path(path).absolute()), _absolute(tls_dir)
     node = listen, advertise, join, _check_locality(locality).labels(), tls_dir, bool(insecure), retention, join_seconds

@@ -28,6 +28,7 @@ from argosy.node.transport.transport import Transport
 from argosy.ranges.base.locality import NO_LOCALITY, Locality
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.ranges.routing.range_cache import RangeCache
+from argosy.ranges.routing.router import Background
 from argosy.runtime.closing import open_database
 from argosy.runtime.seeds import SeedCheck
 from argosy.txn.client.connection.client import SEED_NODE, Client
@@ -95,6 +96,7 @@ class ClusterConnection:
         self.client = Client(seeds, random.Random(os.urandom(16)).random, via_relay=isinstance(addresses, Path))
         self.client.locality = locality
         self.transport = Transport(self._hello, contexts, self._resolver, self._on_transport_event)
+        self.client.router.background = Background(self.clock.now, self._start_in_background)
         self.core = KvDatabase(self.client.router, timeout=timeout or OPERATION_TIMEOUT_SECONDS, nearest=nearest)
         self.core.context.clock = self.clock.now
         self.dial_failures: dict[int, str] = {}  # failure reasons by connection id, until a node answers
@@ -106,6 +108,12 @@ class ClusterConnection:
         self.stop_reason: str | None = None
         self.write_inline = False
         fork_registry.add(self)
+
+    def _start_in_background(self, task: Coro[None]) -> None:
+        if self.stop_reason is None:
+            self.client.start_task(task)
+            self.core.context.keep_running()
+            self.transport.wake()
 
     def _hello(self) -> Hello:
         """Name no cluster while seeds are being checked, so that a node of another cluster still answers."""

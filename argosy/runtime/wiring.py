@@ -40,6 +40,7 @@ from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc.hold_service import HoldService
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.leases.reaper import LeaseKeeper
@@ -125,13 +126,13 @@ def build_store(
     def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
         if group_id == PD_GROUP_ID:
             catalog = ClusterCatalog(view, replica_state, _placement_leader_task(controller, tracker), identity.node)
-            _configure_catalog(catalog, retention, silent_seconds, cold_seconds)
+            _configure_catalog(catalog, router, retention, silent_seconds, cold_seconds)
             catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
-            _learn_member_addresses(router.range_cache, catalog)
             return catalog
         return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, locks, resolver.large)
 
     services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}
+    services |= HoldService(router, retention, wall_clock).services()
     metrics = MonitoringEndpoint(lambda: store, MetricSources(log_store, router, gc_worker, lease_keeper, busy_seconds))
     services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention, scale))
     hooks = _store_hooks(lambda: store, router, make_machine, services | metrics.services(), versions or VersionGate())
@@ -209,12 +210,13 @@ def _node_router(
 
 
 def _configure_catalog(
-    catalog: ClusterCatalog, retention: Retention, silent_seconds: dict[int, float], cold_seconds: float
+    catalog: ClusterCatalog, router: Router, retention: Retention, silent_seconds: dict[int, float], cold_seconds: float
 ) -> None:
     catalog.inherited_silence = silent_seconds
     catalog.cluster_view.merge_idle_seconds = cold_seconds
     catalog.max_staleness_seconds = retention.max_staleness_seconds
     catalog.retention_seconds = retention.seconds
+    _learn_member_addresses(router.range_cache, catalog)
 
 
 def _learn_member_addresses(range_cache: RangeCache, catalog: ClusterCatalog) -> None:

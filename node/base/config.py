@@ -92,6 +92,7 @@ FREE_BYTES_MIN: Final = 64 << 20
 DISK_SPACE_POLL_SECONDS: Final = 1.0
 # A log write that takes this long is reported. Leaders have stepped down by then.
 DISK_STALL_WARNING_SECONDS: Final = 3.0
+DISK_STALL_TEXT: Final = "its disk has not responded"  # Any other reason for rejecting writes is a full disk.
 DISK_FULL_RETRY_SECONDS: Final = 1.0  # The delay before retrying a write that failed on a full disk.
 EXPORT_RETRY_SECONDS: Final = 5.0  # The delay before retrying a snapshot export that ran out of space.
 # A partly received snapshot is discarded if its next chunk takes longer than this.

@@ -160,11 +160,12 @@ class BlockingDriver:
         self._sole_caller_at = 0.0  # The time from which that thread counts as the only caller.
         self._next_poll_at = 0.0  # The time from which even a call that needs no iteration runs one.
         self._daemon = threading.Thread(target=self._run_daemon, name="argosy node", daemon=True)
+        self._daemon_claim = threading.Lock()  # The thread that starts the daemon takes it for good.
         fork_registry.add(self)
 
     def start(self) -> None:
-        """Start the daemon thread, unless it has been started. Call this before any call, or from a coroutine."""
-        if self._daemon.ident is None and not self._closed.is_set():
+        """Start the daemon thread, unless it has been started. Any thread may call this."""
+        if not self._closed.is_set() and self._daemon_claim.acquire(blocking=False):
             self._daemon.start()
 
     @uninterruptible

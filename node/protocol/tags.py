@@ -340,6 +340,15 @@ class Tag:
     LIST_LOCK_WAITS: Final = 717
     LOCK_WAIT_LIST: Final = 718
 
+    # txn/protocol/holds.py
+    GET_HOLD_TERMS: Final = 770
+    HOLD_TERMS: Final = 771
+    RENEW_HOLD: Final = 772
+    RELEASE_HOLD: Final = 773
+    LIST_HOLDS: Final = 774
+    LISTED_HOLD: Final = 775
+    HOLD_LIST: Final = 776
+
     # txn/activity/messages.py
     LIST_MEMBERS: Final = 700
     MEMBER_LIST: Final = 701

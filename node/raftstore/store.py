@@ -11,7 +11,13 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.admission.requests import LIGHT_STEP_EVENTS, RequestAdmission
 from argosy.node.base.codec import Dispatchable, encode
-from argosy.node.base.config import DISK_STALL_WARNING_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, NodeSettings
+from argosy.node.base.config import (
+    DISK_STALL_TEXT,
+    DISK_STALL_WARNING_SECONDS,
+    FLUSH_LOAD,
+    INBOX_REQUESTS_MAX,
+    NodeSettings,
+)
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
 from argosy.node.protocol.access import ActAs
 from argosy.node.protocol.events import (
@@ -146,7 +152,7 @@ class Store(StoreContext):
         seconds = int(self.log_batcher.stall_seconds)
         if seconds < DISK_STALL_WARNING_SECONDS:
             return self.replicas.write_stall_reason()
-        return f"node {self.identity.node} takes no writes: its disk has not responded for {seconds} s"
+        return f"node {self.identity.node} takes no writes: {DISK_STALL_TEXT} for {seconds} s"
 
     def hello(self) -> Hello:
         """Return this node's handshake message."""

@@ -60,6 +60,17 @@ class SendResult:
     reason: str = ""  # for error messages: why the leader refused, such as a full disk or overload
 
 
+@dataclass(frozen=True, slots=True)
+class Background:
+    """A driver's services for code that may run outside its coroutines, in the application's thread.
+
+    `clock` returns the present time, also between two steps. `start` runs a coroutine without waiting for it.
+    """
+
+    clock: Callable[[], float]
+    start: Callable[[Coro[None]], None]
+
+
 def _no_nearest(nodes: Sequence[int]) -> int:
     return 0
 
@@ -86,6 +97,7 @@ class Router:
     - `latest_ts` is the largest timestamp seen in any reply, and never decreases. Autocommit writes use it as their
       `created_ts` (rule C2a).
     - `cluster` is the id of the cluster, which the router's owner sets as soon as it is known.
+    - `background` is set by the owner of a router that serves an application.
     - `local_node` is the node that is embedded in the router's process, or 0.
     - `nearest_node` returns the nearest of the given nodes, or 0 if it is not among them. The router's owner may set
       it.
@@ -97,6 +109,7 @@ class Router:
         "_backoff",
         "_latest_ts_at",
         "_unresponsive_until",
+        "background",
         "cluster",
         "latest_ts",
         "local_node",
@@ -113,6 +126,7 @@ class Router:
         self._backoff = Backoff(rng, now)
         self.cluster = b""
         self.local_node = 0
+        self.background: Background | None = None
         self.latest_ts = 0
         self._latest_ts_at = -inf  # when `latest_ts` last rose
         self._unresponsive_until: dict[int, float] = {}  # node -> time until which it is tried last

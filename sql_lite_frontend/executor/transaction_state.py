@@ -310,6 +310,7 @@ class TransactionState:
             self.is_read_committed = attempt.is_read_committed = isolation.startswith("read")
             self.announces_writes = isolation == "repeatable read" and not self.autocommit
         self.has_begun, self.kept_reads, attempt.locker = True, (), locker
+        attempt.activity.process_id = locker.process_id
         locker.patience, locker.timeout = PATIENCE_SECONDS, seconds_of(self.setting("lock_timeout")) or inf
         if loading := self.transaction.loading:
             loading.scanned_tables, loading.changed_tables = set(), []

@@ -28,14 +28,16 @@ def _ignore_progress(stage: str, rows: int) -> Coro[None]:
 def check_databases(database: KvDatabase, workspace: Workspace, progress: Progress = _ignore_progress) -> Coro[Report]:
     """Check the tables of all databases in one new snapshot. Raises Unavailable, or Aborted if that gets too old."""
     database = database.with_keyspace(SQL_SPACE)
-    read_ts = (yield from database.snapshot()).start_ts
+    snapshot = yield from database.snapshot()
+    read_ts = snapshot.start_ts
     keyspaces = {DEFAULT_NAMES[0]: database.keyspace}
     for name, database_id in (yield from created_databases(database.read_at(read_ts))).items():
         keyspaces[name] = keyspace_of(database_id)
     check = SqlCheck(workspace, progress)
     for name, keyspace in keyspaces.items():
         database.keyspace = keyspace
-        yield from check.check_database(database.read_at(read_ts), name)
+        yield from check.check_database(database.read_at(read_ts, part_of=snapshot), name)
+    snapshot.rollback()
     return check.report
 
 

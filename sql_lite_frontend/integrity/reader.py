@@ -11,7 +11,7 @@ from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 from argosy.txn.client.transaction import KvTransaction
 
-# Called with the name of a stage and the rows that it has read. It can wait, for example to keep the snapshot alive.
+# Called with the name of a stage and the rows that it has read. The check waits for it.
 Progress = Callable[[str, int], Coro[None]]
 LOOKUP_ROWS_MAX = 128
 

@@ -165,6 +165,7 @@ class PostgresSession:
 
         Repeat this until the portal is `done`. `last` means that a Sync or the end of the Query follows.
         """
+        self._transactions.note_activity()
         try:
             self._commands.check_allowed(portal.prepared.parsed.statement)
             if (cursor := portal.cursor) is None:
@@ -182,6 +183,7 @@ class PostgresSession:
     def copy_data(self, portal: Portal, data: bytes) -> Coro[None]:
         """Take a piece of the data of a COPY FROM."""
         assert isinstance(portal.copy, CopyIn), "the portal is a COPY FROM"
+        self._transactions.note_activity()
         return self._for_client(portal.copy.feed(data))
 
     def copy_done(self, portal: Portal) -> Coro[None]:

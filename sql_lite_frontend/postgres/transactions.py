@@ -79,6 +79,11 @@ class Transactions(Session):
 
     # -- Statements --------------------------------------------------------------------------------------------------
 
+    def note_activity(self) -> None:
+        """Count a fetch or a piece of COPY data as work of the open transaction, even if a buffer serves it."""
+        if self.state is not None:
+            self.state.transaction.state.activity.note()
+
     def run(self, parsed: CachedStatement, params: tuple[Any, ...], check: Check | None = None) -> Coro[Result]:
         """Execute a statement of the engine in the open transaction, or else alone. `check` can refuse its result."""
         self._check = check

@@ -21,6 +21,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "crowd": 15,
     "drops": 2,
     "etcd": 3,
+    "holds": 2,
     "locks": 2,
     "long-keys": 4,
     "queues": 1,

@@ -16,11 +16,14 @@ from argosy.txn.access.rights import Rights
 from argosy.txn.activity.messages import MemberList
 from argosy.txn.leases.requests import GrantLease
 from argosy.txn.protocol.commit_request import ConflictKeyResponse
+from argosy.txn.protocol.holds import HoldTerms
 from argosy.txn.protocol.replies import Locked, TxnStatusResponse
 from argosy.txn.watch.messages import ChangesResponse, PollResponse
 
 WAIT_SECONDS: Final = 0.5  # how long a request waits for current rules; below the timeout of one attempt
-_FILTERED_REPLIES: Final = frozenset((Locked, TxnStatusResponse, ConflictKeyResponse, PollResponse, MemberList))
+_FILTERED_REPLIES: Final = frozenset(
+    (Locked, TxnStatusResponse, ConflictKeyResponse, PollResponse, MemberList, HoldTerms)
+)
 
 
 class NodeAuthority:
@@ -107,8 +110,8 @@ class UserCaller:
         """Remove from a reply what the user may not know.
 
         That is every key outside its roles, and the ids of other transactions. An id lets its holder decide the
-        transaction's outcome, also for keys that it may not write. A MemberList gains the user's number, which the
-        user needs to ask for its own sessions.
+        transaction's outcome, also for keys that it may not write. MemberList and HoldTerms gain the user's number,
+        which the user needs for its own sessions and holds.
         """
         kind = type(reply)
         if kind not in _FILTERED_REPLIES or not self._authority.follower.rules.enabled:
@@ -123,7 +126,7 @@ class UserCaller:
         if kind is PollResponse:
             answers = [(request_id, self._filter_changes(rights, answer)) for request_id, answer in reply.answers]
             return reply.replace(answers=tuple(answers))
-        if kind is MemberList:
+        if kind in (MemberList, HoldTerms):
             return reply.replace(user=rights.number)
         if kind is Locked:
             return Locked(_anonymous(reply.intent))

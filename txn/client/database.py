@@ -19,6 +19,7 @@ from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, rea
 from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
 from argosy.txn.client.context import DEFAULT_LIMITS, ConnectionContext
 from argosy.txn.client.keyspace import Keyspace, check_value
+from argosy.txn.client.reads.holds import HoldClient
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.reads.snapshot_time import SnapshotTimestamps
 from argosy.txn.client.retries.hints import ContentionHints
@@ -57,6 +58,7 @@ class KvDatabase:
         self.keyspace = Keyspace(space)
         self.timeout = timeout
         self.context = ConnectionContext(router.now)
+        self.holds = HoldClient(router)
         self.limits = DEFAULT_LIMITS
         self.contention_hints = ContentionHints()
         self._txn_ids = TxnIdGenerator(router.rng)
@@ -214,7 +216,7 @@ class KvDatabase:
     def begin(self, priority: int = 0) -> KvTransaction:
         """Begin a transaction. A retry passes the `priority` of the previous attempt."""
         selector = self._fresh_selector if self._nearest else None
-        state = TxnState(self.router, self.timeout, priority, 0, selector, self.limits.keys)
+        state = TxnState(self.router, self.holds, self.timeout, priority, 0, selector, self.limits.keys)
         return KvTransaction(state, self._committer, self.keyspace, self)
 
     def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> Coro[KvTransaction]:
@@ -231,12 +233,19 @@ class KvDatabase:
         else:
             snapshot_ts = yield from self._snapshot_times.for_timestamp(read_ts, self.timeout)
         selector = self._fresh_selector if read_ts is None and not staleness else self._stale_selector
-        state = TxnState(self.router, self.timeout, 0, snapshot_ts, selector)
+        state = TxnState(self.router, self.holds, self.timeout, 0, snapshot_ts, selector)
+        state.activity.is_historical = read_ts is not None
         return KvTransaction(state, self._committer, self.keyspace, self)
 
-    def read_at(self, read_ts: int) -> KvTransaction:
-        """Begin a read-only transaction that reads from the leaders, at a timestamp that is known to be in the past."""
-        return KvTransaction(TxnState(self.router, self.timeout, 0, read_ts), self._committer, self.keyspace, self)
+    def read_at(self, read_ts: int, part_of: KvTransaction | None = None) -> KvTransaction:
+        """Begin a read-only transaction that reads from the leaders, at a timestamp that is known to be in the past.
+
+        If it is `part_of` a transaction that is at least as old, the two share one hold, which ends with either.
+        """
+        state = TxnState(self.router, self.holds, self.timeout, 0, read_ts)
+        if part_of is not None:
+            state.activity = part_of.state.activity
+        return KvTransaction(state, self._committer, self.keyspace, self)
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order, from one snapshot."""

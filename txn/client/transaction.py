@@ -147,9 +147,10 @@ class KvTransaction:
         return bool(self._state.writes) or self._state.fresh_commit
 
     def rollback(self) -> None:
-        """End the transaction without a request. Any locks stay for another second, or until `release_locks`."""
+        """End the transaction without waiting. Any locks stay for another second, or until `release_locks`."""
         state = self._state
         state.finished = True
+        state.activity.end()
         if type(state.writes) is SpilledWrites:  # The application may keep the transaction, but not its file.
             state.writes, state.savepoint = NO_WRITES, None
 
@@ -239,6 +240,7 @@ class KvTransaction:
         state = self._state
         if state.finished or state.read_only:
             self._require_writable()
+        state.activity.note()
         if key_count > state.keys_max or state.write_bytes + size > self.database.limits.size:
             return False
         state.write_bytes += size
@@ -486,8 +488,11 @@ class KvTransaction:
         if state.commit_hook is not None:
             yield from state.commit_hook.before_commit(self)
         if (state.locks is not None or state.revalidation is not None) and self.has_writes:
-            return (yield from commit_revalidating(self, find_conflict))
-        return (yield from self.commit_once(find_conflict))
+            commit_ts = yield from commit_revalidating(self, find_conflict)
+        else:
+            commit_ts = yield from self.commit_once(find_conflict)
+        state.activity.end()
+        return commit_ts
 
     def commit_once(self, find_conflict: bool) -> Coro[int]:
         """Commit the write buffer with the read set of the present snapshot. Only `commit` leads here."""
@@ -512,7 +517,7 @@ class KvTransaction:
         state = self._state
         commit_set = self._commit_set(state.read_set(), (), False)
         on_cancellable = None if state.locker is None else state.locker.on_commit_wait
-        commit = large.LargeCommit(self.database, self._committer, commit_set, writes, on_cancellable)
+        commit = large.LargeCommit(self.database, self._committer, commit_set, writes, on_cancellable, state.activity)
         state.timestamp = yield from commit.run()
         return state.timestamp
 

@@ -20,6 +20,8 @@ from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, Sen
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.context import CommitGuard, CommitHook, Revalidation
 from argosy.txn.client.keyspace import Keyspace
+from argosy.txn.client.reads.activity import Activity
+from argosy.txn.client.reads.holds import HoldClient
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.spans import coalesce_spans, condense_keys
@@ -123,6 +125,7 @@ class TxnState:
     def __init__(
         self,
         router: Router,
+        holds: HoldClient,
         timeout: float,
         priority: int = 0,
         read_ts: int = 0,
@@ -162,6 +165,9 @@ class TxnState:
         self._router = router
         self._prefetched: dict[bytes, bytes | None] = {}
         self._coalesced_count = 0  # the length of `spans` after it was last coalesced
+        self.activity = Activity(holds)
+        if read_ts:
+            self.activity.begin(read_ts)
 
     @property
     def waits_for_locks(self) -> bool:
@@ -196,9 +202,15 @@ class TxnState:
         return keys
 
     def require_open(self) -> None:
-        """Raise BadInput if the transaction has ended."""
+        """Raise BadInput if the transaction has ended, and otherwise note that it is active."""
         if self.finished:
             raise BadInput("the transaction has already ended; begin a new one")
+        self.activity.note()
+
+    def too_old(self) -> Aborted:
+        """Return the error for a read below the safe point, and give up the hold, which can no longer help."""
+        self.activity.end()
+        return Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
 
     def get(
         self, keyspace: Keyspace, key: bytes, prefetch: bytes | None, earlier: PagedWrites | None
@@ -238,7 +250,7 @@ class TxnState:
             if type(reply) is ReadResponse and self.accept_read_ts(reply.read_ts):
                 return self._record_values(keys, reply.values)
             if read_ts and type(reply) is BelowSafePoint:
-                raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
+                raise self.too_old()
             router.record_failure(descriptor, node, reply)
         values = yield from self._read((range_key,), skip_fast_path=True)
         return values[0]
@@ -370,6 +382,7 @@ class TxnState:
         if not self.start_ts:
             self.start_ts = self.timestamp = read_ts
             self.priority = self.priority or read_ts
+            self.activity.begin(read_ts)
             if (on_snapshot := self.on_snapshot) is not None:
                 self.on_snapshot = None
                 on_snapshot()
@@ -412,6 +425,7 @@ class TxnState:
         `follow_range_change` is false and the keys may have been split across ranges, or if a node refuses an
         `optional` query.
         """
+        self.activity.note()
         if self.before_snapshot is not None:
             yield from self._run_before_snapshot(None)
         router = self._router
@@ -425,7 +439,7 @@ class TxnState:
             if type(reply) in _QUERY_RESPONSES and self.accept_read_ts(reply.read_ts):
                 return reply
             if read_ts and type(reply) is BelowSafePoint:
-                raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
+                raise self.too_old()
             router.record_failure(descriptor, node, reply)
             if not follow_range_change and type(reply) is EpochNotMatch:
                 return None
@@ -447,7 +461,7 @@ class TxnState:
                 return None
             if type(reply) is BelowSafePoint:
                 if read_ts:
-                    raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
+                    raise self.too_old()
             elif type(reply) not in _QUERY_RESPONSES:
                 raise read_error(result)
             else:

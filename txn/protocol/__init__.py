@@ -4,6 +4,7 @@
 - `replies`: the replies of the commit protocol.
 - `errors`: the exceptions that applications see.
 - `ticket`: the identity of a write whose outcome is unknown.
+- `holds`: the requests with which active work holds back garbage collection.
 - `config`: limits, timeouts and the retention period.
 - `programs`: the interface of the programs that a range runs over its values.
 - `validation`: checks on the fields of incoming messages.

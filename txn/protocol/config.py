@@ -4,6 +4,7 @@ The limits on single keys and values are in `ranges/base/config.py`.
 """
 
 from dataclasses import dataclass
+from math import inf
 
 from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 
@@ -44,6 +45,7 @@ TTL_SECONDS_MIN = 1  # of a lease, or of a key (txn/leases/)
 TTL_SECONDS_MAX = 10 * 365 * 86_400
 
 RETENTION_SECONDS = 3_600.0
+MAX_HOLD_SECONDS = 86_400.0
 GC_INTERVAL_SECONDS = 600.0  # An upper bound. A short retention period uses a sixth of its length.
 GC_BATCH_ROWS = 2_000  # rows that one CollectGarbage command may remove
 # Keys of a read set that one step may check. Each replica applies a one-phase commit in one step.
@@ -60,6 +62,7 @@ class Retention:
 
     seconds: float = RETENTION_SECONDS
     gc_interval_seconds: float = GC_INTERVAL_SECONDS
+    max_hold_seconds: float = MAX_HOLD_SECONDS  # the age up to which active work holds back collection (rule F7)
 
     def __post_init__(self) -> None:
         if not 0 < self.gc_interval_seconds < self.seconds:
@@ -77,11 +80,15 @@ class Retention:
 DEFAULT_RETENTION = Retention()
 
 
-def retention_for(seconds: float) -> Retention:
+def retention_for(seconds: float, max_hold_seconds: float = MAX_HOLD_SECONDS) -> Retention:
     """Return a retention period of `seconds` with a suitable GC interval. Raises ValueError or TypeError."""
     if not isinstance(seconds, (int, float)):
         raise TypeError(f"retention_seconds must be a number, not {seconds!r}")
-    return Retention(seconds, min(GC_INTERVAL_SECONDS, seconds / 6))
+    if not isinstance(max_hold_seconds, (int, float)):
+        raise TypeError(f"max_hold_seconds must be a number, not {max_hold_seconds!r}")
+    if not 0 <= max_hold_seconds < inf:
+        raise ValueError(f"max_hold_seconds must be a finite number, 0 or more, not {max_hold_seconds!r}")
+    return Retention(seconds, min(GC_INTERVAL_SECONDS, seconds / 6), float(max_hold_seconds))
 
 
 assert WAIT_DIE_GRACE_SECONDS < TXN_LIVENESS_SECONDS, (

@@ -11,7 +11,8 @@ from argosy.node.base.errors import RequestRejected as RequestRejected
 from argosy.node.base.errors import public
 
 SNAPSHOT_TOO_OLD_MESSAGE = (
-    "snapshot too old: it predates the retention period (retention_seconds, one hour by default); "
+    "snapshot too old: it predates the retention period (retention_seconds, one hour by default), and it was "
+    "idle, outlasted max_hold_seconds or met a full disk; "
     "retry with a shorter transaction or scan, or increase the retention period"
 )
 QUORUM_HINT = "check that a majority of the nodes is running and reachable"

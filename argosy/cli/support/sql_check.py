@@ -1,13 +1,11 @@
 """The run and the output of `argosy check --sql`."""
 
-import os
 from dataclasses import asdict
 
 import click
 from rich.markup import escape
 
 from argosy.api.sync import Database
-from argosy.backup.export import GcHold, closed_timestamp
 from argosy.cli.support import output
 from argosy.cli.support.progress import stage_progress
 from argosy.cli.support.target import Target
@@ -32,21 +30,15 @@ def run_sql_check(target: Target, as_json: bool) -> bool:
 
 
 def _check(database: Database) -> Report:
-    """Run the check under a hold, so that garbage collection leaves its snapshot alone however long it takes."""
-    run = database.runner.run
     core = KvDatabase(database.router)
-    hold = GcHold(core, os.urandom(16).hex())
+    core.holds.name = "`argosy check --sql`"
     with stage_progress("{:,}".format) as show:
 
         def progress(stage: str, rows: int) -> Coro[None]:
             show(escape(escape_control_chars(stage)), rows, 0)
-            return hold.renew_if_due()
+            yield from ()
 
-        run(hold.take(run(closed_timestamp(core))))
-        try:
-            return run(check_databases(core, system_workspace(), progress))
-        finally:
-            run(hold.release())
+        return database.runner.run(check_databases(core, system_workspace(), progress))
 
 
 def _format_report(report: Report) -> list[str]:

@@ -263,6 +263,9 @@ class _Server:
         if engine is None:
             engine = PostgresEngine(database.router, database_id)
             engine.workspace, engine.database.context.clock = self._workspace, database.context.clock
+            holds = engine.database.holds
+            holds.name = "a PostgreSQL session" + ("" if user is None else f" of user {user.name}")
+            holds.user = 0 if user is None or user.is_admin else user.number
         self._engines[key] = engine
         if len(self._engines) > ENGINES_MAX:
             del self._engines[next(iter(self._engines))]

@@ -93,7 +93,7 @@ def _collect(database: KvDatabase, retention_seconds: float) -> Coro[bool]:
         safe_point = timestamp
     else:
         raise Unavailable(NO_TIMESTAMP_MESSAGE)
-    limit = yield from HoldMonitor(database, wall_time).limit()
+    limit = yield from HoldMonitor(database, wall_time, is_offline=True).limit()
     worker = GcWorker(router, IntentResolver(router), pause_seconds=0.0)
     if safe_point and not (yield from worker.collect(min(safe_point, limit))):
         raise Unavailable("garbage collection did not finish, so the files were left as they are; run it again")

@@ -212,6 +212,7 @@ class Simulation:
             # use leases, whose renewals overtake large messages.
             rate = max(rate, LARGE_QUEUE_BYTES_MAX / self.settings.election_seconds_min)
         self.world.network.large_bytes_per_second = rate
+        self.workload.disks_may_fill = any(each.name == "full disk" for each in self.nemesis.faults)
         self.workload.clocks_are_bounded = not self._wild_clocks
         self._precondition_checker = None if self._wild_clocks else PreconditionChecker(self.cluster)
         self._watch_checker = WatchReplyChecker(random_watch_limits(self.world.seed))

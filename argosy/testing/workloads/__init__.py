@@ -13,6 +13,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     drops       drops.py            `backups` while tables are dropped; rows are cleared, but not too early
     etcd        etcd.py             all etcd requests, leases and watches; revisions are unique and follow real time
     followers   follower_reads.py   `lists` with follower reads and historical snapshots; strictly serializable
+    holds       holds.py            long transactions; active ones hold back collection, and idle ones do not
     lists       list_append.py      reads, scans and appends over several lists; strictly serializable
     locks       recipes/            locks, semaphores and barriers; holders are exclusive, and paused ones are fenced
     long-keys   follower_reads.py   `followers` on keys of up to 4,096 bytes with long common prefixes
@@ -48,6 +49,7 @@ from argosy.testing.workloads.counters import CounterWorkload, TurnWorkload
 from argosy.testing.workloads.cycle import CycleWorkload
 from argosy.testing.workloads.drops import DropWorkload
 from argosy.testing.workloads.follower_reads import FollowerReadWorkload, LongKeyWorkload
+from argosy.testing.workloads.holds import HoldWorkload
 from argosy.testing.workloads.list_append import ListAppendWorkload
 from argosy.testing.workloads.recipes.locks import LockWorkload
 from argosy.testing.workloads.recipes.queues import QueueWorkload
@@ -170,4 +172,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-watch": _create_sql_watch_workload,
     "sql-code": _create_sql_code_workload,
     "drops": DropWorkload,
+    "holds": HoldWorkload,
 }

@@ -31,6 +31,7 @@ class Workload:
     concurrency = 1  # concurrent loops per client process; the workload sees each as a separate client
     has_think_time = True  # whether the runner pauses after each step
     clocks_are_bounded = True  # False if clock rates may differ by more than the nodes assume
+    disks_may_fill = False  # whether the run has a fault that fills a disk
     large_bytes_per_second = 0.0  # the network's rate for large messages, if the workload sends any
     keyspace = USER_SPACE
     keys: list[bytes]

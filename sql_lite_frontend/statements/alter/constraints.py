@@ -182,7 +182,7 @@ def _beside_writers(
 ) -> Coro[None]:
     """Validate a constraint of the named tables. If their writers already observe it, one snapshot is proof enough."""
     transaction = context.transaction
-    snapshot = transaction.database.read_at(transaction.start_ts)
+    snapshot = transaction.database.read_at(transaction.start_ts, part_of=transaction)
     for name in names:
         committed = yield from context.schema.table(snapshot, name)
         own = yield from context.schema.table(transaction, name)

@@ -97,6 +97,7 @@ class UnpublishedStorage:
 
     def write(self, changes: Changes) -> None:
         """Buffer writes, where None means delete."""
+        self._inner.state.activity.note()
         if self._marks and self._marks[-1].buffer is self._buffer:
             self._marks[-1].undo_log.record(changes, self._buffer.writes)
         self._buffer.write(changes)
@@ -134,6 +135,7 @@ class UnpublishedStorage:
 
     def _content_at(self, savepoint: Savepoint | None) -> tuple[LoadBuffer, list[UndoLog]]:
         """Return the buffer at a savepoint or else now, and its changes since then, newest first."""
+        self._inner.state.activity.note()
         if savepoint is None:
             return self._buffer, []
         if (position := self._find(savepoint)) < 0:
@@ -201,6 +203,7 @@ class UnpublishedStorage:
     def _snapshot(self) -> Coro[KvTransaction]:
         """Return a snapshot with all spilled rows. Raises Aborted if some may have been reclaimed."""
         snapshot = self.database.begin()
+        snapshot.state.activity = self._inner.state.activity
         yield from snapshot.ensure_start_ts()
         if not (yield from holds_leases(self._prefixes, snapshot)):
             raise Aborted(REVOKED_MESSAGE)

@@ -345,7 +345,7 @@ def test_database_is_usable_after_a_recursion_error(db, call):
 
 def test_transaction_older_than_the_retention_period_aborts(tmp_path):
     """Local reads need no event loop iteration, but must not keep the node from collecting garbage."""
-    with argosy.open(tmp_path / "short", retention_seconds=0.1) as db:
+    with argosy.open(tmp_path / "short", retention_seconds=0.1, max_hold_seconds=0) as db:
         db["a"] = "1"
         raises_too_old = pytest.raises(argosy.Aborted, match=r"predates the retention period.*retention_seconds")
         with raises_too_old, db.transaction() as transaction:
@@ -360,7 +360,7 @@ def test_transaction_older_than_the_retention_period_aborts(tmp_path):
 
 
 def test_stale_snapshot_stays_within_the_retention_period(tmp_path):
-    with argosy.open(tmp_path / "short", retention_seconds=0.1) as db:
+    with argosy.open(tmp_path / "short", retention_seconds=0.1, max_hold_seconds=0) as db:
         db["a"] = "1"
         with db.snapshot(staleness=60) as snapshot:
             assert snapshot.timestamp

@@ -70,6 +70,7 @@ CLIENT_REQUESTS = {
     *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
     *("LockAndRead", "PinKey", "ListLockWaits"),
     *("ListMembers", "ListSessions", "SignalSession", "SignalOwnSession"),
+    *("GetHoldTerms", "RenewHold", "ReleaseHold", "ListHolds"),
     *("ListStatements", "ResetStatements", "GetGatewayMetrics"),
     *("BeginLargeTxn", "LargePrewrite", "HeartbeatTxn", "LargeRefresh", "CommitLargeTxn"),
     *("GetAccessRules", "SetAccessRules"),

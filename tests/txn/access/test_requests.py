@@ -56,6 +56,7 @@ FOR_ANY_USER = {
     "ReportWait",
     "ListLockWaits",
     "ListMembers",
+    "GetHoldTerms",
 }
 
 
@@ -187,12 +188,14 @@ def test_requests_for_keys_need_a_role_that_covers_them():
         assert node.permitted(ProxyRequest(2, 1, 1, codec.encode(message))) == users, message
 
 
-def test_user_may_ask_only_for_its_own_sessions():
+def test_user_may_ask_only_for_its_own_sessions_and_holds():
     node, number = Node(), RULES.find("sql_reader").number
     for user, permitted in ((number, ADMINS | {"sql_reader"}), (0, ADMINS)):
         cases = (
             make("ListSessions", user, False),
             make("ListStatements", user),
+            make("RenewHold", user, 1, 1, 0.0, ""),
+            make("ReleaseHold", user, 1),
             make("SignalOwnSession", 1, True, user, b""),
         )
         assert {type(each) for each in cases} == {each for each in CLASSES.values() if each.permission == "own"}
@@ -200,6 +203,7 @@ def test_user_may_ask_only_for_its_own_sessions():
             assert node.permitted(message) == node.permitted(ProxyRequest(2, 0, 0, codec.encode(message))) == permitted
     for name, expected in (("sql_reader", number), ("admin", 0)):
         assert node.admit(name, make("ListMembers")).caller.filter_reply(make("MemberList", ())).user == expected
+        assert node.admit(name, make("GetHoldTerms")).caller.filter_reply(make("HoldTerms", 1, 1)).user == expected
 
 
 def test_a_pause_needs_write_access_to_its_whole_span():

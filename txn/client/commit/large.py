@@ -26,6 +26,7 @@ from argosy.txn.client.commit.committer import (
     write_error,
 )
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.reads.activity import Activity
 from argosy.txn.client.spill.spans import Span, coalesce_spans
 from argosy.txn.client.spill.writes import SpilledWrites
 from argosy.txn.coordinator.commit_state import CommitState, PrewriteItems
@@ -101,7 +102,9 @@ class LargeCommit:
         commit_set: CommitSet,
         writes: SpilledWrites,
         on_cancellable: Callable[[bool], None] | None,
+        activity: Activity,
     ) -> None:
+        self._activity = activity
         self._database, self._router, self._committer = database, database.router, committer
         self._set, self._writes = commit_set, writes
         self._on_cancellable = on_cancellable or (lambda _: None)
@@ -145,6 +148,7 @@ class LargeCommit:
                 raise write_error(SendResult(), False, None)
             spans.append((key, (self._writes.first_key(key, descriptor.end, reverse=True) or key) + b"\x00"))
             key = self._writes.first_key(descriptor.end, MAX_KEY)
+            self._activity.note()
             yield Sleep(0.0)
         return coalesce_spans(spans, WRITE_SPANS_MAX)
 
@@ -243,6 +247,7 @@ class LargeCommit:
         while not self._has_ended:
             yield Sleep(HEARTBEAT_SECONDS)
             if not self._has_ended:
+                self._activity.note()
                 reply = (yield from self._router.call(self._primary, heartbeat, RPC_TIMEOUT_SECONDS_MAX)).reply
                 if type(reply) is StartTsTooOld or (type(reply) is TxnStatusResponse and reply.commit_ts == 0):
                     self._failure = reply if type(reply) is StartTsTooOld else TxnAborted()

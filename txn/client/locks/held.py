@@ -189,6 +189,7 @@ class HeldLocks:
     def _send(self, message: LockKeys, wait: bool) -> Coro[KeysLocked | None]:
         """Send a request under the locker's rules for waiting. Returns None if its range has changed."""
         locker, clock = self._locker, self._locker.database.context.clock
+        self._state.activity.note()
         for key in message.keys[: 1 if message.limit else None]:  # The request may take effect without a reply.
             self._held.setdefault(key, 0)
             if not message.limit:

@@ -39,6 +39,7 @@ class Locker:
     def __init__(self, database: "KvDatabase", is_firm: bool, process_id: int = 0) -> None:
         self.database = database
         self.is_firm = is_firm
+        self.process_id = process_id
         self.timeout = inf
         self.patience = PATIENCE_SECONDS
         self.attempts: list[HeldLocks] = []

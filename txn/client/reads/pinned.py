@@ -10,7 +10,6 @@ from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.protocol.config import PINS_VERSION
-from argosy.txn.protocol.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.requests.pin import Pin, PinKey
 from argosy.txn.requests.read import ReadRequest
@@ -61,4 +60,4 @@ class PinnedKey:
             elif type(pin) is not BelowSafePoint:
                 raise read_error(result)
             elif read_ts:
-                raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
+                raise state.too_old()

@@ -1,11 +1,15 @@
 """Commands that measure a cluster under faults, changes and overload."""
 
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from pathlib import Path
 from typing import Any
 
 import click
 
 from argosy.bench.commands.options import SECONDS_TYPE, json_option, nodes_option, operation_options, seed_option
-from argosy.bench.commands.output import run_and_print
+from argosy.bench.commands.output import prepare_output_dir, run_and_print
+from argosy.bench.results.statistics import ResultRow
 from argosy.cli.support.options import StrictFloatRange
 from argosy.testing.workloads import WORKLOADS
 
@@ -72,3 +76,43 @@ def check(as_json: bool, **shape: Any) -> None:
     from argosy.bench.scenarios.resilience.check import CheckParams, run
 
     run_and_print(as_json, lambda progress: [run(CheckParams(**shape))])
+
+
+@click.command(short_help="Check that rate, memory and disk use stay level over time.")
+@click.option("--minutes", default=30.0, type=StrictFloatRange(0.05, 100_000), help="Run for this long.")
+@click.option("--retention-seconds", default=60.0, type=StrictFloatRange(5), help="Keep old versions for this long.")
+@click.option("--keys", default=20_000, type=click.IntRange(128, 1_000_000), help="Update and scan this many keys.")
+@click.option("--clients", default=4, type=click.IntRange(1, 64), help="Run this many updating clients.")
+@click.option(
+    "--output",
+    default="endurance-report",
+    type=click.Path(file_okay=False),
+    help="Write samples.jsonl, endurance.png and the nodes' logs to this directory.",
+)
+@seed_option
+@json_option
+def endurance(
+    minutes: float, retention_seconds: float, keys: int, clients: int, output: str, seed: int, as_json: bool
+) -> None:
+    """Run updates, a queue table and scans on three nodes, with backups and a rolling restart halfway.
+
+    The live data keeps its size, so every figure should level off. The output has the means of each fifth of the run.
+    Memory and disk use are those of all nodes together, and memory excludes mapped files. Garbage counts one replica.
+    Every read is verified, and at the end so are all data and the newest backup.
+
+    Samples are written as they are taken. After Ctrl-C, the output and the plot cover the time so far.
+    """
+    directory = Path(output)
+    prepare_output_dir(directory)
+    from argosy.bench.scenarios.endurance.run import EnduranceParams, run
+    from argosy.bench.suite.plots.timeline import plot_endurance
+
+    def measure(progress: Callable[[str], None]) -> Iterator[ResultRow]:
+        params = EnduranceParams(minutes, retention_seconds, keys, clients, seed)
+        with closing(run(params, directory, progress)) as rows:
+            for row in rows:
+                yield row
+                if "timeline" in row:
+                    plot_endurance(row["timeline"]).savefig(directory / "endurance.png")
+
+    run_and_print(as_json, measure)

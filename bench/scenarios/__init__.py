@@ -10,6 +10,7 @@
 - `contention`: many clients that increment one counter.
 - `bulk`: bulk loading, scans and repair, optionally compared with another release.
 - `metrics`: the cost of scraping every node's metrics.
+- `endurance`: rate, memory and disk use over many retention periods.
 - `idle`: the CPU and memory cost of idle ranges.
 - `local`: the benchmarks that need no multi-node cluster.
 - `scaling`: throughput and cost by cluster size.

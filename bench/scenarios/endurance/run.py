@@ -1,0 +1,186 @@
+"""The endurance run: its cluster, the threads of its load, and its result."""
+
+import json
+import shutil
+import time
+from collections import Counter
+from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from random import Random
+from threading import Event, Thread
+
+import argosy
+from argosy import dbapi
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
+from argosy.bench.results.statistics import ResultRow, shape_of
+from argosy.bench.scenarios.endurance.clients import SIDES, QueueWorker, Updater, initial_rows, key_of, scan_pairs
+from argosy.bench.scenarios.endurance.maintenance import Backups, EnduranceCluster
+from argosy.bench.scenarios.endurance.samples import Recorder, summarize_fifths
+from argosy.ranges.base.keys import SQL_SPACE
+
+NODES = 3
+SAMPLE_SECONDS_MAX = 5.0
+SAMPLES_MIN = 20
+SCAN_PAUSE_SECONDS = 2.0
+FAILURE_PAUSE_SECONDS = 0.2
+BACKUPS_PER_RETENTION = 3  # An incremental backup needs its base to be younger than the retention period.
+RESTART_FRACTIONS = (0.42, 0.47, 0.52)  # of the run, so that the restarts fall into its middle fifth
+JOIN_SECONDS = 60.0
+INTERRUPTED_JOIN_SECONDS = 2.0
+VERIFY_ATTEMPTS = 3
+
+
+@dataclass(frozen=True, slots=True)
+class EnduranceParams:
+    """The options of `argosy bench endurance`."""
+
+    minutes: float
+    retention_seconds: float
+    keys: int
+    clients: int
+    seed: int
+
+
+class _Load:
+    """The clients and the maintenance of a cluster, each with a thread. Creating it writes the initial data."""
+
+    def __init__(self, cluster: EnduranceCluster, params: EnduranceParams, resources: ExitStack) -> None:
+        def connect() -> argosy.Database:
+            return resources.enter_context(argosy.connect(cluster.address()))
+
+        self._cluster = cluster
+        self._params = params
+        self._pairs = params.keys // len(SIDES)
+        self._db = connect()
+        self._db.batch(initial_rows(self._pairs))
+        self._queue = QueueWorker(dbapi.connect(connect()))
+        self._updaters = [
+            Updater(connect(), range(number, self._pairs, params.clients), Random(f"{params.seed} {number}"))
+            for number in range(params.clients)
+        ]
+        self._stop = Event()
+        self._backups = Backups(cluster, self._stop)
+        self._threads: list[Thread] = []
+        self.recorder = Recorder()
+
+    def start(self) -> None:
+        """Start all threads."""
+        tasks: list[Callable[[], None]] = [
+            *(partial(self._repeat, "update", each.step) for each in self._updaters),
+            partial(self._repeat, "queue", self._queue.step),
+            partial(self._repeat, "scan", partial(scan_pairs, self._db, self._pairs), SCAN_PAUSE_SECONDS),
+            partial(self._repeat, "backup", self._backups.step, self._params.retention_seconds / BACKUPS_PER_RETENTION),
+            self._restart_nodes,
+        ]
+        for task in tasks:
+            thread = Thread(target=task, daemon=True)
+            thread.start()
+            self._threads.append(thread)
+
+    def stop(self, seconds: float) -> bool:
+        """Ask the threads to stop, and return whether they have done so within `seconds`."""
+        self._stop.set()
+        deadline = time.monotonic() + seconds
+        for thread in self._threads:
+            thread.join(max(0.0, deadline - time.monotonic()))
+        return not any(each.is_alive() for each in self._threads)
+
+    def verify(self) -> None:
+        """Stop the load, and check the data and the newest backup. Any failure becomes a problem of the recorder."""
+        if not self.stop(JOIN_SECONDS):
+            self.recorder.problems[f"an operation was still running {JOIN_SECONDS:.0f} s after the end"] += 1
+            return
+        checks: list[Callable[[], None]] = [each.verify for each in self._updaters]
+        checks += [self._queue.verify, partial(self._backups.verify, self._pairs)]
+        for check in checks:
+            if not any(self.recorder.attempt("verification", check) for _ in range(VERIFY_ATTEMPTS)):
+                self.recorder.problems["the final verification failed"] += 1
+
+    def _repeat(self, kind: str, step: Callable[[], None], pause: float = 0.0) -> None:
+        while not self._stop.is_set():
+            succeeded = self.recorder.attempt(kind, step)
+            self._stop.wait(pause if succeeded else max(pause, FAILURE_PAUSE_SECONDS))
+
+    def _restart_nodes(self) -> None:
+        for slot, fraction in enumerate(RESTART_FRACTIONS, 1):
+            if self._stop.wait(max(0.0, fraction * self._params.minutes * 60 - self.recorder.elapsed())):
+                return
+            if not self.recorder.attempt("restart", partial(self._cluster.restart_gracefully, slot, self._stop)):
+                return  # Stopping another node could cost the majority.
+
+
+def run(params: EnduranceParams, output: Path, progress: ProgressFn) -> Generator[ResultRow, None, None]:
+    """Yield a row for each fifth and one for the whole run. An interrupt or a problem is raised only after those."""
+    with EnduranceCluster(params.retention_seconds) as cluster, ExitStack() as resources:
+        resources.callback(_keep_logs, cluster, output)
+        progress(f"starting {NODES} nodes")
+        cluster.start(NODES)
+        cluster.split_at([key_of(side, pair) for side in SIDES for pair in (0, params.keys // 4)])
+        cluster.split_at([b""], key_space=SQL_SPACE)
+        progress(f"loading {params.keys:,} keys")
+        load = _Load(cluster, params, resources)
+        try:
+            load.start()
+            _take_samples(cluster, load.recorder, params.minutes * 60, output, progress)
+            progress("verifying the data and the newest backup")
+            load.verify()
+        except BaseException:
+            load.stop(INTERRUPTED_JOIN_SECONDS)
+            yield from _result_rows(params, load.recorder, is_complete=False)
+            raise
+        yield from _result_rows(params, load.recorder, is_complete=True)
+    if load.recorder.problems:
+        raise BenchFailed(f"{next(iter(load.recorder.problems))}; the nodes' logs are in {output}")
+
+
+def _keep_logs(cluster: EnduranceCluster, output: Path) -> None:
+    for log in cluster.directory.glob("n*.log"):
+        with suppress(OSError):
+            shutil.copy(log, output)
+
+
+def _take_samples(
+    cluster: EnduranceCluster, recorder: Recorder, seconds: float, output: Path, progress: ProgressFn
+) -> None:
+    interval = min(SAMPLE_SECONDS_MAX, seconds / SAMPLES_MIN)
+    with (output / "samples.jsonl").open("w") as file:
+        while recorder.elapsed() < seconds:
+            time.sleep(interval - recorder.elapsed() % interval)
+            recorder.problems.update(cluster.revive())
+            sample = recorder.sample(cluster)
+            print(json.dumps(sample), file=file, flush=True)
+            problem = "".join(f"; FAILED: {each}" for each in list(recorder.problems)[:1])
+            progress(
+                f"{sample['at']:,.0f} of {seconds:,.0f} s: {sample['per_second']:,.0f} operations/s, "
+                f"{sample['failed']} failed, memory {sample['memory_mib']:,.0f} MiB, "
+                f"disk {sample['disk_mib']:,.0f} MiB{problem}"
+            )
+
+
+def _result_rows(params: EnduranceParams, recorder: Recorder, is_complete: bool) -> Iterator[ResultRow]:
+    if not recorder.samples:
+        return
+    shape = shape_of(params)
+    fifths = summarize_fifths(recorder.samples)
+    for number, figures in enumerate(fifths, 1):
+        yield {"peer": "argosy", "operation": f"endurance, fifth {number}", "shape": shape, **figures}
+    first_rate = fifths[0]["per_second"]
+    last_rate = fifths[-1]["per_second"]
+    events = Counter(each["kind"] for sample in recorder.samples for each in sample["events"] if each["succeeded"])
+    yield {
+        "peer": "argosy",
+        "operation": "endurance",
+        "shape": shape,
+        "seconds": recorder.samples[-1]["at"],
+        "last_to_first_rate": round(last_rate / first_rate, 3) if first_rate and last_rate is not None else None,
+        "backups": events["backup"],
+        "restarts": events["restart"],
+        "verified": is_complete and not recorder.problems,
+        "errors": [{"error": text, "count": count} for text, count in list(recorder.errors.items())],
+        "problems": list(recorder.problems),
+        "timeline": recorder.samples,
+    }

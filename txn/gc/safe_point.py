@@ -104,7 +104,8 @@ class SafePointTracker:
         now, seconds = self._wall_clock(), self._retention.seconds
         expired = [each for each in samples if each.time + seconds <= now]
         limit = (yield from self._holds.limit()) if expired else 0
-        held = [each for each in expired if each.timestamp > limit][-1:]
+        held = [each for each in expired if each.timestamp > limit]
+        del held[1:-1]  # Without the oldest, holds that overlap would stop collection for ever.
         expired = [each for each in expired if each.timestamp <= limit]
         expired = [each for each in expired if each.cluster == self._cluster] or [
             GcSample(*each[:2]) for each in expired[-1:]

@@ -45,6 +45,15 @@ def test_a_hold_stops_collection_until_it_is_no_longer_renewed():
     (above,) = safe_points_at(1_452.0)
     assert above > held and run(database.scan(HOLDS_START, HOLDS_END)) == []
 
+    # Holds that overlap are each older than the retention period, but collection must still follow them.
+    timestamps = []
+    advances = []
+    for time in range(1_500, 2_500, 100):
+        timestamps.append(run(router.get_timestamps()))
+        run(database.put(HOLDS_START + b"id", Hold(timestamps[-3:][0], 150).encode()))
+        advances += safe_points_at(float(time))
+    assert max(advances) > timestamps[3]
+
 
 class HeldDatabase:
     """A database with a hold service and a monitor, whose clock the test sets."""

@@ -54,7 +54,7 @@ class DropWorkload(BackupWorkload):
             yield from self.run_operation(client, self._drop(database))
             return
         bodies = (self._write, self._read, self._reserve_late, self._purge, partial(self._clean, database))
-        (body,) = self.rng.choices(bodies, (12, 3, 2, 0.5, 2))
+        (body,) = self.rng.choices(bodies, (12, 3, 2, 2, 2))
         yield from self.run_operation(client, self.run_txn_once(database, body))
 
     def finish(self, database: KvDatabase) -> Coro[None]:
@@ -114,7 +114,11 @@ class DropWorkload(BackupWorkload):
     def _purge(self, transaction: KvTransaction) -> Coro[None]:
         """Delete a dropped table row by row, as a client of an earlier release does."""
         for marker, prefix in (yield from transaction.scan(DROP_MARKER_PREFIX, DROP_MARKER_PREFIX + PREFIX_END, 1)):
-            yield from delete_page(marker, prefix, prefix, transaction)
+            if self.rng.random() < 0.2:
+                yield from delete_page(marker, prefix, prefix, transaction)
+            else:  # The client stops after its first batch.
+                rows = yield from transaction.scan(prefix, prefix + PREFIX_END, 2)
+                transaction.write_many({key: None for key, _ in rows})
 
     def _clean(self, database: KvDatabase, transaction: KvTransaction) -> Coro[None]:
         """Run a second cleaner with small pages. It assumes too high a safe point, which the ranges must notice."""

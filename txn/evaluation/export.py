@@ -1,5 +1,8 @@
 """Evaluation of one page of a backup against a range's MVCC data (rules R3 and R4)."""
 
+from bisect import bisect_left
+from itertools import accumulate
+from operator import add
 from typing import Final
 
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
@@ -36,6 +39,29 @@ class ExportPage:
 
     def read(self, first: bytes, last: bytes, first_ts: int) -> None:
         """Fill the page from [first, last). A nonzero `first_ts` is the newest timestamp to return for `first`."""
+        if self._after or first_ts or not self._read_in_bulk(first, last):
+            self._read_each(first, last, first_ts)
+
+    def _read_in_bulk(self, first: bytes, last: bytes) -> bool:
+        """Fill a page of a full backup from the disk. Returns False, and changes nothing, if that is not possible."""
+        from argosy.txn.evaluation.stored import scan_stored  # It loads LMDB, which a client does not need.
+
+        stored = scan_stored(self._mvcc, first, last, self._read_ts, SCAN_ROWS_MAX, SCAN_BYTES_MAX)
+        if stored is None:
+            return False
+        keys = stored.keys()
+        count = len(keys)
+        self.size = sum(map(len, keys)) + sum(map(len, stored.rows))
+        if self.size > SCAN_BYTES_MAX:  # A bulk read may exceed its limit, and does not count keys.
+            sizes = list(accumulate(map(add, map(len, keys), map(len, stored.rows))))
+            count = 1 + bisect_left(sizes, SCAN_BYTES_MAX)
+            self.size = sizes[count - 1]
+        self.versions += zip(keys[:count], stored.versions(), stored.values(), strict=False)
+        self.covered_end = self.resume_key = keys[count] if count < len(keys) else stored.resume_key or last
+        self.keys_scanned = stored.keys_scanned
+        return True
+
+    def _read_each(self, first: bytes, last: bytes, first_ts: int) -> None:
         versions, is_full_backup, size, keys_scanned = self.versions, not self._after, 0, 0
         settled_suffix, from_bytes = version_suffix(self._after or self._read_ts), int.from_bytes
         self.covered_end = self.resume_key = last

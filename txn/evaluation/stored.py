@@ -7,13 +7,13 @@ It also takes over where most rows are old versions or tombstones, which it can 
 from dataclasses import dataclass
 from functools import partial
 from operator import itemgetter
+from struct import unpack
 from typing import Final
 
 from argosy.node.storage.state.format import CHECKSUM_BYTES
 from argosy.node.storage.state.reader import StateReader
 from argosy.ranges.base.config import SCAN_BYTES_MAX, TXN_ID_BYTES
 from argosy.ranges.base.keys import ESCAPED_ZERO, INTENT_SUFFIX, KEY_TERMINATOR, decode_key, encode_key, version_suffix
-from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import MvccStorage
 
 # A stored version is the length of its suffix, the tombstone flag, the transaction id, the value and the checksum.
@@ -21,6 +21,7 @@ _VERSION_SUFFIX_BYTES: Final = len(version_suffix(0))
 _PREFIX: Final = slice(None, -_VERSION_SUFFIX_BYTES)
 _SUFFIX: Final = slice(-_VERSION_SUFFIX_BYTES, None)
 _INVERTED_TS: Final = slice(1 - _VERSION_SUFFIX_BYTES, None)
+_INVERSION: Final = bytes(range(255, -1, -1))
 _KEY: Final = slice(None, -_VERSION_SUFFIX_BYTES - len(KEY_TERMINATOR))
 _VALUE: Final = slice(2 + TXN_ID_BYTES, -CHECKSUM_BYTES)
 _LIVE_VERSION: Final = bytes((_VERSION_SUFFIX_BYTES, 0))
@@ -52,7 +53,8 @@ class StoredScan:
 
     def versions(self) -> list[int]:
         """Return the commit timestamps."""
-        return [TIMESTAMP_MAX - int.from_bytes(each[_INVERTED_TS]) for each in self.full_keys]
+        inverted = b"".join(map(itemgetter(_INVERTED_TS), self.full_keys))
+        return list(unpack(f">{len(self.full_keys)}Q", inverted.translate(_INVERSION)))
 
 
 def scan_stored(

@@ -46,6 +46,8 @@ class Browser:
             event = message.get("params", {})
             if "exceptionDetails" in event or event.get("entry", {}).get("source") == "security":
                 self.errors.append(event)
+        if "navigated" in message.get("error", {}).get("message", ""):  # The page was replaced during the call.
+            return self.call(method, **params)
         assert "result" in message, message
         return message["result"]
 

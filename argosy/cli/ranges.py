@@ -26,9 +26,11 @@ from argosy.ranges.placement.protocol.admin import (
 )
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetSettings
+from argosy.runtime.monitoring.summaries import RangeFigures, fetch_figures
 from argosy.txn.protocol.errors import Unavailable
 
 RANGE_COLUMNS = ("range", "start", "end", "replicas on", "leader", "size", "requests/s")
+GARBAGE_COLUMNS = ("range", "start", "live", "dead", "oldest garbage", "oldest intent", "newest write")
 SPLIT_BYTES_MIN = 64 << 10  # With a smaller threshold, ranges would split endlessly.
 
 SETTING_READ_SECONDS = 2.0
@@ -36,10 +38,15 @@ _SWITCH_TEXTS = {True: "on", False: "off", None: "unknown"}
 
 
 @click.command("ranges")
+@click.option(
+    "--garbage",
+    is_flag=True,
+    help="Show live and dead bytes, and the timestamps of the oldest garbage, the oldest intent and the newest write.",
+)
 @cluster_options
-def ranges_command(session: AdminSession) -> None:
+def ranges_command(session: AdminSession, garbage: bool) -> None:
     """List the ranges with their key span, replicas, leader, size and load."""
-    print_ranges(session)
+    print_ranges(session, garbage)
 
 
 def _validate_split_bytes(_: click.Context, __: click.Parameter, size: int | None) -> int | None:
@@ -145,16 +152,27 @@ def move_command(session: AdminSession, range_: int, node: int, source: int | No
     move_range(session, range_, node, source)
 
 
-def print_ranges(session: AdminSession) -> None:
+def print_ranges(session: AdminSession, with_garbage: bool = False) -> None:
     """Print every range."""
-    if session.as_json:
-        output.print_json([range_json(each) for each in list_ranges(session.request)])
-        return
     ranges = list_ranges(session.request)
+    if session.as_json or with_garbage:
+        with session.connect() as (connection, driver):
+            rows = zip(ranges, driver.run(fetch_figures(connection.client.router, ranges)), strict=True)
+        if session.as_json:
+            output.print_json([range_json(status) | figures._asdict() for status, figures in rows])
+        else:
+            output.console().print(output.make_table("", GARBAGE_COLUMNS, [_garbage_cells(*each) for each in rows]))
+        return
     output.console().print(output.make_table("", RANGE_COLUMNS, [range_cells(each) for each in ranges]))
     for each in ranges:
         if each.hot_spot is not None:
             click.echo(describe_hot_spot(each.hot_spot))
+
+
+def _garbage_cells(status: RangeStatus, figures: RangeFigures) -> tuple[object, ...]:
+    sizes = ["-" if each is None else output.format_size(each) for each in (figures.live_bytes, figures.dead_bytes)]
+    timestamps = [each or "-" for each in (figures.oldest_garbage, figures.oldest_intent, figures.newest_write)]
+    return status.descriptor.group_id, format_range_key(status.descriptor.start), *sizes, *timestamps
 
 
 def range_cells(status: RangeStatus) -> tuple[object, ...]:

@@ -6,6 +6,7 @@ This module chooses each group's state machine, and registers the node's service
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 import argosy.ranges.state.unsafe_recovery
@@ -27,19 +28,21 @@ from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
 from argosy.ranges.base.sizes import oversized_in_request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog, RunController
 from argosy.ranges.placement.controller.controller import OperatorController
-from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas
+from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas, UpdateAddresses
 from argosy.ranges.placement.metadata.format import CatalogRow, bootstrap_rows
 from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
-from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
+from argosy.ranges.state.state_machine import ClusterKnowledge, RangeState, RangeStateMachine
+from argosy.ranges.state.statistics import EMPTY_SUMMARY
 from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc.collector import NodeCollector
 from argosy.txn.gc.hold_service import HoldService
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import GcWorker
@@ -81,9 +84,10 @@ def bootstrap_data(
     The cluster has the highest version of this release.
     """
     single_voter = Configuration(1, 2, (Member(1, FIRST_NODE),))
+    first_range = RangeState(MIN_KEY, MAX_KEY, summary=EMPTY_SUMMARY.pack())
     replica_states = {
         PD_GROUP_ID: (1, initial_replica_state(single_voter, b"")),
-        FIRST_RANGE: (1, initial_replica_state(single_voter, RangeState(MIN_KEY, MAX_KEY).pack())),
+        FIRST_RANGE: (1, initial_replica_state(single_voter, first_range.pack())),
     }
     return BootstrapData(
         tuple(bootstrap_rows(cluster, address, labels, settings, CLUSTER_VERSIONS.highest)), replica_states
@@ -121,36 +125,55 @@ def build_store(
     gc_worker, lease_keeper = GcWorker(router, resolver), LeaseKeeper(router, settings.clock_rate_error)
     tracker = SafePointTracker(router, gc_worker, retention, wall_clock, identity.cluster)
     locks = LockEndpoint(lambda: store, router.range_cache.nodes, lease_keeper)
-    resolve_intent, get_timestamps = resolver.resolve, router.get_timestamps  # bound once, as every range stores them
+    versions = versions or VersionGate()
+    make_range = _range_factory(router, resolver, locks, versions)
 
     def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
-        if group_id == PD_GROUP_ID:
-            catalog = ClusterCatalog(view, replica_state, _placement_leader_task(controller, tracker), identity.node)
-            _configure_catalog(catalog, router, retention, silent_seconds, cold_seconds)
-            catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
-            return catalog
-        return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, locks, resolver.large)
+        if group_id != PD_GROUP_ID:
+            return make_range(group_id, view, replica_state)
+        catalog = ClusterCatalog(view, replica_state, _placement_leader_task(controller, tracker), identity.node)
+        catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
+        return _configure_catalog(catalog, router, retention, silent_seconds, cold_seconds)
 
     services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}
     services |= HoldService(router, retention, wall_clock).services()
-    metrics = MonitoringEndpoint(lambda: store, MetricSources(log_store, router, gc_worker, lease_keeper, busy_seconds))
-    services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention, scale))
-    hooks = _store_hooks(lambda: store, router, make_machine, services | metrics.services(), versions or VersionGate())
+    collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds)
+    sources = MetricSources(log_store, router, gc_worker, collector, lease_keeper, busy_seconds)
+    services[PollWatches] = WatchEndpoint(lambda: store, resolver.resolve, watch_limits or limits_for(retention, scale))
+    hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
-    replicas = LocalReplicas(store, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
-    _start_tasks(store, HeartbeatSender(replicas, router.call_pd, busy_seconds, hooks.versions))
+    _start_tasks(store, sources, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
     return store
+
+
+def _range_factory(
+    router: Router, resolver: IntentResolver, locks: LockEndpoint, versions: VersionGate
+) -> Callable[[int, StateStorePort, bytes], RangeStateMachine]:
+    """Return the function that creates a range from its group id, rows and state. All ranges share the rest."""
+    return partial(
+        RangeStateMachine,
+        resolve_intent=resolver.resolve,
+        get_timestamps=router.get_timestamps,
+        leader_observer=locks,
+        large_txn_agent=resolver.large,
+        cluster=ClusterKnowledge(versions, lambda: router.min_start_ts),
+    )
 
 
 def _store_hooks(
     store: Callable[[], Store],
-    router: Router,
+    sources: MetricSources,
     make_machine: Callable[[int, bytes, StateStorePort], StateMachine],
     services: Mapping[type, Callable[[Request], Coro[Any]]],
     versions: VersionGate,
 ) -> StoreHooks:
     """Return the hooks of a store. `store` returns that store, which is built after them."""
-    services = {**services, **GatewayRelay(store, router.range_cache).services()}
+    router = sources.router
+    services = {
+        **services,
+        **MonitoringEndpoint(store, sources).services(),
+        **GatewayRelay(store, router.range_cache).services(),
+    }
     hooks = StoreHooks(
         make_machine, services, router.get_timestamps, lambda: _local_timestamp(store(), router), router.range_cache
     )
@@ -178,10 +201,18 @@ def _route_updater(
     return update_routes
 
 
-def _start_tasks(store: Store, heartbeat_sender: HeartbeatSender) -> None:
+def _start_tasks(
+    store: Store, sources: MetricSources, update_routes: UpdateAddresses, silent_seconds: dict[int, float]
+) -> None:
     """Start the background tasks that every node runs."""
+    replicas = LocalReplicas(store, update_routes, silent_seconds)
+    collector = sources.gc_collector
+    heartbeat_sender = HeartbeatSender(
+        replicas, sources.router.call_pd, sources.busy_seconds, store.hooks.versions, collector.on_safe_point
+    )
     for task in (heartbeat_sender.run(), store.scrubber.verify_forever(), store.scrubber.compare_forever()):
         store.start_task(task)
+    store.start_task(collector.run())
     if store.settings.memory_scale < 1:
         store.start_task(limit_timestamp_caches(store))
 
@@ -211,12 +242,13 @@ def _node_router(
 
 def _configure_catalog(
     catalog: ClusterCatalog, router: Router, retention: Retention, silent_seconds: dict[int, float], cold_seconds: float
-) -> None:
+) -> ClusterCatalog:
     catalog.inherited_silence = silent_seconds
     catalog.cluster_view.merge_idle_seconds = cold_seconds
     catalog.max_staleness_seconds = retention.max_staleness_seconds
     catalog.retention_seconds = retention.seconds
     _learn_member_addresses(router.range_cache, catalog)
+    return catalog
 
 
 def _learn_member_addresses(range_cache: RangeCache, catalog: ClusterCatalog) -> None:
@@ -227,7 +259,7 @@ def _learn_member_addresses(range_cache: RangeCache, catalog: ClusterCatalog) ->
 
 
 def _placement_leader_task(controller: OperatorController, safe_point_tracker: SafePointTracker) -> RunController:
-    """Return the task of the placement driver's leader, which runs garbage collection and the operator controller."""
+    """Return the task of the placement driver's leader, which advances the safe point and runs the controller."""
 
     def run_as_leader(catalog: ClusterCatalog, term: int) -> Coro[None]:
         yield Spawn(safe_point_tracker.run(lambda: catalog.is_leader_in(term)))

@@ -174,10 +174,11 @@ class NotifyObserver:
 
 
 class ApplyResult(FastStruct):
-    """The result of applying one entry. The reply and effects are the same on every replica.
+    """The result of applying one entry. The reply and effects are the same on every replica, apart from statistics.
 
     Requests parked on `wake_tokens` are retried. `wait`, if set, delays the leader's reply until its token is woken.
-    For a batched entry, `batch_waits` has such waits by the request's position in the batch.
+    For a batched entry, `batch_waits` has such waits by the request's position in the batch. An entry that starts or
+    stops a group writes no rows, and sets `previous_state` to the encoded state from before it.
     """
 
     reply: Any
@@ -185,6 +186,7 @@ class ApplyResult(FastStruct):
     effects: Sequence[StartGroup | StopGroup | NotifyObserver] = ()
     wait: Wait | None = None
     batch_waits: Mapping[int, Wait] | None = None
+    previous_state: bytes | None = None
 
 
 class StateMachine(Protocol):
@@ -211,11 +213,6 @@ class StateMachine(Protocol):
 
     def encode_state(self) -> bytes:
         """Encode the small durable state, such as the descriptor and GC bounds, stored with the applied index."""
-        ...
-
-    @property
-    def state_version(self) -> int:
-        """A counter that increases whenever the result of `encode_state` changes."""
         ...
 
     def span(self) -> tuple[bytes, bytes]:

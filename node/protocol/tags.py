@@ -107,6 +107,7 @@ class Tag:
     NODE_HEARTBEAT: Final = 106
     NODE_HEARTBEAT_RESPONSE: Final = 107
     RANGE_REPORT: Final = 108
+    RAISE_GC_BOUNDS: Final = 785
     EXTEND_WINDOW: Final = 109
     ALLOCATE_GROUP: Final = 110
     ALLOCATE_GROUP_RESPONSE: Final = 111
@@ -174,6 +175,10 @@ class Tag:
     RAISE_SAFE_POINT: Final = 135
     COLLECT_GARBAGE: Final = 136
     FIND_GARBAGE: Final = 166
+    RAISE_WRITE_FLOOR: Final = 780
+    BEGIN_SURVEY: Final = 781
+    REMOVE_GARBAGE: Final = 782
+    END_SURVEY: Final = 783
 
     # txn/requests/read.py
     READ_REQUEST: Final = 137
@@ -207,6 +212,7 @@ class Tag:
     ROLLBACK_REFUSED: Final = 153
     TXN_RECORD_RESPONSE: Final = 154
     INTENT_MISSING: Final = 155
+    SURVEY_BEGUN: Final = 784
     GC_RESPONSE: Final = 156
     READ_RESPONSE: Final = 157
     SCAN_RESPONSE: Final = 158
@@ -276,6 +282,8 @@ class Tag:
     GET_NODE_METRICS: Final = 320
     NODE_METRICS_RESPONSE: Final = 321
     NODE_EVENT: Final = 322
+    GET_RANGE_SUMMARIES: Final = 786
+    RANGE_SUMMARIES: Final = 787
     CHECK_NODE_HEALTH: Final = 323
 
     # node/protocol/versions.py

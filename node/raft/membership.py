@@ -18,6 +18,7 @@ CONFIGURATION_CACHE_SIZE = 1024
 EMPTY_CONFIGURATION = Configuration(0, 1, ())  # The configuration of an uninitialized replica.
 
 
+@lru_cache(maxsize=CONFIGURATION_CACHE_SIZE)
 def encode_configuration(configuration: Configuration) -> bytes:
     """Encode a configuration as the body of a log entry."""
     groups = (configuration.voters, configuration.outgoing, configuration.learners)

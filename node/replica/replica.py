@@ -133,8 +133,6 @@ class Replica:
         "read_round",
         "replica_id",
         "restoring",
-        "saved_configuration",
-        "saved_state_version",
         "scheduled_at",
         "store",
     )  # fmt: skip
@@ -149,8 +147,6 @@ class Replica:
         self.machine = machine
         # The configuration and state version last written to the replica state, which is rewritten only when either
         # changes.
-        self.saved_configuration: Configuration | None = None
-        self.saved_state_version = 0
         # These two fields belong to `ReplicaLiveness` (node/replica/liveness.py).
         self.liveness_configuration: Configuration | None = None
         self.indexed_configuration: Configuration | None = None
@@ -488,17 +484,14 @@ class Replica:
         machine, proposed = self.machine, self.pending().proposed
         assert machine is not None, "an uninitialized replica cannot apply entries"
         index, config_changed = first_index, False
-        state_version = machine.state_version if len(entries) > 1 else 0
         for entry in entries:
             kind, body = entry.kind, entry.body
             if kind == COMMAND:
-                if index > first_index and (config_changed or machine.state_version != state_version):
-                    # Save the replica state first. If this entry splits or merges the range, that state is lost.
-                    self._commit_batch(index - 1)
-                    state_version = self.saved_state_version
                 request = proposed.pop(index, None) if proposed else None
                 applied = machine.apply(body, request)
                 if applied.effects:
+                    if applied.previous_state is not None:  # The rows so far must not join another group's batch.
+                        self._commit_batch(index - 1, applied.previous_state)
                     self._apply_effects(EntryId(index, entry.term), applied.effects)
                 if request is not None:
                     for each, outcome in split_outcomes(request, applied):
@@ -523,8 +516,6 @@ class Replica:
 
     def _apply_effects(self, entry: EntryId, effects: Sequence[StartGroup | StopGroup | NotifyObserver]) -> None:
         store = self.store
-        if not all(isinstance(effect, NotifyObserver) for effect in effects):
-            store.state.commit_batch(self.group_id, entry.index - 1, None)
         for effect in effects:
             if isinstance(effect, StartGroup):
                 store.replicas.apply_split(self, effect)
@@ -558,14 +549,13 @@ class Replica:
         else:
             self.store.reply(request, applied.reply)
 
-    def _commit_batch(self, index: int) -> None:
-        """End an atomic batch of rows, with the applied index and, if it has changed, the replica state.
+    def _commit_batch(self, index: int, machine_state: bytes | None = None) -> None:
+        """End an atomic batch of rows, with the applied index and the state, which by default is the current one.
 
         The rows and their index must be one write. Otherwise a restart would skip entries or apply them twice.
         """
         assert self.machine is not None, "an uninitialized replica cannot apply entries"
-        configuration, state_version, replica_state = self.configuration, self.machine.state_version, None
-        if state_version != self.saved_state_version or configuration is not self.saved_configuration:
-            replica_state = encode_replica_state(self.replica_id, configuration, self.machine.encode_state())
-            self.saved_configuration, self.saved_state_version = configuration, state_version
+        if machine_state is None:
+            machine_state = self.machine.encode_state()
+        replica_state = encode_replica_state(self.replica_id, self.configuration, machine_state)
         self.store.state.commit_batch(self.group_id, index, replica_state)

@@ -267,8 +267,7 @@ class SnapshotManager:
         removed = [(each.group_id, self._replicas.detach(each, each.replica_id)) for each, _ in others]
         replica.restoring = True
         self._restoring[group_id] = (base, configuration, [other for other, _ in removed])
-        # The new state machine restarts its state version, so force the next batch to write the replica state.
-        replica.machine, replica.saved_configuration = state_machine, None
+        replica.machine = state_machine
         replica_state = encode_replica_state(replica.replica_id, configuration, machine_state, base)
         self._state.restore(group_id, base.index, replica_state, first, last, incoming.chunks, removed)
 

@@ -27,7 +27,6 @@ INTENT_WAIT_SECONDS: Final = 5.0  # how long a request waits for an intent befor
 IN_FLIGHT_WAIT_SECONDS: Final = 5.0  # the same for a write that is proposed but not yet applied
 TIMESTAMP_RETRY_SECONDS: Final = 0.1  # between a new leader's attempts to fetch its low-water mark
 
-SIZE_PERSIST_STEP_BYTES: Final = 32 << 10  # smaller size changes do not cause the replica state to be rewritten
 SPLIT_SCAN_ROWS_MAX: Final = 4_096  # rows visited in one step of the search for a split key
 SPLIT_CANDIDATES: Final = 64  # candidate keys remembered during that search
 LOAD_SAMPLES_MAX: Final = 4_096  # size of the request sample for a load split

@@ -96,6 +96,7 @@ class Router:
     - Every attempt is counted in its `SendResult` before it is sent.
     - `latest_ts` is the largest timestamp seen in any reply, and never decreases. Autocommit writes use it as their
       `created_ts` (rule C2a).
+    - `min_start_ts` is the highest one that has come with timestamps. Only nodes use it (rule GC4).
     - `cluster` is the id of the cluster, which the router's owner sets as soon as it is known.
     - `background` is set by the owner of a router that serves an application.
     - `local_node` is the node that is embedded in the router's process, or 0.
@@ -113,6 +114,7 @@ class Router:
         "cluster",
         "latest_ts",
         "local_node",
+        "min_start_ts",
         "nearest_node",
         "now",
         "range_cache",
@@ -122,6 +124,7 @@ class Router:
     def __init__(self, range_cache: RangeCache, rng: Callable[[], float], now: Callable[[], float]) -> None:
         self.range_cache = range_cache
         self.rng = rng
+        self.min_start_ts = 0
         self.now = now
         self._backoff = Backoff(rng, now)
         self.cluster = b""
@@ -380,6 +383,8 @@ class Router:
             reply = yield from self._call_with_retry(PD_GROUP_ID, 0, None, message, timeout)
         if type(reply) is not TimestampsResponse:
             return None
+        if reply.min_start_ts > self.min_start_ts:
+            self.min_start_ts = reply.min_start_ts
         first: int = reply.first
         self.observe_timestamp(first)
         return first

@@ -19,6 +19,7 @@ from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.statistics import SUMMARY_FORMAT, unpack_summary
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 
 
@@ -45,6 +46,7 @@ class PrepareMergeResponse(Message, frozen=True, tag=Tag.PREPARE_MERGE_RESPONSE)
     min_start_ts: int
     safe_point: int
     size: int
+    summary: bytes = b""
 
 
 class PrepareMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=Tag.PREPARE_MERGE):
@@ -73,7 +75,9 @@ class PrepareMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=
                     Refused(f"range {machine.group_id} is changing its replicas; merge it when that has finished")
                 )
             wake_tokens = machine.prepare_merge(self.merge_id, self.merge_target)
-        response = PrepareMergeResponse(machine.descriptor, machine.min_start_ts, machine.safe_point, machine.size)
+        response = PrepareMergeResponse(
+            machine.descriptor, machine.min_start_ts, machine.safe_point, machine.size, machine.stored_summary()
+        )
         return ApplyResult(response, wake_tokens)
 
 
@@ -86,7 +90,7 @@ class MergeCommitted(Message, frozen=True, tag=Tag.MERGE_COMMITTED):
 class CommitMerge(_MergeCommand, Message, frozen=True, tag=Tag.COMMIT_MERGE):
     """A command that extends the left range over the frozen right range. The reply is `MergeCommitted` or `Refused`.
 
-    `right`, `min_start_ts`, `safe_point` and `size` come from `PrepareMergeResponse`. `configuration_version` is the
+    The fields that describe the right range come from `PrepareMergeResponse`. `configuration_version` is the
     left range's version under which every replica was seen to be initialized. The request's timestamp becomes the
     low-water mark of the timestamp cache, which covers all reads that the right range served (rule M3).
     """
@@ -98,6 +102,12 @@ class CommitMerge(_MergeCommand, Message, frozen=True, tag=Tag.COMMIT_MERGE):
     safe_point: int
     size: int
     configuration_version: int
+    summary: bytes = b""
+
+    def check(self) -> None:
+        """Raise ValueError if the summary is malformed."""
+        if len(self.summary) not in (0, SUMMARY_FORMAT.size):
+            raise ValueError("a merge has a malformed summary")
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
@@ -108,11 +118,18 @@ class CommitMerge(_MergeCommand, Message, frozen=True, tag=Tag.COMMIT_MERGE):
             return ApplyResult(
                 Refused(f"range {self.right.group_id} cannot be merged into range {machine.group_id}: {reason}")
             )
+        previous_state = machine.encode_state()
         wake_tokens = machine.commit_merge(
-            self.merge_id, self.right, (self.min_start_ts, self.safe_point, self.size), request_ts
+            self.merge_id,
+            self.right,
+            (self.min_start_ts, self.safe_point, unpack_summary(self.summary, self.size)),
+            request_ts,
         )
         return ApplyResult(
-            MergeCommitted(machine.descriptor), wake_tokens, (StopGroup(self.right.group_id, self.merge_id),)
+            MergeCommitted(machine.descriptor),
+            wake_tokens,
+            (StopGroup(self.right.group_id, self.merge_id),),
+            previous_state=previous_state,
         )
 
     def _refusal_reason(self, machine: RangeStateMachine) -> str:

@@ -9,7 +9,7 @@ In this module, `prefix`, `first` and `last` are encoded keys (see `ranges/base/
 
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from itertools import chain, islice
+from itertools import chain, compress, islice
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -39,6 +39,7 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.large_txns import REMEMBERED_TXNS_MAX, CommitBound
 from argosy.ranges.state.observer import WriteObserver
 from argosy.ranges.state.span_cache import CachedSpan, SpanCache
+from argosy.ranges.state.statistics import RangeStatistics
 
 # Transaction id, start_ts, priority, commit_ts, flags, length of the primary key, and number of write keys. The primary
 # key, the length-prefixed write keys and the value follow.
@@ -56,6 +57,7 @@ _LIVE: Final = b"\x00"  # a version is _LIVE or _TOMBSTONE, then the transaction
 _TOMBSTONE: Final = b"\x01"
 VERSION_TXN_ID: Final = slice(1, 1 + TXN_ID_BYTES)
 VERSION_VALUE: Final = slice(1 + TXN_ID_BYTES, None)
+_VERSION_SUFFIX_BYTES: Final = len(version_suffix(0))
 ROWS_BEFORE_SEEK: Final = 8  # rows of one key that the search for garbage steps over before it starts a new scan
 CLEARED_BYTES_MAX: Final = 4 << 20  # the rows that one call of `clear_span` reads
 BLOCKED: Final = -1  # a result of `MvccStorage.visible_ts`
@@ -71,6 +73,11 @@ def intent_commit_ts(row: bytes) -> int:
 def intent_start_ts(row: bytes) -> int:
     """Return the start timestamp in an intent row."""
     return int.from_bytes(row[_INTENT_START_TS], "big")
+
+
+def record_start_ts(row: bytes) -> int:
+    """Return the start timestamp in a transaction record, a rollback record or a span record."""
+    return int.from_bytes(row[:8], "big")
 
 
 def decode_intent(key: bytes, row: bytes) -> Intent:
@@ -118,7 +125,7 @@ def _intent_value(row: bytes) -> bytes | None:
 
 
 def _is_expired_record(suffix: bytes, row: bytes, safe_point: int) -> bool:
-    return suffix[0] == RECORD_KIND and int.from_bytes(row[:8], "big") <= safe_point
+    return suffix[0] == RECORD_KIND and record_start_ts(row) <= safe_point
 
 
 def _report_intent(observer: WriteObserver, key: bytes, sample: Intent) -> None:
@@ -148,8 +155,8 @@ class MvccStorage:
     Invariants:
 
     - A key has at most one intent, and its versions have distinct timestamps.
-    - `size` counts the bytes of all rows, including prefixes and suffixes, and is the same on every replica. It is an
-      estimate after a split.
+    - `statistics` hears of every row that is written or deleted. A value counts as garbage from the moment that a
+      version or an intent is written over it.
     - `observer` is None unless this replica leads and the range is watched. It hears of every version and intent.
     - `_unchanged` holds spans that long scans have read, and `_deleted` those in which no key has a value. `_counted`
       holds unchanged spans with the number of their values. Each is None until it is needed, and `_caches` lists the
@@ -167,13 +174,13 @@ class MvccStorage:
         "_unchanged",
         "commit_bounds",
         "observer",
-        "size",
+        "statistics",
         "view",
     )
 
     def __init__(self, view: StateView) -> None:
         self.view = view
-        self.size = 0
+        self.statistics = RangeStatistics()
         self.observer: WriteObserver | None = None
         self._deleted: SpanCache | None = None
         self._unchanged: SpanCache | None = None
@@ -196,7 +203,7 @@ class MvccStorage:
             return intent, version_commit_ts(suffix)
         return intent, 0
 
-    def check_write(self, prefix: bytes, txn_id: bytes, min_ts: int) -> tuple[int, bool, bytes | None, int]:
+    def check_write(self, prefix: bytes, txn_id: bytes, min_ts: int) -> tuple[int, bool, bytes | None, int, int | None]:
         """Look up everything that a write by `txn_id` must know about a key, usually with a single row read.
 
         Returns a tuple of:
@@ -204,16 +211,17 @@ class MvccStorage:
         - the timestamp of the transaction's own version at or above `min_ts`, or 0;
         - whether the key has a rollback record for the transaction;
         - the intent row, or None;
-        - the timestamp of the newest version, or 0.
+        - the timestamp of the newest version, or 0;
+        - the `replaced_bytes` for `put_version`.
         """
         first = self.view.first_row(prefix)
         if first is None:
-            return 0, False, None, 0
+            return 0, False, None, 0, 0
         if first[0][0] == VERSION_KIND:
             # inlined, because every write passes here
             commit_ts = TIMESTAMP_MAX - int.from_bytes(first[0][1:], "big")
             if commit_ts < min_ts:
-                return 0, False, None, commit_ts
+                return 0, False, None, commit_ts, 0 if first[1][0] else len(prefix) + len(first[0]) + len(first[1])
             start, intent, rolled_back = b"", None, False
         else:
             start, intent = VERSION_SUFFIX, first[1] if first[0][0] == INTENT_KIND else None
@@ -226,8 +234,8 @@ class MvccStorage:
             if commit_ts < min_ts:
                 break
             if row[VERSION_TXN_ID] == txn_id:
-                return commit_ts, rolled_back, intent, latest
-        return 0, rolled_back, intent, latest
+                return commit_ts, rolled_back, intent, latest, None
+        return 0, rolled_back, intent, latest, None
 
     def touched_after(self, keys: Sequence[bytes], ts: int) -> list[bytes]:
         """Return those keys, in their order, that have an intent, a record, or a version above `ts`."""
@@ -379,8 +387,10 @@ class MvccStorage:
             elif (row := self.view.first_row(first)) is not None:  # A lookup of one key is cheaper than a scan.
                 yield iter([(first, row[0], row[1])])
 
-    def _scan_changed(self, first: bytes, last: bytes, ts: int) -> Iterator[tuple[bytes, bytes, bytes]]:
+    def scan_changed(self, first: bytes, last: bytes, ts: int) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Scan like `scan_keys`, but possibly without keys whose last write is at or below `ts`."""
+        if self.statistics.is_unchanged_since(ts):
+            return
         for low, high in ((first, last),) if self._unchanged is None else self._unchanged.gaps(first, last, ts, False):
             yield from self.scan_undeleted(low, high, ts)
 
@@ -438,7 +448,7 @@ class MvccStorage:
         """Check up to `limit` keys of [start, end) for other transactions' writes in (start_ts, read_ts]."""
         changed_key, keys_scanned = None, 0
         start_suffix = version_suffix(start_ts)
-        for prefix, suffix, row in self._scan_changed(encode_key(start), encode_key(end), start_ts):
+        for prefix, suffix, row in self.scan_changed(encode_key(start), encode_key(end), start_ts):
             if keys_scanned >= limit:
                 return RefreshResult(None, changed_key, decode_key(prefix), keys_scanned)
             keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
@@ -515,7 +525,7 @@ class MvccStorage:
             elif kind == INTENT_KIND:
                 max_ts = max(max_ts, intent_start_ts(row), intent_commit_ts(row))
             elif suffix.startswith(SPAN_RECORD_SUFFIX):
-                max_ts = max(max_ts, int.from_bytes(row[:8], "big"))
+                max_ts = max(max_ts, record_start_ts(row))
             else:  # a transaction record or rollback record, which holds only timestamps
                 max_ts = max(
                     max_ts, *(int.from_bytes(row[offset : offset + 8], "big") for offset in range(0, len(row), 8))
@@ -524,11 +534,29 @@ class MvccStorage:
 
     # -- writes, made only while a command is applied ----------------------------------------------------------------
 
-    def put_version(self, prefix: bytes, commit_ts: int, txn_id: bytes, value: bytes | None) -> None:
-        """Write a version of the key at `commit_ts`. A value of None writes a tombstone."""
+    def put_version(
+        self, prefix: bytes, commit_ts: int, txn_id: bytes, value: bytes | None, replaced_bytes: int | None = None
+    ) -> None:
+        """Write a version of the key at `commit_ts`. A value of None writes a tombstone.
+
+        `replaced_bytes` is the size of the row with the key's value, or 0 if there is none. It saves a lookup.
+        """
+        if replaced_bytes is None:
+            self._count_replaced(prefix, commit_ts)
+        elif replaced_bytes:
+            self.statistics.add_garbage(replaced_bytes, commit_ts)
+        self._write_version(prefix, commit_ts, txn_id, value)
+
+    def _write_version(self, prefix: bytes, commit_ts: int, txn_id: bytes, value: bytes | None) -> None:
         row = _TOMBSTONE + txn_id if value is None else _LIVE + txn_id + value
         self.view.put(prefix, version_suffix(commit_ts), row)
-        self.size += len(prefix) + len(row) + 9
+        statistics = self.statistics
+        size = len(prefix) + _VERSION_SUFFIX_BYTES + len(row)
+        statistics.added_bytes += size
+        if commit_ts > statistics.newest_write:
+            statistics.newest_write = commit_ts
+        if value is None:
+            statistics.add_garbage(size, commit_ts)
         if self._caches:
             self._exclude(prefix)
         if self.observer is not None:
@@ -536,18 +564,41 @@ class MvccStorage:
 
     def put_versions(self, writes: Sequence[tuple[bytes, bytes | None]], commit_ts: int, txn_id: bytes) -> None:
         """Write a version of each of the ascending range keys, as `put_version` would, but in one call of the store."""
-        live, tombstone = _LIVE + txn_id, _TOMBSTONE + txn_id
         prefixes = encode_keys([write[0] for write in writes])
-        rows = [tombstone if value is None else live + value for _, value in writes]
+        self._count_all_replaced(prefixes, commit_ts)
+        self._write_versions(prefixes, [write[1] for write in writes], commit_ts, txn_id)
+
+    def _write_versions(self, prefixes: list[bytes], values: list[bytes | None], commit_ts: int, txn_id: bytes) -> None:
+        live, tombstone = _LIVE + txn_id, _TOMBSTONE + txn_id
+        rows = [tombstone if value is None else live + value for value in values]
         self._put_many(prefixes, version_suffix(commit_ts), rows)
+        self.statistics.newest_write = max(self.statistics.newest_write, commit_ts)
+        if None in values:
+            lengths = [len(prefix) for prefix, value in zip(prefixes, values, strict=True) if value is None]
+            size = sum(lengths) + len(lengths) * (_VERSION_SUFFIX_BYTES + len(tombstone))
+            self.statistics.add_garbage(size, commit_ts)
         observer = self.observer
         if observer is not None:
-            for prefix, (_, value) in zip(prefixes, writes, strict=True):
+            for prefix, value in zip(prefixes, values, strict=True):
                 observer.on_version(prefix, commit_ts, txn_id, value)
+
+    def _count_replaced(self, prefix: bytes, commit_ts: int) -> None:
+        """Count the key's value as garbage, if it has one."""
+        latest = self.view.first_row(prefix)
+        if latest is not None and latest[0][0] != VERSION_KIND:
+            latest = next(self.view.rows(prefix, VERSION_SUFFIX), None)
+        if latest is not None and not latest[1][0]:
+            self.statistics.add_garbage(len(prefix) + _VERSION_SUFFIX_BYTES + len(latest[1]), commit_ts)
+
+    def _count_all_replaced(self, prefixes: list[bytes], commit_ts: int) -> None:
+        for prefix in compress(prefixes, self.view.first_heads(prefixes)):
+            self._count_replaced(prefix, commit_ts)
 
     def put_intent(self, intent: Intent, value: bytes | None) -> None:
         """Write an intent. A value of None stands for a deletion."""
         prefix = encode_key(intent.key)
+        self._count_replaced(prefix, intent.commit_ts)
+        self.statistics.add_intents(intent.start_ts, 1)
         self._put(prefix, INTENT_SUFFIX, _encode_intent(intent, value))
         if self._caches:
             self._exclude(prefix)
@@ -557,7 +608,10 @@ class MvccStorage:
     def put_intents(self, first: Intent, keys: list[bytes], values: list[bytes | None]) -> None:
         """Write an intent like `first` on each of the ascending keys, none of which is the primary."""
         live, deletion = _encode_intent(first, b""), _encode_intent(first, None)
-        self._put_many(encode_keys(keys), INTENT_SUFFIX, [deletion if each is None else live + each for each in values])
+        prefixes = encode_keys(keys)
+        self._count_all_replaced(prefixes, first.commit_ts)
+        self.statistics.add_intents(first.start_ts, len(keys))
+        self._put_many(prefixes, INTENT_SUFFIX, [deletion if each is None else live + each for each in values])
         if self.observer is not None:
             for key in keys:
                 _report_intent(self.observer, key, first)
@@ -569,15 +623,18 @@ class MvccStorage:
         if row is None or row[:TXN_ID_BYTES] != txn_id:
             return False
         self._delete(prefix, INTENT_SUFFIX, row)
+        self.statistics.remove_intents(intent_start_ts(row), 1)
         if self.observer is not None:
             self.observer.on_intent_removed(key, txn_id)
         if commit_ts:
-            self.put_version(prefix, commit_ts, txn_id, _intent_value(row))
+            self._write_version(prefix, commit_ts, txn_id, _intent_value(row))
         return True
 
     def commit_intents(self, keys: Sequence[bytes], txn_id: bytes, commit_ts: int) -> list[bytes]:
         """Commit the transaction's intents on ascending keys, like `resolve_intent`. Returns the keys that had one."""
-        view, writes = self.view, list[tuple[bytes, bytes | None]]()
+        view = self.view
+        committed: list[bytes] = []
+        values: list[bytes | None] = []
         header, is_deletion = b"", False  # Most intents of a transaction differ only in their values.
         for key, prefix in zip(keys, encode_keys(keys), strict=True):
             row = view.get(prefix, INTENT_SUFFIX)
@@ -586,13 +643,15 @@ class MvccStorage:
             if not header or not row.startswith(header):
                 value = _intent_value(row)
                 header, is_deletion = row[: len(row) - len(value or b"")], value is None
-            writes.append((key, None if is_deletion else row[len(header) :]))
+            committed.append(key)
+            values.append(None if is_deletion else row[len(header) :])
             self._delete(prefix, INTENT_SUFFIX, row)
             if self.observer is not None:
                 self.observer.on_intent_removed(key, txn_id)
-        if writes:
-            self.put_versions(writes, commit_ts, txn_id)
-        return [write[0] for write in writes]
+        if committed:
+            self.statistics.remove_intents(intent_start_ts(header), len(committed))
+            self._write_versions(encode_keys(committed), values, commit_ts, txn_id)
+        return committed
 
     def get_txn_record(self, primary: bytes, txn_id: bytes) -> int | None:
         """Return the commit timestamp in the transaction record, 0 if it is aborted, or None if there is no record."""
@@ -609,18 +668,20 @@ class MvccStorage:
 
     def put_txn_record(self, primary: bytes, txn_id: bytes, start_ts: int, commit_ts: int) -> None:
         """Write the transaction record, which is final. A `commit_ts` of 0 means aborted."""
-        self._put(encode_key(primary), TXN_RECORD_SUFFIX + txn_id, _TXN_RECORD.pack(start_ts, commit_ts))
+        self._put_record(encode_key(primary), TXN_RECORD_SUFFIX + txn_id, _TXN_RECORD.pack(start_ts, commit_ts))
 
     def put_rollback_record(self, key: bytes, txn_id: bytes, start_ts: int) -> None:
         """Write a rollback record, which prevents the transaction from ever writing this key."""
         if self.view.get(encode_key(key), ROLLBACK_SUFFIX + txn_id) is None:
-            self._put(encode_key(key), ROLLBACK_SUFFIX + txn_id, _ROLLBACK_RECORD.pack(start_ts))
+            self._put_record(encode_key(key), ROLLBACK_SUFFIX + txn_id, _ROLLBACK_RECORD.pack(start_ts))
 
     def put_span_record(
         self, primary: bytes, txn_id: bytes, start_ts: int, spans: tuple[tuple[bytes, bytes], ...]
     ) -> None:
         """Write the record of the spans in which a large transaction may have intents (rule B1)."""
-        self._put(encode_key(primary), SPAN_RECORD_SUFFIX + txn_id, start_ts.to_bytes(8, "big") + encode_plain(spans))
+        self._put_record(
+            encode_key(primary), SPAN_RECORD_SUFFIX + txn_id, start_ts.to_bytes(8, "big") + encode_plain(spans)
+        )
 
     def has_span_record(self, primary: bytes, txn_id: bytes) -> bool:
         """Return whether a large transaction has begun, and its intents are not known to be resolved."""
@@ -656,8 +717,11 @@ class MvccStorage:
                     break
             if latest and latest[0][1][0] and not more:
                 garbage += latest
+        size = 0
         for suffix, row in garbage:
-            self._delete(prefix, suffix, row)
+            self.view.delete(prefix, suffix)
+            size += len(prefix) + len(suffix) + len(row)
+        self.statistics.remove_garbage(size)
         return len(garbage), not more
 
     def _expired_records(self, prefix: bytes, safe_point: int) -> Iterator[tuple[bytes, bytes]]:
@@ -665,7 +729,7 @@ class MvccStorage:
         for suffix, row in self.view.rows(prefix, TXN_RECORD_SUFFIX):
             if suffix[0] == VERSION_KIND:
                 return
-            if int.from_bytes(row[:8], "big") <= safe_point:
+            if record_start_ts(row) <= safe_point:
                 yield suffix, row
 
     def clear_span(self, first: bytes, last: bytes, safe_point: int, limit: int) -> tuple[int, bytes | None]:
@@ -694,22 +758,26 @@ class MvccStorage:
             del cleared[newest : newest + 1]
         for prefix, suffix, row in cleared:
             self._delete(prefix, suffix, row)
+        self.statistics.on_cleared()
         if self.first_counted(first, last) is not None:  # The other noted spans stay true when rows vanish.
             self.forget_spans()
         return len(cleared), resume_prefix
 
     def _put(self, prefix: bytes, suffix: bytes, row: bytes) -> None:
         self.view.put(prefix, suffix, row)
-        self.size += len(prefix) + len(suffix) + len(row)
+        self.statistics.added_bytes += len(prefix) + len(suffix) + len(row)
+
+    def _put_record(self, prefix: bytes, suffix: bytes, row: bytes) -> None:
+        self._put(prefix, suffix, row)
+        self.statistics.add_garbage(len(prefix) + len(suffix) + len(row), record_start_ts(row))
 
     def _put_many(self, prefixes: list[bytes], suffix: bytes, rows: list[bytes]) -> None:
         """Write a version or an intent for each of one or more ascending prefixes."""
         self.view.put_many(prefixes, suffix, rows)
-        self.size += sum(map(len, prefixes)) + sum(map(len, rows)) + len(suffix) * len(rows)
+        self.statistics.added_bytes += sum(map(len, prefixes)) + sum(map(len, rows)) + len(suffix) * len(rows)
         for cache in self._caches:
             cache.exclude_all(prefixes)
 
     def _delete(self, prefix: bytes, suffix: bytes, row: bytes) -> None:
         self.view.delete(prefix, suffix)
-        # A split assigns half of the size to each side, so the estimate may be smaller than what is deleted.
-        self.size = max(0, self.size - len(prefix) - len(suffix) - len(row))
+        self.statistics.added_bytes -= len(prefix) + len(suffix) + len(row)

@@ -60,10 +60,13 @@ class Split(RangeCommand, Message, frozen=True, tag=Tag.SPLIT):
         refused = _check_no_membership_change(machine)
         if refused is not None:
             return ApplyResult(refused)
+        previous_state = machine.encode_state()
         right, machine_state, wake_tokens = machine.split(self.split_key, self.new_group_id)
         # With a replica id of 0, each node finds its own id in the configuration.
         start_group = StartGroup(self.new_group_id, 0, encode_configuration(machine.configuration), machine_state)
-        return ApplyResult(SplitResponse(machine.descriptor, right), wake_tokens, (start_group,))
+        return ApplyResult(
+            SplitResponse(machine.descriptor, right), wake_tokens, (start_group,), previous_state=previous_state
+        )
 
 
 def _check_no_membership_change(machine: RangeStateMachine) -> Refused | None:

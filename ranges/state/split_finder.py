@@ -3,6 +3,7 @@
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator
+from itertools import chain
 from typing import NamedTuple
 
 from argosy.node.protocol.state_machine import StateView
@@ -21,6 +22,12 @@ from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
 LCG_MULTIPLIER, LCG_INCREMENT = 1_664_525, 1_013_904_223  # a linear congruential generator modulo 2**32
 SPLIT_BULK_BYTES_MIN = 64 << 10  # A range whose candidates are closer together is scanned row by row.
 SIDE_SAMPLES_MIN = 32  # one side of a split key is divided further only if it has this many samples
+
+
+def rows_from(view: StateView, prefix: bytes, first_suffix: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
+    """Return the rows from a position, which may lie among those of one key, up to the prefix `last`."""
+    rest_of_key = ((prefix, suffix, row) for suffix, row in view.rows(prefix, first_suffix))
+    return chain(rest_of_key, view.scan(encoded_key_end(prefix), last))
 
 
 class SplitKeyFinder:
@@ -52,7 +59,7 @@ class SplitKeyFinder:
         if self._step_in_bulk(stride):
             return False, None
         last_prefix, visits = self._cursor[0], 0
-        for prefix, suffix, row in self._remaining_rows():
+        for prefix, suffix, row in rows_from(self._view, *self._cursor, encode_key(self._end)):
             if prefix != last_prefix and self._bytes >= (candidates[-1][0] if candidates else 0) + stride:
                 candidates.append((self._bytes, prefix))
             last_prefix = prefix
@@ -81,13 +88,6 @@ class SplitKeyFinder:
         if self._bytes >= (candidates[-1][0] if candidates else 0) + stride:
             candidates.append((self._bytes, resume))
         return True
-
-    def _remaining_rows(self) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """Yield the rows from the position at which the last step stopped."""
-        prefix, first_suffix = self._cursor
-        for suffix, row in self._view.rows(prefix, first_suffix):
-            yield prefix, suffix, row
-        yield from self._view.scan(encoded_key_end(prefix), encode_key(self._end))
 
     def _finish(self) -> bytes | None:
         """Return the candidate closest to the middle. If there is none, the next step restarts the scan."""

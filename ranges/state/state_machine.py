@@ -25,6 +25,7 @@ from argosy.node.protocol.state_machine import (
     StateView,
     Wait,
 )
+from argosy.node.protocol.versions import SUMMARIES_VERSION, VersionGate
 from argosy.node.raft.messages import Configuration
 from argosy.ranges.base.config import (
     COMMAND_BYTES_PER_WORK,
@@ -34,7 +35,6 @@ from argosy.ranges.base.config import (
     PIN_TIMESTAMPS,
     REQUEST_WORK,
     ROW_WORK,
-    SIZE_PERSIST_STEP_BYTES,
     TIMESTAMP_RETRY_SECONDS,
 )
 from argosy.ranges.base.descriptor import RangeDescriptor, replica_descriptors
@@ -45,13 +45,17 @@ from argosy.ranges.state.large_txns import NO_AGENT, LargeTxnAgent
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest, LoadDivision, LoadSplitKeyFinder, SplitKeyFinder
+from argosy.ranges.state.statistics import EMPTY_SUMMARY, SUMMARY_FORMAT, RangeStatistics, RangeSummary, unpack_summary
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 
 _RANGE_STATE_FORMAT = Struct(">QQQQQQQQHH")
 
 
 class RangeState(NamedTuple):
-    """The durable state of a range apart from its rows. The last four fields describe merges, and are 0 for none."""
+    """The durable state of a range apart from its rows.
+
+    Four fields describe merges, and are 0 for none. `summary` is an encoded `RangeSummary`, or empty if it is unknown.
+    """
 
     start: bytes
     end: bytes
@@ -63,21 +67,24 @@ class RangeState(NamedTuple):
     merge_target: int = 0
     finished_merge_id: int = 0
     committed_merge_id: int = 0
+    summary: bytes = b""
 
     def pack(self) -> bytes:
         """Encode the state for storage."""
-        start, end, *numbers = self
-        return _RANGE_STATE_FORMAT.pack(*numbers, len(start), len(end)) + start + end
+        start, end, *numbers, summary = self
+        return _RANGE_STATE_FORMAT.pack(*numbers, len(start), len(end)) + start + end + summary
 
 
 def unpack_range_state(data: bytes) -> RangeState:
     """Decode a stored range state."""
-    *numbers, start_length, end_length = _RANGE_STATE_FORMAT.unpack_from(data)
-    keys = data[_RANGE_STATE_FORMAT.size :]
-    assert len(keys) == start_length + end_length, (
+    *fields, start_length, end_length = _RANGE_STATE_FORMAT.unpack_from(data)
+    keys_end = _RANGE_STATE_FORMAT.size + start_length + end_length
+    keys = data[_RANGE_STATE_FORMAT.size : keys_end]
+    fields.append(data[keys_end:])
+    assert len(data) in (keys_end, keys_end + SUMMARY_FORMAT.size), (
         f"the stored range state has an unexpected length of {len(data)} bytes"
     )
-    return RangeState(keys[:start_length], keys[start_length:], *numbers)
+    return RangeState(keys[:start_length], keys[start_length:], *fields)
 
 
 _ENTRY_HEADER: Final = Struct(">QQII")  # commit_ts, request_ts, request's range version, number of per-key timestamps
@@ -104,6 +111,16 @@ class LeaderObserver:
 NO_OBSERVER: Final = LeaderObserver()
 
 
+class ClusterKnowledge(NamedTuple):
+    """What a node has heard from the placement driver. `min_start_ts` returns what came with its timestamps."""
+
+    versions: VersionGate
+    min_start_ts: Callable[[], int]
+
+
+NO_KNOWLEDGE: Final = ClusterKnowledge(VersionGate(), int)
+
+
 class RangeStateMachine:
     """The `StateMachine` of one range, over MVCC rows.
 
@@ -111,6 +128,8 @@ class RangeStateMachine:
 
     - `start < end`, and `range_version` rises whenever the span changes.
     - `safe_point <= min_start_ts`, and neither decreases (rule F5).
+    - `read_floor >= safe_point` and `write_floor >= min_start_ts`. They also follow the cluster's bounds, which an idle
+      range does not log. They differ between replicas, so only queries and admission may depend on them (rule GC4).
     - `leader_state` is set exactly while this replica leads. Applied rows and replies never depend on it.
     - An entry header carries the range version of the request, not that of the leader (rule M1).
     - `frozen_merge_id` is the merge for which the range is frozen (0 if it is serving), and `merge_target` the group
@@ -124,13 +143,12 @@ class RangeStateMachine:
 
     __slots__ = (
         "_background_tasks",
+        "_cluster",
         "_get_timestamps",
         "_load_finder",
-        "_persisted_size",
         "_resolve_intent",
         "_size_finder",
         "_split_sibling",
-        "_state_version",
         "closed_state",
         "command_work",
         "committed_merge_id",
@@ -147,10 +165,12 @@ class RangeStateMachine:
         "min_start_ts",
         "mvcc",
         "range_version",
+        "read_floor",
         "request_count",
         "safe_point",
         "start",
         "ttl_checkpoints",
+        "write_floor",
     )
 
     def __init__(
@@ -162,7 +182,9 @@ class RangeStateMachine:
         get_timestamps: Callable[[int], Coro[int | None]],
         leader_observer: LeaderObserver = NO_OBSERVER,
         large_txn_agent: LargeTxnAgent = NO_AGENT,
+        cluster: ClusterKnowledge = NO_KNOWLEDGE,
     ) -> None:
+        self._cluster = cluster
         self.group_id = group_id
         self.mvcc = MvccStorage(view)
         self.leader_state: RangeLeaderState | None = None
@@ -174,7 +196,6 @@ class RangeStateMachine:
         self._background_tasks: Sequence[Coro[Any]] = ()
         # The requests received as leader, the keys that they scanned, and the work that they cause on every replica.
         self.request_count = self.keys_read = self.command_work = 0
-        self._state_version = 0
         self.restore(machine_state)
 
     # -- durable state -----------------------------------------------------------------------------------------------
@@ -183,21 +204,21 @@ class RangeStateMachine:
         """Reset the state machine from an encoded state, over the rows that the view now holds."""
         state = unpack_range_state(machine_state)
         self.start, self.end, self.range_version = state.start, state.end, state.range_version
-        self.min_start_ts, self.safe_point, self.mvcc.size = state.min_start_ts, state.safe_point, state.size
+        self.min_start_ts = self.write_floor = state.min_start_ts
+        self.safe_point = self.read_floor = state.safe_point
+        self.mvcc.statistics = RangeStatistics(unpack_summary(state.summary, state.size))
         self.frozen_merge_id, self.merge_target, self.finished_merge_id, self.committed_merge_id = (
             state.frozen_merge_id,
             state.merge_target,
             state.finished_merge_id,
             state.committed_merge_id,
         )
-        self._persisted_size = self.mvcc.size
         self._on_span_changed()
         self.closed_state = (0, 0)
         self.ttl_checkpoints: object = None
 
     def _on_span_changed(self) -> None:
-        """Mark the state as changed, and discard what was derived from the previous span."""
-        self._state_version += 1
+        """Discard what was derived from the previous span."""
         self._size_finder: SplitKeyFinder | None = None
         self._load_finder: LoadSplitKeyFinder | None = None
         self._split_sibling: RangeDescriptor | None = None
@@ -215,25 +236,24 @@ class RangeStateMachine:
             observer.on_detached()
 
     def encode_state(self) -> bytes:
-        """Encode the durable state apart from the rows."""
-        bounds = self.range_version, self.min_start_ts, self.safe_point, self.mvcc.size
-        return RangeState(
-            self.start,
-            self.end,
-            *bounds,
+        """Encode the durable state apart from the rows, as `RangeState.pack` does. Every applied batch stores it."""
+        numbers = _RANGE_STATE_FORMAT.pack(
+            self.range_version,
+            self.min_start_ts,
+            self.safe_point,
+            self.mvcc.statistics.size,
             self.frozen_merge_id,
             self.merge_target,
             self.finished_merge_id,
             self.committed_merge_id,
-        ).pack()
+            len(self.start),
+            len(self.end),
+        )
+        return numbers + self.start + self.end + self.stored_summary()
 
-    @property
-    def state_version(self) -> int:
-        """A counter that rises when the durable state must be rewritten. Small changes in size do not raise it."""
-        if abs(self.mvcc.size - self._persisted_size) >= SIZE_PERSIST_STEP_BYTES:
-            self._persisted_size = self.mvcc.size
-            self._state_version += 1
-        return self._state_version
+    def stored_summary(self) -> bytes:
+        """Return the encoded summary, or no bytes while a node may run a release that does not maintain it."""
+        return self.mvcc.statistics.pack() if self._cluster.versions.version >= SUMMARIES_VERSION else b""
 
     def span(self) -> tuple[bytes, bytes]:
         """Return the range's span as encoded keys."""
@@ -246,8 +266,8 @@ class RangeStateMachine:
 
     @property
     def size(self) -> int:
-        """The approximate size of the rows in bytes. It is exact except that a split assigns half to each side."""
-        return self.mvcc.size
+        """The approximate size of the rows in bytes. A split assigns half to each side, until the next survey."""
+        return self.mvcc.statistics.size
 
     @property
     def descriptor(self) -> RangeDescriptor:
@@ -259,7 +279,7 @@ class RangeStateMachine:
         """Run one bounded step of the scan for a size split key. Returns (whether it is done, the key or None)."""
         if self._size_finder is None:
             self._size_finder = SplitKeyFinder(self.mvcc.view, self.start, self.end)
-        return self._size_finder.step(self.mvcc.size)
+        return self._size_finder.step(self.mvcc.statistics.size)
 
     def find_load_split_key(self, now: float, parts: int = 2) -> LoadDivision | None:
         """Start or poll the sampling for keys that divide the load into `parts`. Returns None until it is done."""
@@ -318,7 +338,7 @@ class RangeStateMachine:
     def _enable_writes(self, leader_state: RangeLeaderState) -> Coro[None]:
         """Set the low-water mark to a timestamp requested during this term, and then enable writes (rule L2).
 
-        That timestamp is above every read that an earlier leader served.
+        That timestamp is above every read that an earlier leader served, and has brought that leader's write floor.
         """
         while self.leader_state is leader_state and not leader_state.writes_enabled:
             ts = yield from self._get_timestamps(1)
@@ -326,6 +346,7 @@ class RangeStateMachine:
                 yield Sleep(TIMESTAMP_RETRY_SECONDS)
             else:
                 leader_state.raise_low_water_mark(ts)
+                self.write_floor = max(self.write_floor, self._cluster.min_start_ts())
                 leader_state.writes_enabled = True
 
     # -- request handling on the leader ------------------------------------------------------------------------------
@@ -475,11 +496,12 @@ class RangeStateMachine:
     def raise_min_start_ts(self, ts: int) -> None:
         """Reject writes of transactions that started at or below `ts`. This is the first step of GC (rule F5)."""
         self.min_start_ts = max(self.min_start_ts, ts)
-        self._state_version += 1
+        self.write_floor = max(self.write_floor, ts)
 
     def raise_safe_point(self, ts: int) -> None:
         """Reject all requests of transactions that started at or below `ts`. This is the third step of GC (rule F5)."""
         self.safe_point = max(self.safe_point, ts)
+        self.read_floor = max(self.read_floor, ts)
         self.raise_min_start_ts(ts)
 
     def split(self, split_key: bytes, group_id: int) -> tuple[RangeDescriptor, bytes, Sequence[Hashable]]:
@@ -491,16 +513,32 @@ class RangeStateMachine:
         """
         assert self.start < split_key < self.end, f"{split_key!r} does not lie inside [{self.start!r}, {self.end!r})"
         self.range_version += 1
-        right_size = self.mvcc.size // 2
-        machine_state = RangeState(
-            split_key, self.end, self.range_version, self.min_start_ts, self.safe_point, right_size
-        ).pack()
+        left, right = self._divide_summary(encode_key(split_key))
+        right_state = RangeState(
+            split_key,
+            self.end,
+            self.range_version,
+            self.min_start_ts,
+            self.safe_point,
+            right.size,
+            summary=right.pack() if self.stored_summary() else b"",
+        )
         sibling = self.descriptor.replace(group_id=group_id, start=split_key)
         self.end = split_key
-        self.mvcc.size -= right_size
+        self.mvcc.statistics = RangeStatistics(left)
         self._on_span_changed()
         self._split_sibling = sibling  # included in later routing errors
-        return sibling, machine_state, self._wake_intent_waiters()
+        return sibling, right_state.pack(), self._wake_intent_waiters()
+
+    def _divide_summary(self, prefix: bytes) -> tuple[RangeSummary, RangeSummary]:
+        """Return the summaries of the rows below and from an encoded key (rule GC2)."""
+        whole = self.mvcc.statistics.summary()
+        first, last = self.span()
+        if next(self.mvcc.scan_keys(prefix, last), None) is None:
+            return whole, EMPTY_SUMMARY
+        if next(self.mvcc.scan_keys(first, prefix), None) is None:
+            return EMPTY_SUMMARY, whole
+        return whole.part(whole.size - whole.size // 2), whole.part(whole.size // 2)
 
     # -- merges and recovery -----------------------------------------------------------------------------------------
 
@@ -528,7 +566,6 @@ class RangeStateMachine:
         assert not self.frozen_merge_id, f"group {self.group_id} is already frozen for merge {self.frozen_merge_id}"
         self.frozen_merge_id, self.merge_target = merge_id, merge_target
         self.range_version += 1
-        self._state_version += 1
         self.detach_observer()
         return self._wake_intent_waiters()
 
@@ -539,25 +576,24 @@ class RangeStateMachine:
             self.frozen_merge_id = self.merge_target = 0
             if self.leader_state is not None:
                 self.leader_observer.on_lead(self)
-        self._state_version += 1
 
     def commit_merge(
-        self, merge_id: int, right: RangeDescriptor, right_state: tuple[int, int, int], request_ts: int
+        self, merge_id: int, right: RangeDescriptor, right_state: tuple[int, int, RangeSummary], request_ts: int
     ) -> Sequence[Hashable]:
         """Take over the span of the frozen right range without moving rows, and return the tokens to wake.
 
-        `right_state` is its (min_start_ts, safe_point, size). `request_ts` was requested after the right range's leader
-        had applied the freeze, so it is above every read served there.
+        `right_state` is its (min_start_ts, safe_point, summary). `request_ts` was requested after the right range's
+        leader had applied the freeze, so it is above every read served there.
         """
         assert self.end == right.start, f"group {right.group_id} starts at {right.start!r}, not at {self.end!r}"
         assert merge_id > self.finished_merge_id, f"merge {merge_id} has already ended on this range"
         self.end = right.end
         self.range_version = max(self.range_version, right.range_version) + 1
         self.finished_merge_id = self.committed_merge_id = merge_id
-        min_start_ts, safe_point, size = right_state
+        min_start_ts, safe_point, summary = right_state
         self.raise_min_start_ts(min_start_ts)
         self.raise_safe_point(safe_point)
-        self.mvcc.size += size
+        self.mvcc.statistics = RangeStatistics(self.mvcc.statistics.summary().joined(summary))
         self._on_span_changed()
         if self.leader_state is not None:
             self.leader_state.raise_low_water_mark(request_ts)
@@ -568,6 +604,7 @@ class RangeStateMachine:
         assert range_version > self.range_version, "a recovery must raise the range version"
         assert self.start < end <= self.end, "a recovery must not extend a range"
         self.range_version, self.end = range_version, end
+        self.mvcc.statistics = RangeStatistics(unpack_summary(b"", self.size))
         self.frozen_merge_id = self.merge_target = 0
         self.finished_merge_id = max(self.finished_merge_id, finished_merge_id)
         self._on_span_changed()

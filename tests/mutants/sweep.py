@@ -24,11 +24,13 @@ from tests.simulator import (
     upgrade_scenario,
     zone_scenarios,
 )
+from tests.simulator.storage import test_collection
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
 SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
+SCENARIOS["surveys"] = test_collection.run_with_slow_surveys
 FIRST_SEED = 1000
 SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
 

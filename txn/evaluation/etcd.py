@@ -64,7 +64,7 @@ def admit_etcd_write(
 ) -> Proposal | Answer | Wait:
     """Admit the command like a conditional put, but only at exactly the request's timestamp (rule G1)."""
     request_ts, key, leader_state = request.ts, command.key, machine.active_leader_state
-    if command.created_ts <= machine.min_start_ts and machine.min_start_ts:
+    if command.created_ts <= machine.write_floor and machine.write_floor:
         return Answer(StartTsTooOld(request_ts))
     gate = leader_state.write_gate
     if gate is not None and (delay := gate.delay(((key, b""),), request_ts, request.arrived_at, LOCKED_WRITE_SECONDS)):

@@ -65,7 +65,8 @@ class ExportPage:
         versions, is_full_backup, size, keys_scanned = self.versions, not self._after, 0, 0
         settled_suffix, from_bytes = version_suffix(self._after or self._read_ts), int.from_bytes
         self.covered_end = self.resume_key = last
-        first_rows = self._mvcc.scan_undeleted(encode_key(first), encode_key(last), self._after or self._read_ts)
+        scan = self._mvcc.scan_undeleted if is_full_backup else self._mvcc.scan_changed
+        first_rows = scan(encode_key(first), encode_key(last), self._after or self._read_ts)
         for prefix, suffix, row in first_rows:
             if len(versions) >= SCAN_ROWS_MAX or size >= SCAN_BYTES_MAX or keys_scanned >= SCAN_KEYS_VISITED_MAX:
                 self.covered_end = self.resume_key = decode_key(prefix)

@@ -86,7 +86,7 @@ def admit_prewrite(
 ) -> Proposal | Answer | Wait:
     """Admit a prewrite on the leader: check the GC bound (F4), wait for intents (C6), and choose each commit_ts."""
     txn_id, start_ts, priority, min_commit_ts, writes, _, _, _ = prewrite
-    if machine.min_start_ts >= start_ts:
+    if machine.write_floor >= start_ts:
         return Answer(StartTsTooOld(0))
     leader_state, key_commit_ts = machine.active_leader_state, []
     gate = leader_state.write_gate
@@ -173,7 +173,7 @@ def _check_key(
     machine: RangeStateMachine, txn_id: bytes, start_ts: int, key: bytes, was_read: bool, commit_ts: int, aborted: bool
 ) -> int | PrewriteError:
     """Return the key's timestamp if this transaction already wrote it, 0 if it can be written, or an error."""
-    own_commit_ts, rolled_back, row, latest_ts = machine.mvcc.check_write(encode_key(key), txn_id, start_ts)
+    own_commit_ts, rolled_back, row, latest_ts, _ = machine.mvcc.check_write(encode_key(key), txn_id, start_ts)
     if row is not None and row[:TXN_ID_BYTES] == txn_id:
         return decode_intent(key, row).commit_ts
     if own_commit_ts:

@@ -27,7 +27,7 @@ def admit_put(
     The request's timestamp serves as both start_ts and min_commit_ts. The GC bound is compared with `created_ts`.
     """
     request_ts = request.ts
-    if created_ts <= machine.min_start_ts and machine.min_start_ts:
+    if created_ts <= machine.write_floor and machine.write_floor:
         return Answer(StartTsTooOld(request_ts))
     row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
     if row is not None:
@@ -120,7 +120,7 @@ def evaluate_put(
     if created_ts <= machine.min_start_ts and machine.min_start_ts:
         return 0
     mvcc, prefix = machine.mvcc, encode_key(key)
-    own_commit_ts, rolled_back, row, latest_ts = mvcc.check_write(
+    own_commit_ts, rolled_back, row, latest_ts, replaced_bytes = mvcc.check_write(
         prefix, txn_id, created_ts if writers is None else TIMESTAMP_MAX + 1
     )
     if writers is not None:
@@ -135,7 +135,7 @@ def evaluate_put(
         return ApplyResult(TimestampPushed())
     if refusal is not None:
         return ApplyResult(refusal)
-    mvcc.put_version(prefix, commit_ts, txn_id, value)
+    mvcc.put_version(prefix, commit_ts, txn_id, value, replaced_bytes)
     if writers is not None:
         writers[txn_id] = commit_ts
     return commit_ts

@@ -19,6 +19,7 @@ from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
@@ -81,31 +82,34 @@ class DroppedTableCleaner:
                     others.add(marker)
                 elif marker.timestamp <= safe_point:
                     expired.append(marker)
-            yield from self._clear_all(expired)
+            if expired:
+                yield from self._clear_all(expired)
             yield Sleep(0.0)  # Local ranges answer within the current step.
             start = rows[-1][0] + b"\x00"
         return others
 
     def _clear_all(self, markers: list[DropMarker]) -> Coro[None]:
         """Clear the spans of ascending markers, and delete the markers of those that are empty then."""
+        status = yield from self._database.router.call_pd(GetClusterStatus(), self._database.timeout)
+        safe_point = status.safe_point if isinstance(status, ClusterStatusResponse) else 0
         finished = []
         cleared_prefix = None
         for marker in markers:
             if cleared_prefix is not None and marker.prefix.startswith(cleared_prefix):  # an index of that table
                 finished.append(marker)
-            elif (yield from self._clear(marker)):
+            elif (yield from self._clear(marker, safe_point)):
                 finished.append(marker)
                 cleared_prefix = marker.prefix
         if finished:
             with suppress(*OPERATION_ERRORS):  # A full disk may refuse this until further spans are cleared.
                 yield from self._database.run(partial(_delete_markers, finished))
 
-    def _clear(self, marker: DropMarker) -> Coro[bool]:
+    def _clear(self, marker: DropMarker, safe_point: int) -> Coro[bool]:
         """Remove all rows under a marker except a table's counter. Returns False if some have to wait."""
         start, end = prefix_span(marker.prefix)
         if (counter := counter_key(marker.prefix)) is not None:
             start = SQL_SPACE + counter + b"\x00"
-        command = ClearSpan(start, end, marker.timestamp, self._page_rows)
+        command = ClearSpan(start, end, marker.timestamp, self._page_rows, safe_point)
         while True:
             reply = (yield from self._database.router.call(command.start, command, self._database.timeout)).reply
             if type(reply) is DiskFull and command.limit > 1:

@@ -59,7 +59,7 @@ class _GcPass:
 
 
 class SafePointTracker:
-    """The task that samples timestamps and collects garbage up to the newest sample older than the retention period.
+    """The task that samples timestamps and advances the safe point to the newest one that has expired.
 
     1. A sample's time is read after its timestamp has arrived, so every lower timestamp was issued before that time
        (rule F5).
@@ -99,7 +99,7 @@ class SafePointTracker:
             yield Sleep(self._retention.gc_interval_seconds)
 
     def _run_pass(self) -> Coro[None]:
-        """Collect up to the newest expired sample, and take a new sample if one is due."""
+        """Advance to the newest expired sample, and take a new sample if one is due."""
         samples = yield from read_samples(self._database)
         now, seconds = self._wall_clock(), self._retention.seconds
         expired = [each for each in samples if each.time + seconds <= now]
@@ -114,7 +114,7 @@ class SafePointTracker:
         retained = held + [each for each in samples if now < each.time + seconds <= now + seconds]
         gc_pass = _GcPass(samples, expired, retained, self._router.now() + CHECKPOINT_SECONDS)
         if expired and (
-            yield from self._worker.collect(expired[0].timestamp, expired[0][3:], partial(self._checkpoint, gc_pass))
+            yield from self._worker.advance(expired[0].timestamp, expired[0][3:], partial(self._checkpoint, gc_pass))
         ):
             gc_pass.expired = []
             yield Spawn(self._dropped_tables.resume(expired[0].timestamp))

@@ -1,23 +1,25 @@
 """One garbage collection pass over all ranges (rule F5).
 
-A pass removes overwritten versions, tombstones, transaction records and rollback records. It works in small pages,
-because a million keys in one step would stall the node for seconds. One worker runs, on the placement driver's leader.
-Two at once would be harmless, because `min_start_ts` and the safe point never decrease.
+One worker runs on the placement driver's leader, and advances the cluster's safe point. The nodes then remove the
+garbage (`collector.py`). For a compaction, and while the cluster version has no summaries, the worker removes it.
+Two workers at once would be harmless, because `min_start_ts` and the safe point never decrease.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
+from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.disk_messages import DiskFull
-from argosy.node.protocol.messages import Done
+from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY
+from argosy.ranges.placement.protocol.messages import RaiseGcBounds
 from argosy.ranges.routing.router import Router
 from argosy.txn.coordinator.intent_resolver import RESOLVE_TIMEOUT_SECONDS, IntentResolver
 from argosy.txn.protocol.config import GC_BATCH_ROWS
 from argosy.txn.protocol.replies import GcResponse, ScanIntentsResponse
-from argosy.txn.requests.gc import CollectGarbage, FindGarbage, RaiseMinStartTs, RaiseSafePoint
+from argosy.txn.requests.gc import CollectGarbage, FindGarbage, RaiseMinStartTs, RaiseSafePoint, RaiseWriteFloor
 from argosy.txn.requests.read import ScanIntents
 
 INTENT_BATCH_SIZE = 64  # intents that are fetched and resolved at once
@@ -29,6 +31,8 @@ PAGE_PAUSE_SECONDS = 0.02
 GcProgress = tuple[int, bytes]  # the index of a step, and the key up to which it is complete
 GC_START = 0, MIN_KEY
 Throttle = Callable[[bytes], Coro[None]]  # called between pages, with the key up to which the step is complete
+Step = Callable[[bytes, int, Throttle], Coro[bool]]  # called with a key of the range and the safe point
+OnProgress = Callable[[GcProgress], Coro[None]]
 
 
 def _ignore_progress(_: GcProgress) -> Coro[None]:
@@ -36,9 +40,7 @@ def _ignore_progress(_: GcProgress) -> Coro[None]:
     yield
 
 
-def _throttle(
-    seconds: float, on_progress: Callable[[GcProgress], Coro[None]], step_index: int, done_key: bytes
-) -> Coro[None]:
+def _throttle(seconds: float, on_progress: OnProgress, step_index: int, done_key: bytes) -> Coro[None]:
     # Local ranges answer within the current step, whose clock is frozen, so end the step before timing the pause.
     yield Sleep(0.0)
     yield Sleep(seconds)
@@ -58,42 +60,61 @@ class GcWorker:
         self._pause_seconds = pause_seconds
         self.completed_passes = self.failed_passes = self.removed_rows = 0
 
-    def collect(
-        self,
-        safe_point: int,
-        resume_from: GcProgress = GC_START,
-        on_progress: Callable[[GcProgress], Coro[None]] = _ignore_progress,
+    def advance(
+        self, safe_point: int, resume_from: GcProgress = GC_START, on_progress: OnProgress = _ignore_progress
     ) -> Coro[bool]:
-        """Collect garbage at or below `safe_point`. Returns False if a step could not be completed on some range.
+        """Raise the cluster's safe point. Returns False if a step could not be completed.
 
         The pass starts at `resume_from`, and reports its position to `on_progress` between pages.
         """
+        try:
+            has_begun = yield from self._store_bounds(RaiseGcBounds(safe_point, 0))
+        except ClusterTooOld:
+            return (yield from self.collect(safe_point, resume_from, on_progress))
+        steps = self._raise_write_floor, self._resolve_intents
+        if not has_begun or not (yield from self._run_steps(steps, safe_point, resume_from, on_progress)):
+            return self._count_pass(is_complete=False)
+        return self._count_pass((yield from self._store_bounds(RaiseGcBounds(safe_point, safe_point))))
+
+    def collect(
+        self, safe_point: int, resume_from: GcProgress = GC_START, on_progress: OnProgress = _ignore_progress
+    ) -> Coro[bool]:
+        """Run a pass like `advance`, but through the log of every range, and remove all garbage before returning."""
         steps = self._raise_min_start_ts, self._resolve_intents, self._raise_safe_point, self._remove_garbage
+        return self._count_pass((yield from self._run_steps(steps, safe_point, resume_from, on_progress)))
+
+    def _count_pass(self, is_complete: bool) -> bool:
+        self.completed_passes += is_complete
+        self.failed_passes += not is_complete
+        return is_complete
+
+    def _store_bounds(self, command: RaiseGcBounds) -> Coro[bool]:
+        reply = yield from self._router.call_pd(command, RESOLVE_TIMEOUT_SECONDS)
+        return type(reply) is Done
+
+    def _run_steps(
+        self, steps: Sequence[Step], safe_point: int, resume_from: GcProgress, on_progress: OnProgress
+    ) -> Coro[bool]:
         first_step, key = resume_from
         for step_index in range(first_step, len(steps)):
-            step = partial(
-                steps[step_index],
-                safe_point=safe_point,
-                throttle=partial(_throttle, self._pause_seconds, on_progress, step_index),
-            )
+            throttle = partial(_throttle, self._pause_seconds, on_progress, step_index)
             while key < MAX_KEY:
-                end = yield from self._run_step_on_range(key, step)
+                end = yield from self._run_step_on_range(key, partial(steps[step_index], key, safe_point, throttle))
                 if end is None:
-                    self.failed_passes += 1
                     return False
                 key = end
+                yield Sleep(0.0)  # Local ranges answer queries at once, and thousands of them must not fill one step.
             key = MIN_KEY
-        self.completed_passes += 1
         return True
 
-    def _run_step_on_range(self, key: bytes, step: Callable[[bytes], Coro[bool]]) -> Coro[bytes | None]:
+    def _run_step_on_range(self, key: bytes, step: Callable[[], Coro[bool]]) -> Coro[bytes | None]:
         """Run a step on the range that contains `key`. Returns the end of that range, or None on failure."""
         router = self._router
         for _ in range(RANGE_ATTEMPTS):
             descriptor = router.range_cache.find(key)
             if descriptor is None:
                 descriptor = yield from router.locate(key, RESOLVE_TIMEOUT_SECONDS)
-            if descriptor is None or not (yield from step(key)):
+            if descriptor is None or not (yield from step()):
                 continue
             current = router.range_cache.find(key)
             if current is not None and current.range_version == descriptor.range_version:
@@ -104,6 +125,12 @@ class GcWorker:
         """Send a request to the cached range for `key`. Returns MOVED if that range has been split or merged."""
         result = yield from self._router.call(key, message, RESOLVE_TIMEOUT_SECONDS, follow_range_change=False)
         return result.reply
+
+    def _raise_write_floor(self, key: bytes, safe_point: int, throttle: Throttle) -> Coro[bool]:
+        reply = yield from self._call(key, RaiseWriteFloor(safe_point))
+        if type(reply) is Refused:
+            return (yield from self._raise_min_start_ts(key, safe_point, throttle))
+        return type(reply) is Done
 
     def _raise_min_start_ts(self, key: bytes, safe_point: int, throttle: Throttle) -> Coro[bool]:
         reply = yield from self._call(key, RaiseMinStartTs(safe_point))

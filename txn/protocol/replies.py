@@ -9,6 +9,7 @@ from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import SUMMARIES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.messages import Intent
 from argosy.txn.protocol.config import LOCKS_VERSION
@@ -106,6 +107,13 @@ class TxnRecordResponse(Message, frozen=True, tag=Tag.TXN_RECORD_RESPONSE):
 
 class IntentMissing(Message, frozen=True, tag=Tag.INTENT_MISSING):
     """An explicit commit was rejected because the primary's intent does not exist (rule C5)."""
+
+
+class SurveyBegun(Message, frozen=True, tag=Tag.SURVEY_BEGUN):
+    """The leader's bound on the timestamps of the versions that existed when a survey began."""
+
+    newest_write: int
+    since: ClassVar[int] = SUMMARIES_VERSION
 
 
 class GcResponse(Message, frozen=True, tag=Tag.GC_RESPONSE):

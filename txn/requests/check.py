@@ -64,8 +64,8 @@ class CheckKeys(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.CHECK_KE
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read the keys on the leader (rules R1 to R4)."""
         read_ts, leader_state, states = self.read_ts or request.ts, machine.active_leader_state, bytearray()
-        if min(self.since_ts) < machine.safe_point:
-            return Answer(BelowSafePoint(machine.safe_point))
+        if min(self.since_ts) < machine.read_floor:
+            return Answer(BelowSafePoint(machine.read_floor))
         request.keys_scanned = len(self.keys)
         settled: list[bool | None] = [None] * len(self.keys)
         if len(self.keys) >= SORTED_WRITES_MIN:

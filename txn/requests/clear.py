@@ -20,13 +20,14 @@ class ClearSpan(GcCommand, Message, frozen=True, tag=Tag.CLEAR_SPAN):
     """A command that removes about `limit` rows of [start, end), which no snapshot from `dropped_ts` on needs.
 
     The reply is a GcResponse, whose `resume_key` may lie in the next range. If it is `start` and nothing was removed,
-    the span has to wait for a higher safe point.
+    the span has to wait for a higher safe point. The range first adopts the cluster's `safe_point`.
     """
 
     start: bytes
     end: bytes
     dropped_ts: UInt
     limit: int
+    safe_point: UInt = 0
     since: ClassVar[int] = CLEAR_SPAN_VERSION
 
     def check(self) -> None:
@@ -47,6 +48,7 @@ class ClearSpan(GcCommand, Message, frozen=True, tag=Tag.CLEAR_SPAN):
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
         """Remove the first rows of the span that lie in this range."""
+        machine.raise_safe_point(self.safe_point)
         if machine.safe_point < self.dropped_ts:
             return ApplyResult(GcResponse(self.start, 0))
         end = min(self.end, machine.end)

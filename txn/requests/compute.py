@@ -110,8 +110,8 @@ class ComputeRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COM
 
     def _read_slice(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         progress: _Progress = request.progress or self._begin(request)
-        if progress.read_ts < machine.safe_point:
-            return Answer(BelowSafePoint(machine.safe_point))
+        if progress.read_ts < machine.read_floor:
+            return Answer(BelowSafePoint(machine.read_floor))
         scan, covered_end = self._scan(machine, request, progress)
         wait = check_writes(machine, scan, progress.position, covered_end, progress.read_ts)
         if wait is not None:

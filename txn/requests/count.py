@@ -72,8 +72,8 @@ class CountRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT
             if isinstance(outcome, Answer) and type(outcome.reply) is ScanResponse:
                 return Answer(self._count_rows(outcome.reply))
             return outcome
-        if (self.read_ts or request.ts) < machine.safe_point:
-            return Answer(BelowSafePoint(machine.safe_point))
+        if (self.read_ts or request.ts) < machine.read_floor:
+            return Answer(BelowSafePoint(machine.read_floor))
         response, scan = self._count(machine, request)
         wait = check_writes(machine, scan, self.start, response.resume_key or self.end, response.read_ts)
         return Answer(response) if wait is None else wait

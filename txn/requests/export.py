@@ -55,8 +55,8 @@ class ExportVersions(RangeQuery, Message, frozen=True, tag=Tag.EXPORT_VERSIONS):
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read one page on the leader, applying rules R1 to R4 to the covered part as a scan does."""
-        if (self.after or self.read_ts) < machine.safe_point:
-            return Answer(BelowSafePoint(machine.safe_point))
+        if (self.after or self.read_ts) < machine.read_floor:
+            return Answer(BelowSafePoint(machine.read_floor))
         leader_state, page = machine.active_leader_state, ExportPage(machine.mvcc, self.after, self.read_ts)
         page.read(self.start, min(self.end, machine.end), self.start_ts)
         request.keys_scanned = max(page.keys_scanned, len(page.versions))

@@ -93,8 +93,8 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
         ):
             return machine.routing_error(range_version)
         read_ts = query.read_ts or request.ts
-        if read_ts < machine.safe_point:
-            return BelowSafePoint(machine.safe_point)
+        if read_ts < machine.read_floor:
+            return BelowSafePoint(machine.read_floor)
         if granted is not None:
             machine.raise_closed_ts(granted.closed_ts)
         elif read_ts > machine.closed_ts:

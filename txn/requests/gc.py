@@ -1,17 +1,20 @@
-"""The per-range requests of garbage collection (rule F5). `txn/gc/worker.py` sends them in order."""
+"""The per-range requests of garbage collection (rule F5), which the worker and the collectors of `txn/gc/` send."""
 
 from collections.abc import Sequence
+from typing import ClassVar
 
-from argosy.node.base.codec import Message
-from argosy.node.protocol.messages import Done
+from argosy.node.base.codec import Message, UInt
+from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.ranges.base.keys import decode_key, encode_key, is_valid_bound, key_weight
+from argosy.node.protocol.versions import SUMMARIES_VERSION
+from argosy.ranges.base.keys import decode_key, encode_key, encode_keys, is_valid_bound, key_weight
 from argosy.ranges.state.requests import RangeCommand, RangeQuery, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.statistics import SUMMARY_FORMAT, unpack_summary
 from argosy.txn.protocol.config import GC_BATCH_ROWS
-from argosy.txn.protocol.replies import GcResponse
-from argosy.txn.protocol.validation import require
+from argosy.txn.protocol.replies import GcResponse, SurveyBegun
+from argosy.txn.protocol.validation import are_valid_keys, require
 
 
 class GcCommand(RangeWide, RangeCommand):
@@ -40,6 +43,23 @@ class RaiseMinStartTs(GcCommand, Message, frozen=True, tag=Tag.RAISE_MIN_START_T
         """Raise `min_start_ts`, which never decreases."""
         machine.raise_min_start_ts(self.timestamp)
         return ApplyResult(Done())
+
+
+class RaiseWriteFloor(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.RAISE_WRITE_FLOOR):
+    """Step 1 of GC without a log entry, for a timestamp that the placement driver has stored (rule GC4).
+
+    The reply is Done, or Refused if the range has writes in flight and thus needs `RaiseMinStartTs`.
+    """
+
+    timestamp: UInt
+    since: ClassVar[int] = SUMMARIES_VERSION
+
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
+        """Stop admitting the writes of transactions that began at or below the timestamp."""
+        if machine.active_leader_state.in_flight:
+            return Answer(Refused(f"range {machine.group_id} has writes in flight"))
+        machine.write_floor = max(machine.write_floor, self.timestamp)
+        return Answer(Done())
 
 
 class RaiseSafePoint(GcCommand, Message, frozen=True, tag=Tag.RAISE_SAFE_POINT):
@@ -87,17 +107,25 @@ class CollectGarbage(GcCommand, Message, frozen=True, tag=Tag.COLLECT_GARBAGE):
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
         """Remove obsolete rows key by key, until the limit is reached."""
-        mvcc, removed, budget = machine.mvcc, 0, self.limit
         first, last = encode_key(max(self.start, machine.start)), encode_key(machine.end)
         # List the candidates before removing anything, because the rows must not change during an iteration.
-        prefixes, next_prefix = mvcc.gc_candidates(first, last, self.limit)
-        for prefix in prefixes:
-            weight = key_weight(prefix)
-            deleted, done = mvcc.collect_garbage(prefix, machine.safe_point, max(1, budget // weight))
-            removed, budget = removed + deleted, budget - deleted * weight
-            if not done or budget <= 0:
-                return ApplyResult(GcResponse(decode_key(prefix), removed))
-        return ApplyResult(GcResponse(None if next_prefix is None else decode_key(next_prefix), removed))
+        prefixes, next_prefix = machine.mvcc.gc_candidates(first, last, self.limit)
+        return ApplyResult(_remove_garbage(machine, prefixes, self.limit, next_prefix))
+
+
+def _remove_garbage(
+    machine: RangeStateMachine, prefixes: list[bytes], limit: int, next_prefix: bytes | None
+) -> GcResponse:
+    """Remove about `limit` rows of these keys at most. If that finishes them, the reply resumes at `next_prefix`."""
+    removed = 0
+    for prefix in prefixes:
+        weight = key_weight(prefix)
+        deleted, done = machine.mvcc.collect_garbage(prefix, machine.safe_point, max(1, limit // weight))
+        removed += deleted
+        limit -= deleted * weight
+        if not done or limit <= 0:
+            return GcResponse(decode_key(prefix), removed)
+    return GcResponse(None if next_prefix is None else decode_key(next_prefix), removed)
 
 
 class FindGarbage(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_GARBAGE):
@@ -119,3 +147,67 @@ class FindGarbage(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_GARB
         )
         candidate = prefixes[0] if prefixes else next_prefix
         return Answer(GcResponse(None if candidate is None else decode_key(candidate), 0))
+
+
+class BeginSurvey(GcCommand, Message, frozen=True, tag=Tag.BEGIN_SURVEY):
+    """A command that adopts the cluster's safe point, and begins a survey (rule GC3). The reply is SurveyBegun."""
+
+    survey_id: UInt
+    safe_point: UInt
+    since: ClassVar[int] = SUMMARIES_VERSION
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Raise the safe point, and start to count changes separately."""
+        machine.raise_safe_point(self.safe_point)
+        machine.mvcc.statistics.begin_survey(self.survey_id)
+        return ApplyResult(SurveyBegun(machine.mvcc.statistics.summary().newest_write))
+
+
+class RemoveGarbage(GcCommand, Message, frozen=True, tag=Tag.REMOVE_GARBAGE):
+    """Step 4 of GC: remove about `limit` obsolete rows of these keys at most. The reply is a GcResponse."""
+
+    keys: tuple[bytes, ...]
+    limit: int
+    since: ClassVar[int] = SUMMARIES_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(are_valid_keys(self.keys, ascending=True), "a garbage collection command has invalid keys")
+        valid = 0 < len(self.keys) <= self.limit <= GC_BATCH_ROWS
+        require(valid, f"a garbage collection command must have between 1 and {GC_BATCH_ROWS} keys and rows")
+
+    @property
+    def row_count(self) -> int:  # type: ignore[override]
+        """The number of rows that it may change (node/admission/disk.py)."""
+        return self.limit
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether all keys are in [start, end)."""
+        return start <= self.keys[0] and self.keys[-1] < end
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Remove the rows that the range's own safe point has made obsolete."""
+        return ApplyResult(_remove_garbage(machine, encode_keys(self.keys), self.limit, next_prefix=None))
+
+
+class EndSurvey(GcCommand, Message, frozen=True, tag=Tag.END_SURVEY):
+    """A command that gives all replicas the encoded summary that a survey has found. The reply is Done."""
+
+    survey_id: UInt
+    summary: bytes
+    since: ClassVar[int] = SUMMARIES_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(self.survey_id > 0 and len(self.summary) == SUMMARY_FORMAT.size, "a survey has a malformed result")
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Combine the summary with the changes since the survey began."""
+        machine.mvcc.statistics.end_survey(self.survey_id, unpack_summary(self.summary))
+        return ApplyResult(Done())

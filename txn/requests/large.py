@@ -173,7 +173,7 @@ class HeartbeatTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.HEARTBEA
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Note the heartbeat, unless garbage collection is waiting for the transaction to end."""
         commit_ts, liveness = self.follow(machine, now)
-        if machine.min_start_ts >= self.start_ts:
+        if machine.write_floor >= self.start_ts:
             return Answer(StartTsTooOld(0))
         if liveness is not None:
             liveness.heard_at = now

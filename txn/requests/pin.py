@@ -61,8 +61,8 @@ class PinKey(RangeQuery, Message, frozen=True, tag=Tag.PIN_KEY):
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read the key (rules R1 to R4), and pin it unless a later write has begun."""
         key, read_ts, leader_state = self.key, self.read_ts or request.ts, machine.active_leader_state
-        if read_ts < machine.safe_point:
-            return Answer(BelowSafePoint(machine.safe_point))
+        if read_ts < machine.read_floor:
+            return Answer(BelowSafePoint(machine.read_floor))
         outcome = evaluate_read(machine, request, (key,), read_ts)
         if isinstance(outcome, Wait):
             return outcome

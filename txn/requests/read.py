@@ -82,8 +82,8 @@ class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.READ_R
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read the keys on the leader (rules R1 to R4)."""
         read_ts = self.read_ts or request.ts
-        if read_ts < machine.safe_point:
-            return Answer(BelowSafePoint(machine.safe_point))
+        if read_ts < machine.read_floor:
+            return Answer(BelowSafePoint(machine.read_floor))
         return evaluate_read(machine, request, self.keys, read_ts)
 
     def read_applied(self, machine: RangeStateMachine, request: Request) -> ReadResponse | None:
@@ -144,8 +144,8 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
     ) -> Answer | Wait:
         """Scan like `read`, up to `bytes_max`. The version of each row is appended to `versions`, if that is given."""
         read_ts = self.read_ts or request.ts
-        if read_ts < machine.safe_point:
-            return Answer(BelowSafePoint(machine.safe_point))
+        if read_ts < machine.read_floor:
+            return Answer(BelowSafePoint(machine.read_floor))
         leader_state = machine.active_leader_state
         first, last = self.clip_to_range(machine)
         result = scan_span(machine, first, last, read_ts, self.limit, bytes_max, self.reverse, versions)
@@ -354,6 +354,8 @@ class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTE
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Collect intents by looking at the first row of each key, which is where an intent sorts."""
+        if machine.mvcc.statistics.summary().oldest_intent > self.max_start_ts:
+            return Answer(ScanIntentsResponse((), None))
         intents: list[Intent] = []
         first, last, size = encode_key(max(self.start, machine.start)), encode_key(machine.end), 0
         visits = 0

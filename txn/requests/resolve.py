@@ -80,7 +80,7 @@ class RollbackKey(ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBACK_KEY)
     def execute(self, machine: RangeStateMachine) -> ApplyResult:
         """Write the rollback record, unless the transaction already has an intent or a version on the key."""
         mvcc, txn_id = machine.mvcc, self.txn_id
-        own_commit_ts, _, row, _ = mvcc.check_write(encode_key(self.key), txn_id, self.start_ts)
+        own_commit_ts, _, row, _, _ = mvcc.check_write(encode_key(self.key), txn_id, self.start_ts)
         if own_commit_ts:
             return ApplyResult(RollbackRefused(own_commit_ts))
         if row is not None and row[:TXN_ID_BYTES] == txn_id:

@@ -102,7 +102,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Check the GC bound, wait for intents, choose one commit_ts for all writes, and record the reads at it."""
-        if machine.min_start_ts >= self.start_ts:
+        if machine.write_floor >= self.start_ts:
             return Answer(StartTsTooOld(0))
         leader_state, txn_id, txn_commit_ts = machine.active_leader_state, self.txn_id, self.min_commit_ts
         gate, arrived_at = leader_state.write_gate, request.arrived_at
@@ -145,7 +145,9 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         if machine.min_start_ts >= self.start_ts:
             return ApplyResult(StartTsTooOld(0))
         mvcc, txn_id, first = machine.mvcc, self.txn_id, self.writes[0][0]
-        own_commit_ts, rolled_back, row, latest_ts = mvcc.check_write(encode_key(first), txn_id, self.start_ts)
+        own_commit_ts, rolled_back, row, latest_ts, first_bytes = mvcc.check_write(
+            encode_key(first), txn_id, self.start_ts
+        )
         if own_commit_ts:
             return ApplyResult(Committed(own_commit_ts))
         if rolled_back:
@@ -166,7 +168,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             mvcc.put_versions(self.writes, commit_ts, txn_id)
         else:
             for key, value in self.writes:
-                mvcc.put_version(encode_key(key), commit_ts, txn_id, value)
+                mvcc.put_version(encode_key(key), commit_ts, txn_id, value, first_bytes if key == first else None)
         if machine.leader_state is not None and machine.leader_state.write_gate is not None:
             machine.leader_state.write_gate.on_written(self.writes, self.priority)
         return ApplyResult(Committed(commit_ts))

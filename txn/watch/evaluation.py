@@ -82,7 +82,7 @@ def changes_from_rows(
     """
     rows: list[ChangeRow] = []
     end, size, visited, unchanged_suffix = request.end, 0, 0, version_suffix(request.after)
-    for prefix, suffix, _ in mvcc.scan_undeleted(encode_key(request.first), encode_key(end), request.after):
+    for prefix, suffix, _ in mvcc.scan_changed(encode_key(request.first), encode_key(end), request.after):
         if visited >= limits.page_keys or size >= limits.reply_bytes:
             end = decode_key(prefix)
             break

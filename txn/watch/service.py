@@ -201,15 +201,15 @@ class WatchService:
         request.keys_scanned = EVALUATION_COST_KEYS
         if waiting.removed:
             return NO_ANSWER_YET
-        if message.after < machine.safe_point:
-            return BelowSafePoint(machine.safe_point)
+        if message.after < machine.read_floor:
+            return BelowSafePoint(machine.read_floor)
         trackers = self._trackers_of(machine)
         tracker = trackers.find_or_add(message.start, message.end)
         if tracker is None:
             self._counters.rejections += 1
             return AT_LIMIT
         if tracker.scan_key is not None:
-            request.keys_scanned += trackers.scan_page(tracker, tracker.scan_key)
+            request.keys_scanned += trackers.scan_page(tracker, tracker.scan_key, message.after)
         if tracker.scan_key is not None:
             waiting.wake()
             return NO_ANSWER_YET

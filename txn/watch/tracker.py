@@ -179,10 +179,16 @@ class RangeTrackers(WriteObserver):
         self._counters.trackers -= 1
         tracker.close()
 
-    def scan_page(self, tracker: Tracker, first: bytes) -> int:
-        """Continue a tracker's scan for existing intents and for the newest version. Returns the keys visited."""
+    def scan_page(self, tracker: Tracker, first: bytes, after: int) -> int:
+        """Continue a tracker's scan for existing intents and for the newest version. Returns the keys visited.
+
+        A range without a change above `after`, where the watch stands, needs no scan.
+        """
         mvcc, visited = self.machine.mvcc, 0
         tracker.scan_key = None
+        if not tracker.is_single_key and mvcc.statistics.is_unchanged_since(after):
+            tracker.base = max(tracker.base, mvcc.statistics.summary().newest_write)
+            first = tracker.end
         for prefix, suffix, _ in mvcc.scan_keys(encode_key(first), encode_key(tracker.end)):
             if visited >= self._limits.page_keys:
                 tracker.scan_key = decode_key(prefix)

@@ -52,6 +52,11 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations: {summary: "Garbage collection keeps failing, so old versions accumulate."}
+      - alert: ArgosyGarbageCollectionBehind
+        expr: argosy_gc_lag_seconds > 1800
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} does not keep up with its garbage."}
 
   - name: argosy-node
     rules:

@@ -9,9 +9,11 @@ from argosy.node.protocol.messages import Done, Refused
 from argosy.node.raftstore.store import Store
 from argosy.node.storage.log.store import LogStore
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, ListNodesResponse
+from argosy.ranges.state.statistics import NEVER
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.runtime.monitoring.messages import CheckNodeHealth, GetNodeMetrics, NodeMetricsResponse
 from argosy.runtime.monitoring.meter import Histogram, RequestMeter
+from argosy.txn.gc.collector import led_ranges
 from argosy.txn.watch.endpoint import WatchEndpoint
 from argosy.txn.watch.messages import PollWatches
 
@@ -99,14 +101,32 @@ class Collector:
             values["disk_headroom_bytes"] = min(each.write_headroom for each in store.replicas.disk_monitors)
         return values
 
+    def _garbage_values(self) -> dict[str, float]:
+        worker = self._sources.gc_worker
+        collector = self._sources.gc_collector
+        summaries = [each.mvcc.statistics.summary() for each in led_ranges(self._store)]
+        return {
+            "gc_passes": worker.completed_passes,
+            "gc_failed_passes": worker.failed_passes,
+            "gc_removed_rows": worker.removed_rows + collector.removed_rows,
+            "gc_surveys": collector.surveys,
+            "gc_lag_seconds": collector.lag_seconds(),
+            "gc_safe_point": collector.safe_point,
+            "live_bytes": sum(each.live_bytes for each in summaries),
+            "dead_bytes": sum(each.size - each.live_bytes for each in summaries),
+            "oldest_garbage": min(
+                (each.oldest_garbage for each in summaries if each.oldest_garbage != NEVER), default=0
+            ),
+            "oldest_intent": min((each.oldest_intent for each in summaries if each.oldest_intent != NEVER), default=0),
+            "newest_write": max((each.newest_write for each in summaries if each.newest_write != NEVER), default=0),
+        }
+
     def _service_values(self) -> dict[str, float]:
         watch_endpoint, sources = self._store.hooks.services[PollWatches], self._sources
         assert isinstance(watch_endpoint, WatchEndpoint), "every node registers a watch endpoint"
-        watches, leases, gc_worker = watch_endpoint.counters, sources.lease_keeper.counters, sources.gc_worker
+        watches, leases = watch_endpoint.counters, sources.lease_keeper.counters
         return {
-            "gc_passes": gc_worker.completed_passes,
-            "gc_failed_passes": gc_worker.failed_passes,
-            "gc_removed_rows": gc_worker.removed_rows,
+            **self._garbage_values(),
             "watches": watches.requests,
             "watch_buffer_bytes": watches.tracker_bytes,
             "watch_changes": watches.changes_sent,

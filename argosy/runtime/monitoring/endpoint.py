@@ -10,7 +10,14 @@ from argosy.node.protocol.ports import LogStorePort
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
 from argosy.ranges.routing.router import Router
-from argosy.runtime.monitoring.messages import CheckNodeHealth, GetNodeMetrics, NodeEvent
+from argosy.runtime.monitoring.messages import (
+    CheckNodeHealth,
+    GetNodeMetrics,
+    GetRangeSummaries,
+    NodeEvent,
+    RangeSummaries,
+)
+from argosy.txn.gc.collector import NodeCollector, led_ranges
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.leases.reaper import LeaseKeeper
 
@@ -26,6 +33,7 @@ class MetricSources(NamedTuple):
     log_store: LogStorePort
     router: Router
     gc_worker: GcWorker
+    gc_collector: NodeCollector
     lease_keeper: LeaseKeeper
     busy_seconds: Callable[[], float]
 
@@ -46,7 +54,13 @@ class MonitoringEndpoint:
 
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """Return the handlers that the node registers, by message class."""
-        return {GetNodeMetrics: self, CheckNodeHealth: self}
+        return {GetNodeMetrics: self, CheckNodeHealth: self, GetRangeSummaries: self._summaries}
+
+    def _summaries(self, request: Request) -> Coro[RangeSummaries]:
+        yield from ()
+        return RangeSummaries(
+            tuple((each.group_id, each.mvcc.statistics.summary()) for each in led_ranges(self._store()))
+        )
 
     def start(self) -> "Collector":
         """Start counting and timing requests, unless that has begun already."""

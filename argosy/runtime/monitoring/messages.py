@@ -6,7 +6,9 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import SUMMARIES_VERSION
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
+from argosy.ranges.state.statistics import RangeSummary
 
 # The upper bounds of a histogram's buckets, in seconds. One more bucket holds everything above them.
 BUCKET_SECONDS: Final = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10)
@@ -57,3 +59,17 @@ class CheckNodeHealth(ServiceRequest, Message, frozen=True, tag=Tag.CHECK_NODE_H
 
     readiness: bool
     permission: ClassVar[Permission] = "inspect"
+
+
+class GetRangeSummaries(ServiceRequest, Message, frozen=True, tag=Tag.GET_RANGE_SUMMARIES):
+    """A query for the summaries of the ranges that the receiving node leads. The reply is RangeSummaries."""
+
+    since: ClassVar[int] = SUMMARIES_VERSION
+    permission: ClassVar[Permission] = "inspect"
+
+
+class RangeSummaries(Message, frozen=True, tag=Tag.RANGE_SUMMARIES):
+    """Pairs of a group id and its summary."""
+
+    summaries: tuple[tuple[int, RangeSummary], ...]
+    since: ClassVar[int] = SUMMARIES_VERSION

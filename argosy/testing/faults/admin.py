@@ -98,7 +98,8 @@ class AdminOperations:
             if ts is not None:
                 yield Sleep(rng.choice((0.0, rng.uniform(*GC_AGE_SECONDS))))
                 ts = min(ts, (yield from self._workload.gc_limit(router)))
-                done = yield from GcWorker(router, IntentResolver(router)).collect(ts)
+                worker = GcWorker(router, IntentResolver(router))
+                done = yield from rng.choice((worker.advance, worker.advance, worker.collect))(ts)
                 self._count_result("Collection", done)
 
         self._spawn(run())

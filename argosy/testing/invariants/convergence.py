@@ -27,6 +27,7 @@ from argosy.testing.sim.world import SimWorld
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc.collector import led_ranges
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
@@ -78,12 +79,18 @@ def _rewrite_key(database: KvDatabase, key: bytes) -> Coro[None]:
 
 
 def run_full_gc(router: Router) -> Coro[int]:
-    """Resolve all intents and collect all versions that no future snapshot needs. Returns the GC timestamp."""
+    """Resolve all intents and let the nodes collect what no future snapshot needs. Returns the safe point."""
     while True:
         ts = yield from router.get_timestamps()
-        if ts is not None and (yield from GcWorker(router, IntentResolver(router)).collect(ts)):
+        if ts is not None and (yield from GcWorker(router, IntentResolver(router)).advance(ts)):
             return ts
         yield Sleep(RETRY_SECONDS)
+
+
+def is_collected(nodes: Iterable[SimNode], safe_point: int) -> bool:
+    """Return whether no leader knows of garbage at or below the safe point."""
+    machines = [machine for node in nodes if node.up for machine in led_ranges(node.store)]
+    return not any(each.mvcc.statistics.may_have_expired(safe_point) for each in machines)
 
 
 def wait_for_quiescence(world: SimWorld) -> None:

@@ -464,7 +464,7 @@ TXN_PROBES = (
     ),
     CoverageProbe(
         "txn: garbage rows removed (F5)",
-        "argosy.txn.requests.gc:CollectGarbage.apply",
+        "argosy.txn.requests.gc:RemoveGarbage.apply",
         lambda _, result: result.reply.removed,
     ),
     CoverageProbe("txn: large transaction pushed (B3)", "argosy.ranges.state.mvcc:MvccStorage.note_commit_bound"),

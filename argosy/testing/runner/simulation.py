@@ -32,6 +32,7 @@ from argosy.testing.invariants.convergence import (
     check_garbage_collected,
     check_queues_drained,
     check_replicas_caught_up,
+    is_collected,
     run_full_gc,
     wait_for_quiescence,
     write_to_every_range,
@@ -267,6 +268,7 @@ class Simulation:
         """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
         router = self.admin_client.client.router
         gc_ts = self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
+        self.world.run(GC_TIMEOUT_SECONDS, lambda: is_collected(self.cluster.nodes, gc_ts))
         if self.world.network.layout is not None:
             check_spread(self.cluster, self.world.network.layout.leader_preferences)
         wait_for_quiescence(self.world)

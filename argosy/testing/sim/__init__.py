@@ -9,6 +9,7 @@ cluster.py            nodes that start, crash and restart, and the cluster of th
 raft_safety.py        checks of Raft's safety properties, fed by the log and state stores
 mvcc_model.py         a reference model that checks every read and commit against the applied versions
 clearing_model.py     its check of the rows that vanish with a dropped table
+summaries.py          the check of each replica's summary against its rows
 real_files.py         data directories for runs with real files
 real_log_store.py     the real log store, compared with the simulated one
 real_state_store.py   the real state store, compared with the simulated one

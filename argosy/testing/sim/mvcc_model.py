@@ -25,6 +25,7 @@ from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.base.config import READ_BYTES_MAX
 from argosy.ranges.base.keys import INTENT_SUFFIX, SQL_SPACE, VERSION_SUFFIX, decode_key, version_commit_ts
 from argosy.ranges.base.messages import Intent
+from argosy.ranges.placement.protocol.messages import RaiseGcBounds
 from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE, decode_intent
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.clearing_model import Removal, check_removals
@@ -169,13 +170,18 @@ class MvccModel:
                 message.timestamp, self._min_start_ts.get(request.group_id, 0)
             )
         elif type(message) is RaiseSafePoint:
-            self.safe_point = max(message.timestamp, self.safe_point)
-            unresolved = [key for key, intent in self._intents.items() if message.timestamp >= intent.start_ts]
-            if unresolved:
-                raise Violation(
-                    f"the safe point was raised to {message.timestamp}, but an older intent remains on "
-                    f"{unresolved[0]!r}"
-                )
+            self._on_safe_point(message.timestamp)
+        elif type(message) is RaiseGcBounds:
+            self._safe_point_bound = max(message.min_start_ts, self._safe_point_bound)
+            self._on_safe_point(message.safe_point)
+
+    def _on_safe_point(self, safe_point: int) -> None:
+        self.safe_point = max(safe_point, self.safe_point)
+        unresolved = [key for key, intent in self._intents.items() if safe_point >= intent.start_ts]
+        if unresolved:
+            raise Violation(
+                f"the safe point was raised to {safe_point}, but an older intent remains on {unresolved[0]!r}"
+            )
 
     def _on_read(self, request: Request, response: Any) -> None:
         message = request.message

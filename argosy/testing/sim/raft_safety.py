@@ -29,6 +29,7 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import CorruptBytes, DiskLatency, MemoryLogStore, ScheduleEvent, SimDisk
 from argosy.testing.sim.mvcc_model import MvccModel
 from argosy.testing.sim.state_store import MemoryStateStore, RowMutation
+from argosy.testing.sim.summaries import check_summary
 
 
 class SubmittedLog:
@@ -195,6 +196,9 @@ class RaftSafetyChecker:
             if replica.machine is None or replica.restoring:
                 continue
             self._check_min_start_ts(node, replica)
+            if isinstance(machine := replica.machine, RangeStateMachine):
+                owner = f"group {replica.group_id} on node {node}"
+                check_summary(owner, machine.mvcc.statistics.summary(), state.scan(*machine.span()))
             if replica.raft.configuration_at(replica.raft.applied) != replica.configuration:
                 raise Violation(
                     f"node {node} uses a configuration of group {replica.group_id} that differs from the applied one"
@@ -213,9 +217,11 @@ class RaftSafetyChecker:
                     )
 
     def _check_min_start_ts(self, node: int, replica: Any) -> None:
-        """Check that min_start_ts survives splits and merges: no leader's is below the safe point (rule F5)."""
+        """Check that no leader admits writes below the safe point, also after splits and merges (rules F5 and GC4)."""
         machine, safe_point = replica.machine, self.mvcc_model.safe_point
-        if not isinstance(machine, RangeStateMachine) or machine.frozen_merge_id or machine.min_start_ts >= safe_point:
+        if not isinstance(machine, RangeStateMachine) or machine.frozen_merge_id or machine.write_floor >= safe_point:
+            return
+        if machine.leader_state is not None and not machine.leader_state.writes_enabled:
             return
         if replica.leader_term and replica.leader_term == self._latest_term.get(replica.group_id):
             raise Violation(

@@ -91,9 +91,8 @@ class StateStore(StateReader):
         self._keys: list[bytes] = []
         self._values: list[bytes | None] = []
         self._suffix_lengths = bytearray()
-        self._group_ids: list[int] = []
-        self._indexes: list[int] = []
-        self._replica_states: list[bytes | None] = []
+        self._indexes: dict[int, int] = {}  # A frame is atomic, so it needs only the last of each group.
+        self._replica_states: dict[int, bytes] = {}
         self._batched_rows = self._value_bytes = 0  # The rows of finished batches in `_keys`; the size of `_values`.
         self._load = 0.0
         self._poll_count = 0
@@ -159,9 +158,9 @@ class StateStore(StateReader):
 
         A `replica_state` of None leaves the stored one unchanged. The batch becomes durable with the next flush.
         """
-        self._group_ids.append(group_id)
-        self._indexes.append(index)
-        self._replica_states.append(replica_state)
+        self._indexes[group_id] = index
+        if replica_state is not None:
+            self._replica_states[group_id] = replica_state
         self._batched_rows = len(self._keys)
         self._active.applied_indexes[group_id] = index
 
@@ -262,7 +261,7 @@ class StateStore(StateReader):
         return self._sequence
 
     def _is_frame_due(self) -> bool:
-        return bool(self._group_ids) and (
+        return bool(self._indexes) and (
             len(self._keys) >= FRAME_ROWS or self._value_bytes >= FRAME_BYTES or not self._writer_has_rows
         )
 
@@ -286,7 +285,8 @@ class StateStore(StateReader):
             sequence,
             encode_pipe_frame(
                 (
-                    WriterCommand.ROWS, sequence, self._group_ids, self._indexes, self._replica_states,
+                    WriterCommand.ROWS, sequence, list(self._indexes), list(self._indexes.values()),
+                    list(map(self._replica_states.get, self._indexes)),
                     bytes(self._suffix_lengths), self._keys, self._values,
                 )
             ),
@@ -298,7 +298,6 @@ class StateStore(StateReader):
         # Bulk work can write more rows between two calls of `pump` than one of them frees.
         self.free_retired(CONTAINERS_PER_ROW * len(self._keys))
         for column in (
-            self._group_ids,
             self._indexes,
             self._replica_states,
             self._keys,
@@ -314,7 +313,7 @@ class StateStore(StateReader):
         """Make the active memtable immutable and ask the writer to commit it, unless it is empty."""
         self._commit_requested = False
         self._last_lookup = NO_LOOKUP  # The rows below the next memtable may differ from those that were looked up.
-        if self._group_ids:
+        if self._indexes:
             self._push_rows_frame()
         if not self._active.applied_indexes:
             return

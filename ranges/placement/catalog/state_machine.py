@@ -29,7 +29,7 @@ from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.catalog.restore import apply_restore_marker
 from argosy.ranges.placement.catalog.versions import VersionCatalog
-from argosy.ranges.placement.metadata.format import CATALOG_END, CATALOG_START, CatalogStorage, NodeRecord
+from argosy.ranges.placement.metadata.format import CATALOG_END, CATALOG_START, CatalogStorage, GcBounds, NodeRecord
 from argosy.ranges.placement.metadata.merges import MergeTracker
 from argosy.ranges.placement.metadata.node_states import is_superseded, with_incarnation, with_state
 from argosy.ranges.placement.metadata.range_index import RangeEntry, RangeIndex
@@ -58,6 +58,7 @@ from argosy.ranges.placement.protocol.messages import (
     NodeHeartbeatResponse,
     PutDescriptors,
     PutNode,
+    RaiseGcBounds,
     SetLeaderPreferences,
     SetNodeState,
     SetSettings,
@@ -85,7 +86,7 @@ class ClusterCatalog:
 
     Invariants:
 
-    - `nodes`, `range_index`, `merges`, `next_ids` and `settings` mirror the stored rows.
+    - `nodes`, `range_index`, `merges`, `next_ids`, `gc_bounds` and `settings` mirror the stored rows.
     - `leader_state` is set exactly while this replica leads. No reply of `apply` depends on it.
     - `cluster_view` contains every range in `range_index`, and the placement driver's own group.
     """
@@ -97,7 +98,7 @@ class ClusterCatalog:
         self._run_controller = run_controller
         self._node = node
         self._configuration: Configuration = EMPTY_CONFIGURATION
-        self.frozen_merge_id, self.membership_locked, self.state_version = 0, False, 0  # constant for this group
+        self.frozen_merge_id, self.membership_locked = 0, False  # constant for this group
         # The maximum age of a stale read, and the retention period of old versions.
         self.max_staleness_seconds = self.retention_seconds = STALENESS_SECONDS_MAX
         self.is_connected: Callable[[int], bool] = lambda node: True  # whether this node is connected to `node`
@@ -129,6 +130,7 @@ class ClusterCatalog:
         self.nodes: dict[int, NodeRecord] = {row.node: row for row in self._storage.nodes()}
         self.next_ids = self._storage.next_ids()
         self.settings = self._storage.settings()
+        self.gc_bounds = self._storage.gc_bounds()
         self.access = AccessCatalog(self._storage)
         self.versions = VersionCatalog(self._storage, self.nodes)
         self.range_index = RangeIndex()
@@ -326,11 +328,22 @@ class ClusterCatalog:
                 self.leader_state.window.raise_upper_bound(message.upper_bound)
         return ApplyResult(Done(), wake_tokens=(WINDOW_TOKEN,))
 
+    def _apply_gc_bounds(self, message: RaiseGcBounds) -> ApplyResult:
+        self.gc_bounds = GcBounds(
+            min_start_ts=max(self.gc_bounds.min_start_ts, message.min_start_ts),
+            safe_point=max(self.gc_bounds.safe_point, message.safe_point),
+        )
+        self._storage.put_gc_bounds(self.gc_bounds)
+        return ApplyResult(Done())
+
     def _apply_restore_marker(self, message: SetRestoreMarker) -> ApplyResult:
         return ApplyResult(apply_restore_marker(message, self._storage, self.leader_state))
 
     def _apply_recovery(self, message: UnsafeRecoverCluster) -> ApplyResult:
         self.next_ids = apply_recovery(message, self._storage, self.merges)
+        if self.gc_bounds.safe_point:  # A range may have gone back to a state with older intents.
+            self.gc_bounds = replace(self.gc_bounds, safe_point=0)
+            self._storage.put_gc_bounds(self.gc_bounds)
         for row in recovered_node_records(message, self.nodes):
             self._put_node(row)
         self.versions.advance()
@@ -395,7 +408,7 @@ class ClusterCatalog:
         """
         assert self.leader_state is not None, "only the leader serves queries"
         first = self.leader_state.allocate_timestamps(message.count, self.now)
-        return Wait(WINDOW_TOKEN) if first is None else Answer(TimestampsResponse(first))
+        return Wait(WINDOW_TOKEN) if first is None else Answer(TimestampsResponse(first, self.gc_bounds.min_start_ts))
 
     def allocate_timestamp(self, now: float) -> int | None:
         """Allocate one timestamp for this node. The caller must check the lease in the same step (rule O2).
@@ -435,7 +448,9 @@ class ClusterCatalog:
         marker, status = self._storage.restore_marker(), status.replace(upgrade=self.versions.status())
         reports = [each for each in self.leader_state.gateway_problems.items() if each[0] not in status.suspect_nodes]
         problems = tuple([(node, problem) for node, report in sorted(reports) for problem in report])
-        status = status.replace(replaced=replaced, restore_marker=marker, gateway_problems=problems)
+        status = status.replace(
+            replaced=replaced, restore_marker=marker, gateway_problems=problems, safe_point=self.gc_bounds.safe_point
+        )
         return Answer(status.replace(healthy=status.healthy and not marker and not problems))
 
     def _get_drain_progress(self, message: GetDrainProgress) -> Answer:
@@ -478,7 +493,11 @@ class ClusterCatalog:
         )
         routes = leader_state.address_version, addresses, self._pd_addresses()
         versions = self.versions.version, self.versions.target
-        return Answer(NodeHeartbeatResponse(leader_state.term, *routes, drops, suspects, *versions, True))
+        return Answer(
+            NodeHeartbeatResponse(
+                leader_state.term, *routes, drops, suspects, *versions, True, self.gc_bounds.safe_point
+            )
+        )
 
     def _pd_addresses(self) -> tuple[tuple[int, str], ...]:
         nodes = sorted({member.node for member in self._configuration.voters})
@@ -511,6 +530,7 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     BeginMerge: ClusterCatalog._apply_begin_merge,
     EndMerge: ClusterCatalog._apply_end_merge,
     ExtendWindow: ClusterCatalog._apply_extend_window,
+    RaiseGcBounds: ClusterCatalog._apply_gc_bounds,
     PutDescriptors: ClusterCatalog._apply_put_descriptors,
     SetRestoreMarker: ClusterCatalog._apply_restore_marker,
     UnsafeRecoverCluster: ClusterCatalog._apply_recovery,

@@ -67,7 +67,13 @@ def _prepare_and_commit(context: LeaderContext, merge: PendingMerge) -> Coro[Any
         return None
     version = entry.descriptor.configuration_version
     command = CommitMerge(
-        merge.merge_id, prepared.right, prepared.min_start_ts, prepared.safe_point, prepared.size, version
+        merge.merge_id,
+        prepared.right,
+        prepared.min_start_ts,
+        prepared.safe_point,
+        prepared.size,
+        version,
+        prepared.summary,
     )
     return (yield from _call_leader(context, merge.left, command))
 

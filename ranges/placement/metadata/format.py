@@ -26,6 +26,7 @@ EMPTY_SUFFIX = b""
 _CLUSTER_KEY = b"\x00c"
 _UPPER_BOUND_KEY = b"\x00o"
 _RESTORE_KEY = b"\x00b"
+_GC_BOUNDS_KEY = b"\x00g"
 _NEXT_IDS_KEY = b"\x00i"
 _SETTINGS_KEY = b"\x00r"
 _LEADER_PREFERENCES_KEY = b"\x00l"
@@ -74,6 +75,14 @@ class PendingMerge:
     right: int
 
 
+@dataclass(frozen=True, slots=True)
+class GcBounds:
+    """The timestamps for which a pass of garbage collection has begun, and for which one has ended (rule F5)."""
+
+    min_start_ts: int = 0
+    safe_point: int = 0
+
+
 class CatalogStorage:
     """Typed access to the catalog's rows."""
 
@@ -97,6 +106,15 @@ class CatalogStorage:
     def put_upper_bound(self, upper_bound: int) -> None:
         """Write the oracle's upper bound."""
         self._view.put(_UPPER_BOUND_KEY, EMPTY_SUFFIX, upper_bound.to_bytes(8))
+
+    def gc_bounds(self) -> GcBounds:
+        """Return the bounds of garbage collection."""
+        row = self._view.get(_GC_BOUNDS_KEY, EMPTY_SUFFIX)
+        return GcBounds() if row is None else GcBounds(*decode_plain(row))
+
+    def put_gc_bounds(self, bounds: GcBounds) -> None:
+        """Write the bounds of garbage collection."""
+        self._view.put(_GC_BOUNDS_KEY, EMPTY_SUFFIX, encode_plain((bounds.min_start_ts, bounds.safe_point)))
 
     def restore_marker(self) -> bytes:
         """Return the marker of an unfinished restore, or empty bytes."""

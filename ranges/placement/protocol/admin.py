@@ -146,6 +146,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `survives`: the widest failure domain of which any one can fail, or "node" or "nothing". Earlier releases omit it.
     - `survival_limit`: what it would take to survive a wider failure.
     - `unpreferred_leaders`: the number of groups that are led outside the first of `leader_preferences`.
+    - `safe_point`: the timestamp up to which garbage may be collected.
     """
 
     healthy: bool
@@ -176,3 +177,4 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     survival_limit: str = ""
     leader_preferences: tuple[Locality, ...] = ()
     unpreferred_leaders: int = 0
+    safe_point: int = 0

@@ -2,11 +2,11 @@
 
 from typing import ClassVar
 
-from argosy.node.base.codec import Message
+from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.messages import DropReplica
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import FIRST_VERSION, OPERATIONS_VERSION, VersionRange
+from argosy.node.protocol.versions import FIRST_VERSION, OPERATIONS_VERSION, SUMMARIES_VERSION, VersionRange
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.config import (
@@ -46,9 +46,13 @@ class GetTimestamps(PdQuery, Message, frozen=True, tag=Tag.GET_TIMESTAMPS):
 
 
 class TimestampsResponse(Message, frozen=True, tag=Tag.TIMESTAMPS_RESPONSE):
-    """A block of timestamps. The k-th one, counted from 0, is `first + (k << 16)`."""
+    """A block of timestamps. The k-th one, counted from 0, is `first + (k << 16)`.
+
+    The cluster's `min_start_ts` comes with them, so that a new leader knows it before it accepts a write (rule GC4).
+    """
 
     first: int
+    min_start_ts: int = 0
 
 
 class GetRoutes(PdQuery, Message, frozen=True, tag=Tag.GET_ROUTES):
@@ -202,7 +206,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     driver's nodes. `drops` lists the node's replicas that the catalog confirms as removed. `suspect_nodes` lists the
     silent nodes with the duration of their silence. `target_version` is the version to which `cluster_version` is
     rising, or else the same. A leader that does not set `accepts_gateway_problems` is of an earlier release, and
-    refuses a heartbeat that has any.
+    refuses a heartbeat that has any. The node may collect garbage up to `safe_point` (rule F5).
     """
 
     pd_term: int
@@ -214,6 +218,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     cluster_version: int = FIRST_VERSION
     target_version: int = FIRST_VERSION
     accepts_gateway_problems: bool = False
+    safe_point: int = 0
 
 
 # -- catalog commands ------------------------------------------------------------------------------------------------
@@ -227,6 +232,18 @@ class ExtendWindow(PdCommand, Message, frozen=True, tag=Tag.EXTEND_WINDOW):
     def check(self) -> None:
         """Raise ValueError if the bound is out of range."""
         require(0 <= self.upper_bound < 1 << 48, "the timestamp upper bound must fit in 48 bits")
+
+
+class RaiseGcBounds(PdCommand, Message, frozen=True, tag=Tag.RAISE_GC_BOUNDS):
+    """A command that raises the cluster's bounds for garbage collection (rule F5). The reply is Done."""
+
+    min_start_ts: UInt
+    safe_point: UInt
+    since: ClassVar[int] = SUMMARIES_VERSION
+
+    def check(self) -> None:
+        """Raise ValueError if the bounds are out of order."""
+        require(self.safe_point <= self.min_start_ts, "the safe point must not be above min_start_ts")
 
 
 class AllocateGroup(PdCommand, Message, frozen=True, tag=Tag.ALLOCATE_GROUP):

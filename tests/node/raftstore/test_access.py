@@ -52,6 +52,7 @@ CLIENT_REQUESTS = {
         "EndTurn",
         "GetContendedKeys",
         "GetNodeMetrics",
+        "GetRangeSummaries",
         "CheckNodeHealth",
         "QueryIntent",
         "GetDrainProgress",
@@ -113,6 +114,7 @@ NODE_REQUESTS = {
         "RaiseSafePoint",
         "CollectGarbage",
     ),
+    *("RaiseGcBounds", "RaiseWriteFloor", "BeginSurvey", "RemoveGarbage", "EndSurvey"),
     *("DiskReport", "FindGarbage", "GetDigest", "ReportComparison", "PutNodeVersions"),
 }
 JOIN = JoinCluster(bytes(16), "127.0.0.1:1", (), CLUSTER_VERSIONS)

@@ -33,7 +33,6 @@ class RecordingMachine:
     """A state machine that records its reads. Each read scans `scan_size` keys, and waits if `waits` is set."""
 
     configuration = Configuration(1, 2, (Member(1, NODE_ID),))
-    state_version = 0
 
     def __init__(self, machine_state: bytes = b"") -> None:
         self._state = machine_state

@@ -51,7 +51,7 @@ class EchoMachine:
     """A state machine that accepts every command."""
 
     configuration = TWO_VOTERS
-    frozen_merge_id = state_version = 0
+    frozen_merge_id = 0
     membership_locked = False
 
     def __init__(self, group_id: int, machine_state: bytes, view: Any) -> None:

@@ -7,13 +7,13 @@ from tests.node.replica.test_handle_ready import WITHOUT_REPLICA_1, append_commi
 from tests.node.support.replica_harness import ReplicaHarness
 
 
-def test_replica_state_is_written_only_when_it_changes():
+def test_replica_state_is_written_with_every_batch():
     harness = ReplicaHarness(3)
     changed = Configuration(2, 5, WITHOUT_REPLICA_1.voters, (), (Member(1, 11),))
     append_committed(harness, entry(b"a"))
     harness.receive(3, Append(3, EntryId(2, 3), (entry(b"b"),), 3))
     harness.sync()
-    harness.machine.saved_state, harness.machine.state_version = b"another", 1
+    harness.machine.saved_state = b"another"
     harness.receive(3, Append(3, EntryId(3, 3), (entry(b"c"),), 4))
     harness.sync()
     harness.receive(3, Append(3, EntryId(4, 3), (configuration_entry(changed),), 5))
@@ -23,22 +23,22 @@ def test_replica_state_is_written_only_when_it_changes():
     before = ReplicaHarness(3).raft.configuration
     assert harness.calls_of("commit_batch") == [
         ("commit_batch", 2, encode_replica_state(1, before, b"state")),
-        ("commit_batch", 3, None),
+        ("commit_batch", 3, encode_replica_state(1, before, b"state")),
         ("commit_batch", 4, encode_replica_state(1, before, b"another")),
         ("commit_batch", 5, encode_replica_state(1, changed, b"another")),
-        ("commit_batch", 6, None),
+        ("commit_batch", 6, encode_replica_state(1, changed, b"another")),
     ]
 
 
 def test_rows_before_split_are_committed_before_right_side_starts():
     effects = [StartGroup(group_id, 0, b"", b"right") for group_id in (8, 9)]
     harness = ReplicaHarness(3)
-    harness.machine.apply_results[b"split"] = ApplyResult("split", effects=effects)
+    harness.machine.apply_results[b"split"] = ApplyResult("split", effects=effects, previous_state=b"before")
     append_committed(harness, entry(b"a"), entry(b"split"), entry(b"b"))
     assert harness.calls[-7:] == [
         ("apply", b"a", None),
         ("apply", b"split", None),
-        ("commit_batch", 2, None),
+        ("commit_batch", 2, encode_replica_state(1, harness.replica.configuration, b"before")),
         ("apply_split", effects[0]),
         ("apply_split", effects[1]),
         ("apply", b"b", None),
@@ -52,8 +52,10 @@ def test_state_change_before_split_is_committed_with_preceding_rows():
     machine = harness.machine
 
     def apply(body, request):
-        machine.saved_state, machine.state_version = body, machine.state_version + 1
-        return ApplyResult(body, effects=[StartGroup(8, 0, b"", b"right")] if b"split" in body else [])
+        before, machine.saved_state = machine.saved_state, body
+        return ApplyResult(
+            body, effects=[StartGroup(8, 0, b"", b"right")] if b"split" in body else [], previous_state=before
+        )
 
     machine.apply = apply
     append_committed(harness, configuration_entry(changed), entry(b"split"), entry(b"safe"), entry(b"split again"))

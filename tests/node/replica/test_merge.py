@@ -57,7 +57,6 @@ class SpanMachine(EchoMachine):
 
     def restore(self, machine_state: bytes) -> None:
         self._state = machine_state
-        self.state_version += 1
 
     def apply(self, body: bytes, request: Any) -> ApplyResult:
         self.restore(body)
@@ -211,7 +210,7 @@ def test_merged_span_is_durable_before_the_tombstone():
     while other_node.pending_io and not other_node.state._pending_commits:
         other_node.step(other_node.pending_io.pop(0)())
     order = [each.group_id for each in unflushed_batches(other_node.state) if each.replica_state is not None]
-    assert order == [LEFT, RIGHT]
+    assert order == [LEFT, RIGHT, LEFT]
 
 
 @pytest.mark.parametrize("surviving_batches", [0, 1, 2, 3])
@@ -323,14 +322,14 @@ def test_uninitialized_replica_reports_no_durable_state():
 def test_merged_state_is_committed_before_right_side_is_destroyed():
     effect = StopGroup(8, 3)
     harness = ReplicaHarness(3)
-    harness.machine.apply_results[b"merge"] = ApplyResult("merged", effects=(effect,))
+    harness.machine.apply_results[b"merge"] = ApplyResult("merged", effects=(effect,), previous_state=b"before")
     append_committed(harness, entry(b"a"), entry(b"merge"), entry(b"b"))
     assert harness.calls[-7:] == [
         ("apply", b"a", None),
         ("apply", b"merge", None),
-        ("commit_batch", 2, None),
+        ("commit_batch", 2, encode_replica_state(1, harness.replica.configuration, b"before")),
         ("commit_batch", 3, encode_replica_state(1, harness.replica.configuration, b"state")),
         ("apply_merge", effect),
         ("apply", b"b", None),
-        ("commit_batch", 4, None),
+        ("commit_batch", 4, encode_replica_state(1, harness.replica.configuration, b"state")),
     ]

@@ -84,7 +84,6 @@ class ScriptedMachine:
     def __init__(self, calls: CallLog) -> None:
         self.calls = calls
         self.saved_state = b"state"
-        self.state_version = 0
         self.outcomes: dict[int, list[Any]] = {}
         self.apply_results: dict[bytes, ApplyResult] = {}
         self.tasks: list[Coro[Any]] = []

@@ -23,7 +23,6 @@ from argosy.ranges.state.split import FindSizeSplitKey, Split
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from tests.ranges.state.test_state_machine import TXN_ID, PointRead, PointWrite, key
 from tests.ranges.support.fakes import FakeView, no_resolver
-from tests.ranges.support.state_version import assert_state_versioned
 
 LEFT_MEMBERS = Configuration(4, 9, (Member(1, 10), Member(2, 20), Member(5, 50)))
 RIGHT_MEMBERS = Configuration(6, 9, (Member(7, 10), Member(3, 20), Member(4, 50)))  # the same nodes, other replicas
@@ -71,8 +70,7 @@ class ReplicatedRange:
 
     def apply(self, proposal: Proposal, request: Request) -> ApplyResult:
         body = proposal.header + request.body
-        with assert_state_versioned(self.leader):
-            applied, on_follower = self.leader.apply(body, request), self.follower.apply(body, None)
+        applied, on_follower = self.leader.apply(body, request), self.follower.apply(body, None)
         assert (applied.reply, applied.effects) == (on_follower.reply, on_follower.effects)
         assert self.leader.encode_state() == self.follower.encode_state()
         return applied

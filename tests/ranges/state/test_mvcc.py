@@ -98,7 +98,7 @@ class MvccModel(RuleBasedStateMachine):
     @rule(key=keys, txn_id=txn_ids, min_ts=timestamps)
     def check_write(self, key: bytes, txn_id: bytes, min_ts: int) -> None:
         iterations = self.view.row_iterations
-        own_commit_ts, rolled_back, row, newest = self.mvcc.check_write(encode_key(key), txn_id, min_ts)
+        own_commit_ts, rolled_back, row, newest, _ = self.mvcc.check_write(encode_key(key), txn_id, min_ts)
         assert self.view.row_iterations <= iterations + 2, (
             "a write check takes one lookup, and at most one more iteration over the key's rows"
         )
@@ -136,7 +136,7 @@ class MvccModel(RuleBasedStateMachine):
             for txn_id in TXN_IDS:
                 record = self.txn_records.get((key, txn_id))
                 assert self.mvcc.get_txn_record(key, txn_id) == (record[1] if record else None)
-        assert self.mvcc.size == sum(
+        assert self.mvcc.statistics.size == sum(
             len(prefix) + len(suffix) + len(row) for (prefix, suffix), row in self.view.values.items()
         )
         encoded_keys = [each for each, _, _ in self.mvcc.scan_keys(encode_key(KEYS[0]), encode_key(b"\x11"))]
@@ -186,9 +186,9 @@ def test_scan_keys_yields_a_key_with_many_rows_once() -> None:
 def test_a_size_never_falls_below_zero() -> None:
     mvcc = MvccStorage(FakeView())
     mvcc.put_intent(Intent(KEYS[0], TXN_IDS[0], 5, 6, 7, KEYS[0], (), True), b"value")
-    mvcc.size = 10  # A split only estimates the size of each side.
+    mvcc.statistics.added_bytes = 10  # A split only estimates the size of each side.
     mvcc.resolve_intent(KEYS[0], TXN_IDS[0], 0)
-    assert mvcc.size == 0
+    assert mvcc.statistics.size == 0
 
 
 def test_gc_removes_a_deletion_after_the_versions_it_hides() -> None:
@@ -198,7 +198,7 @@ def test_gc_removes_a_deletion_after_the_versions_it_hides() -> None:
     assert mvcc.collect_garbage(encode_key(KEYS[0]), 4, 2) == (2, False)
     assert mvcc.get(encode_key(KEYS[0]), 4) == (None, None) and mvcc.intent_and_latest(encode_key(KEYS[0])) == (None, 4)
     assert mvcc.collect_garbage(encode_key(KEYS[0]), 4, 2) == (2, True)
-    assert mvcc.size == 0
+    assert mvcc.statistics.size == 0
 
 
 def test_txn_and_rollback_records_are_collected_by_start_ts() -> None:
@@ -226,8 +226,8 @@ def test_many_txn_and_rollback_records_do_not_slow_lookups() -> None:
         view.rows_iterated = 0
         assert mvcc.get(key, 7) == (None, b"value")
         intent, newest = mvcc.intent_and_latest(key)
-        assert newest == 5 and mvcc.check_write(key, TXN_IDS[1], 1) == (0, False, intent, 5)
-        assert mvcc.check_write(key, b"%016d" % 999, 1) == (0, True, intent, 5)
+        assert newest == 5 and mvcc.check_write(key, TXN_IDS[1], 1) == (0, False, intent, 5, None)
+        assert mvcc.check_write(key, b"%016d" % 999, 1) == (0, True, intent, 5, None)
         assert view.rows_iterated <= 8
         mvcc.put_intent(Intent(KEYS[0], TXN_IDS[2], 7, 8, 9, KEYS[0], (), False), None)
     assert intent is not None

@@ -113,7 +113,7 @@ def test_size_split_key_is_near_the_middle() -> None:
     machine = make_machine()
     for index in range(100):
         machine.mvcc.view.put(encode_key(b"\x10%02d" % index), version_suffix(1), b"x" * 100)
-        machine.mvcc.size += 100
+        machine.mvcc.statistics.added_bytes += 100
     request = Request(0, 1, 3, 1, b"", FindSizeSplitKey(), 0.0)
     answers = [machine.read(request, 0.0) for _ in range(3)]
     keys = [answer.reply.key for answer in answers if type(answer) is Answer and type(answer.reply) is SplitKeyResponse]
@@ -125,7 +125,7 @@ def test_range_with_one_key_refuses_to_find_a_split_key() -> None:
     machine = make_machine()
     for commit_ts in range(1, 100):
         machine.mvcc.view.put(encode_key(b"\x10hot"), version_suffix(commit_ts), b"x" * 100)
-        machine.mvcc.size += 100
+        machine.mvcc.statistics.added_bytes += 100
     answer = machine.read(Request(0, 1, 3, 1, b"", FindSizeSplitKey(), 0.0), 0.0)
     assert type(answer) is Answer and type(answer.reply) is Refused
 

@@ -139,7 +139,7 @@ def test_encoded_state_holds_everything_except_the_rows() -> None:
     one = RangeFixture().machine
     one.raise_min_start_ts(7)
     one.raise_safe_point(5)
-    one.mvcc.size = 1234
+    one.mvcc.statistics.added_bytes = 1234
     other = RangeStateMachine(4, FakeView(), one.encode_state(), no_resolver, RangeFixture().get_timestamp)
     assert (other.start, other.end, other.range_version) == (key("a"), key("z"), 1)
     assert (other.min_start_ts, other.safe_point, other.size) == (7, 5, 1234)

@@ -105,7 +105,8 @@ def test_reads_seek_past_older_and_newer_versions(machine, flushed_ts):
 @pytest.mark.parametrize("reverse", [False, True])
 def test_first_scan_verifies_no_segment_that_it_passes_over(machine, reverse):
     for ts in range(1, 2_001):
-        machine.mvcc.put_versions([(key(number), b"v") for number in range(3)], ts, TXN)
+        for number in range(3):
+            machine.mvcc.put_version(encode_key(key(number)), ts, TXN, b"v", replaced_bytes=0)  # It reads nothing.
     flush(machine)
     assert len(scan_all(machine, 2_000, reverse)) == 3
     verified = machine.mvcc.view._verified

@@ -18,7 +18,7 @@ class FakeGcWorker:
         self.safe_points, self.finishes = [], True
         self.resumed_from, self.position = GC_START, GC_START
 
-    def collect(self, safe_point, resume_from, on_progress):
+    def advance(self, safe_point, resume_from, on_progress):
         self.safe_points.append(safe_point)
         self.resumed_from = resume_from
         if self.position != GC_START:

@@ -165,7 +165,7 @@ def test_commit_at_start_ts_skips_the_read_set() -> None:
     machine = make_leader()
     view = machine.mvcc.view
     assert type(view) is FakeView
-    machine.mvcc.put_version(encode_key(OTHER_KEY), NOW_TS - 1, TXN_2, b"")
+    machine.mvcc.put_version(encode_key(OTHER_KEY), NOW_TS - 1, TXN_2, b"", replaced_bytes=0)
     message = write(reads=(OTHER_KEY,), spans=((OTHER_KEY, OTHER_KEY + b"x"),))
     assert message.apply(machine, NOW_TS, 0, ()).reply == replies.Committed(NOW_TS)
     assert view.row_iterations == 1, "only the first key of the write set is looked up"
@@ -202,7 +202,7 @@ def test_put_iterates_its_key_once_at_admission_and_at_apply(keys: list[int]) ->
     view = machine.mvcc.view
     assert type(view) is FakeView
     for ts in keys:
-        machine.mvcc.put_version(encode_key(KEY), ts, TXN_2, b"")
+        machine.mvcc.put_version(encode_key(KEY), ts, TXN_2, b"", replaced_bytes=0)
     request = make_request(machine, Put(TXN_1, TIMESTAMP_STEP, KEY, b"v"))
     proposal = machine.admit(request, 0.0)
     assert view.row_iterations == 1
@@ -269,7 +269,7 @@ def test_gc_resumes_where_its_limit_stopped_it() -> None:
 def test_gc_advances_over_keys_without_garbage() -> None:
     machine = make_leader()
     for number in range(5):
-        machine.mvcc.put_version(encode_key(USER_SPACE + bytes([65 + number])), NOW_TS, TXN_2, b"")
+        machine.mvcc.put_version(encode_key(USER_SPACE + bytes([65 + number])), NOW_TS, TXN_2, b"", replaced_bytes=0)
     assert execute(machine, CollectGarbage(b"", 2)) == replies.GcResponse(USER_SPACE + b"C", 0)
     assert execute(machine, CollectGarbage(USER_SPACE + b"C", 2)) == replies.GcResponse(USER_SPACE + b"E", 0)
     assert execute(machine, CollectGarbage(USER_SPACE + b"E", 2)) == replies.GcResponse(None, 0)

@@ -41,7 +41,7 @@ def test_intent_blocks_the_leader_and_a_follower():
 
 def test_count_below_the_safe_point_is_refused():
     machine = leader("b")
-    machine.safe_point = NOW + 1
+    machine.raise_safe_point(NOW + 1)
     assert query(machine, COUNT) == BelowSafePoint(NOW + 1)
 
 

@@ -6,6 +6,7 @@ from argosy.node.protocol.state_machine import Proposal, Wait
 from argosy.ranges.base.config import PIN_TIMESTAMPS
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.ranges.state.statistics import EMPTY_SUMMARY
 from argosy.sql.storage.databases import catalog_prefix
 from argosy.sql.storage.key_encoding import NEXT_ID_KEY, VERSION_KEY
 from argosy.txn.requests.pin import Pin, PinKey
@@ -76,7 +77,7 @@ def test_range_that_has_grown_assumes_that_its_neighbor_granted_pins(during_the_
     unpinning = start_unpinning(machine, WRITES[0])
     if not during_the_wait:
         finish(unpinning)
-    machine.commit_merge(1, right, (0, 0, 0), NOW_TS)
+    machine.commit_merge(1, right, (0, 0, EMPTY_SUMMARY), NOW_TS)
     if during_the_wait:
         finish(unpinning)
     assert type(admit(machine, Put(TXN_2, NOW_TS, SQL_SPACE + catalog_prefix(17) + VERSION_KEY, b""))) is Wait

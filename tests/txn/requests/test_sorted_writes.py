@@ -67,7 +67,7 @@ def test_large_prewrite_and_its_resolution_equal_those_of_single_keys(monkeypatc
         outcomes.append([intents.apply_prewrite(machine, prewrite, [TS + 2] * len(KEYS)).reply, dict(mvcc.view.values)])
         mvcc.resolve_intent(KEYS[3], TXN_ID, TS + 5)
         intents.resolve_intents(machine, KEYS, TXN_ID * len(KEYS), [TS + 5] * len(KEYS))
-        outcomes[-1] += [mvcc.view.values, mvcc.size]
+        outcomes[-1] += [mvcc.view.values, mvcc.statistics.summary()]
     assert outcomes[0] == outcomes[1]
     assert isinstance(outcomes[0][0], tuple) == (obstacle in ("", "repeat"))
 
@@ -78,4 +78,4 @@ def test_versions_written_together_equal_those_written_one_by_one():
     together.put_versions(writes, TS, TXN_ID)
     for key, value in writes:
         apart.put_version(encode_key(key), TS, TXN_ID, value)
-    assert (together.size, together.view.values) == (apart.size, apart.view.values)
+    assert (together.statistics.summary(), together.view.values) == (apart.statistics.summary(), apart.view.values)

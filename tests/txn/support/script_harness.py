@@ -30,7 +30,6 @@ from argosy.txn.requests.resolve import PutTxnRecord, ResolveIntents, RollbackKe
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 from tests.golden import Verb
 from tests.ranges.support.fakes import FakeView, no_resolver
-from tests.ranges.support.state_version import assert_state_versioned
 
 ENTRY_HEADER = Struct(">QQII")
 FIRST_TIMESTAMP = 10
@@ -125,8 +124,7 @@ class ReplicaPair:
 
     def apply(self) -> str:
         body, request = self.log.pop(0)
-        with assert_state_versioned(self.leader):
-            applied, follower_applied = self.leader.apply(body, request), self.follower.apply(body, None)
+        applied, follower_applied = self.leader.apply(body, request), self.follower.apply(body, None)
         assert applied.reply == follower_applied.reply and applied.effects == follower_applied.effects
         assert (self.leader.encode_state(), self.views[0].values) == (
             self.follower.encode_state(),

@@ -7,6 +7,7 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.keys import format_range_key
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus, RangeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
+from argosy.runtime.monitoring.summaries import RangeFigures
 from argosy.txn.contention.messages import ContendedKey
 
 KEY_CHARACTERS_MAX: Final = 100
@@ -80,12 +81,21 @@ def node_json(
     }
 
 
-def range_json(status: RangeStatus) -> list[Any]:
-    """Return a range as [id, start key, leader, voters, learners, bytes, requests per second]."""
+def range_json(status: RangeStatus, figures: RangeFigures) -> list[Any]:
+    """Return a range as [id, start key, leader, voters, learners, bytes, requests per second, figures]."""
     descriptor = status.descriptor
     voters = [each.node for each in descriptor.replicas if each.is_voter]
     learners = [each.node for each in descriptor.replicas if not each.is_voter]
-    return [descriptor.group_id, _key(descriptor.start), status.leader, voters, learners, status.size, status.load]
+    return [
+        descriptor.group_id,
+        _key(descriptor.start),
+        status.leader,
+        voters,
+        learners,
+        status.size,
+        status.load,
+        figures,
+    ]
 
 
 def contended_json(keys: Iterable[ContendedKey]) -> list[dict[str, Any]]:

@@ -22,6 +22,7 @@ from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.placement.protocol import admin
 from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
 from argosy.runtime.monitoring.messages import GetNodeMetrics, NodeMetricsResponse
+from argosy.runtime.monitoring.summaries import fetch_figures
 from argosy.txn.contention.messages import ContendedKey, ContendedKeysResponse, GetContendedKeys
 
 VIEWED_POLL_SECONDS: Final = 1.0
@@ -170,5 +171,6 @@ class ConsoleFeed:
                 break
             key = page.resume_key
             await trio.sleep(PAGE_PAUSE_SECONDS)
+        figures = await self._gateway.run(fetch_figures(self._gateway.database.router, ranges))
         self._ranges_time = wall_time()
-        self.ranges = Document({"time": self._ranges_time, "ranges": list(map(documents.range_json, ranges))})
+        self.ranges = Document({"time": self._ranges_time, "ranges": list(map(documents.range_json, ranges, figures))})

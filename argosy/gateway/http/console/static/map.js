@@ -122,6 +122,11 @@ export class RangeMap {
     const state = condition(range, this.down);
     const facts = [range.leader ? `leader ${range.leader}` : "no known leader", `replicas ${range.voters.join(" ")}`];
     facts.push(size(range.bytes), `${range.load ? whole(range.load) : "≤ 20"}/s`);
+    const [live, dead, oldestGarbage, oldestIntent, newestWrite] = range.figures ?? [];
+    if (dead) facts.push(`${size(live)} live, ${size(dead)} dead`);
+    if (oldestGarbage) facts.push(`oldest garbage ${oldestGarbage}`);
+    if (oldestIntent) facts.push(`oldest intent ${oldestIntent}`);
+    if (newestWrite) facts.push(`newest write ${newestWrite}`);
     return [
       element("strong", "", `Range ${range.id}${state && ` (${state})`}`), ` · ${facts.join(" · ")} · `,
       keyElement("span", range.start), " to ", range.end === null ? "the end" : keyElement("span", range.end),

@@ -1,8 +1,8 @@
 // The list of ranges, and the changes between two such lists.
 
 export function parseRanges(rows) {
-  return rows.map(([id, start, leader, voters, learners, bytes, load], index) => {
-    return { id, index, start, end: rows[index + 1]?.[1] ?? null, leader, voters, learners, bytes, load };
+  return rows.map(([id, start, leader, voters, learners, bytes, load, figures], index) => {
+    return { id, index, start, end: rows[index + 1]?.[1] ?? null, leader, voters, learners, bytes, load, figures };
   });
 }
 

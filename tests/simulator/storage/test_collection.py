@@ -1,0 +1,166 @@
+"""Garbage collection by the nodes, and the work that the summaries of ranges save (rules GC1 to GC5)."""
+
+import pytest
+
+from argosy.backup.export import SpanReader
+from argosy.ranges.base.keys import MAX_KEY, USER_SPACE
+from argosy.ranges.placement.protocol.admin import AdminSplit, ListRanges
+from argosy.ranges.state.statistics import NEVER, RangeStatistics, unpack_summary
+from argosy.runtime.monitoring.endpoint import monitoring_of
+from argosy.runtime.monitoring.summaries import fetch_figures
+from argosy.testing.runner import simulation
+from argosy.testing.sim.summaries import exact_summary
+from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc import collector, survey
+from argosy.txn.gc.worker import GcWorker
+from argosy.txn.protocol.errors import Aborted
+from tests.simulator.cluster_harness import ClusterHarness
+
+SETTLE_SECONDS = 3 * collector.CHECK_SECONDS
+
+
+class Harness(ClusterHarness):
+    """Three ranges with 100 keys each, which start at a, b and c."""
+
+    def __init__(self):
+        super().__init__()
+        self.database = self.admin_client.database
+        self.router = self.database.router
+        for letter in (b"a", b"b", b"c"):
+            self.split(letter)
+        for letter in (b"a", b"b", b"c"):
+            self.write(letter, 100)
+
+    def split(self, key):
+        self.execute(self.admin_operations.send_until_done(AdminSplit(USER_SPACE + key)))
+        self.world.run(1.0)
+
+    def write(self, letter, count):
+        transaction = self.database.begin()
+        transaction.write_many({letter + b"%03d" % number: b"v" * 100 for number in range(count)})
+        self.execute(transaction.commit())
+
+    def now(self):
+        return self.execute(self.router.get_timestamps())
+
+    def advance(self, seconds=SETTLE_SECONDS):
+        assert self.execute(GcWorker(self.router, IntentResolver(self.router)).advance(self.now()))
+        self.world.run(seconds)
+
+    def replicas(self, key):
+        replicas = [each for node in self.cluster.nodes if node.up for each in node.store.replicas.by_group.values()]
+        return [
+            each for each in replicas if each.group_id and each.machine.start <= USER_SPACE + key < each.machine.end
+        ]
+
+    def exact(self, key):
+        """Return the summary of a range, which must be exact on all replicas."""
+        for replica in self.replicas(key):
+            mvcc = replica.machine.mvcc
+            assert mvcc.statistics.summary() == exact_summary(mvcc.view.scan(*replica.machine.span()))
+        return mvcc.statistics.summary()
+
+    def keys_read(self, key):
+        return sum(each.machine.keys_read for each in self.replicas(key))
+
+
+@pytest.fixture
+def harness(monkeypatch):
+    monkeypatch.setattr(collector, "SMALL_RANGE_BYTES", 1_000)
+    return Harness()
+
+
+def test_only_the_range_with_garbage_is_woken(harness, monkeypatch):
+    harness.write(b"a", 50)
+    harness.world.run(SETTLE_SECONDS)
+    before = harness.exact(b"a")
+    assert before.dead_bytes * 2 == before.live_bytes
+    applied = [each.raft.applied for each in harness.replicas(b"b")]
+    for replica in harness.replicas(b"b"):
+        replica.machine.mvcc.view = None
+    harness.advance()
+    assert [each.raft.applied for each in harness.replicas(b"b")] == applied
+    assert harness.exact(b"a") == before._replace(size=before.live_bytes, dead_bytes=0, oldest_garbage=NEVER)
+
+
+@pytest.mark.parametrize("has_new_leader", [False, True])
+def test_idle_range_refuses_an_expired_transaction(harness, has_new_leader):
+    reader, writer = harness.database.begin(), harness.database.begin()
+    for transaction in (reader, writer):
+        harness.execute(transaction.get(b"b001"))
+    harness.advance()
+    if has_new_leader:
+        harness.leader(harness.replicas(b"b")[0].group_id).crash()
+        harness.world.run(SETTLE_SECONDS)
+
+    def use():
+        writer.put(b"b001", b"late")
+        for operation in (reader.get(b"b002"), writer.commit()):
+            with pytest.raises(Aborted):
+                yield from operation
+
+    harness.execute(use())
+
+
+def test_little_garbage_waits_until_it_is_worth_a_scan(harness):
+    harness.write(b"b", 1)
+    for _ in range(3):
+        harness.advance()
+        assert harness.exact(b"b").dead_bytes
+    harness.advance()
+    assert not harness.exact(b"b").dead_bytes
+
+
+def test_lag_grows_until_a_due_range_is_collected(harness, monkeypatch):
+    def lag():
+        return max(monitoring_of(node.store)._sources.gc_collector.lag_seconds() for node in harness.cluster.nodes)
+
+    harness.write(b"b", 100)
+    monkeypatch.setattr(collector, "PAUSE_SECONDS", 10.0)
+    harness.advance(seconds=9.0)
+    assert lag() > 8.0
+    harness.world.run(60.0)
+    assert lag() == 0.0
+
+
+def test_survey_corrects_the_estimates_of_a_split_and_an_upgrade(harness):
+    harness.write(b"a", 10)
+    harness.split(b"a020")
+    for replica in harness.replicas(b"b"):
+        replica.machine.mvcc.statistics = RangeStatistics(unpack_summary(b"", 5_000))
+    harness.world.run(SETTLE_SECONDS)
+    assert harness.exact(b"a").dead_bytes and not harness.exact(b"a020").dead_bytes
+    ranges = harness.execute(harness.router.call_pd(ListRanges(USER_SPACE + b"b", 1), 5.0)).ranges
+    summary = harness.exact(b"b")
+    assert harness.execute(fetch_figures(harness.router, ranges)) == [
+        (summary.size, 0, None, None, summary.newest_write)
+    ]
+
+
+def test_incremental_export_reads_only_the_changed_range_after_a_restart(harness):
+    after = harness.now()
+    for node in harness.cluster.nodes:
+        node.crash()
+        node.restart()
+    harness.put(b"b007", b"new")
+    reader = SpanReader(harness.database, [(USER_SPACE, MAX_KEY)], after, harness.now())
+    versions = []
+    while not reader.done:
+        versions += harness.execute(reader.next_page()).versions
+    assert [(key, value) for key, _, value in versions] == [(USER_SPACE + b"b007", b"new")]
+    assert [harness.keys_read(each) for each in (b"a", b"b", b"c")] == [0, 100, 0]
+
+
+def run_with_slow_surveys(seed):
+    """Run a workload under a short retention period, with surveys that overlap many writes and faults."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(simulation, "SHORT_RETENTION_PROBABILITY", 1.0)
+        patch.setattr(survey, "PAGE_BYTES", 3 * survey.ROW_COST_BYTES)
+        patch.setattr(collector, "REMOVED_ROWS_MAX", 3)
+        patch.setattr("argosy.testing.sim.cluster.REPLICA_COMPARE_SECONDS", 0.1)
+        simulation.Simulation(seed, ("bank", "sets", "lists")[seed % 3]).run()
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_summaries_stay_safe_under_faults(seed):
+    run_with_slow_surveys(seed)

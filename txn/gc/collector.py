@@ -1,0 +1,189 @@
+"""The task with which each node removes the garbage of the ranges that it leads (rules GC3 and GC5)."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Signal, Sleep, Wait
+from argosy.node.protocol.disk_messages import DiskFull
+from argosy.node.protocol.messages import Busy, Done
+from argosy.node.protocol.versions import SUMMARIES_VERSION
+from argosy.node.raftstore.store import Store
+from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.statistics import RangeSummary
+from argosy.txn.gc.survey import Survey
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
+from argosy.txn.protocol.replies import GcResponse, SurveyBegun
+from argosy.txn.requests.gc import BeginSurvey, EndSurvey, GcCommand, RemoveGarbage
+
+CHECK_SECONDS: Final = 5.0  # between two looks at the summaries, unless the safe point rises
+SMALL_RANGE_BYTES: Final = 1 << 20  # A range up to this size is scanned for any garbage, and for nothing else.
+SCANNED_BYTES_PER_DEAD_BYTE: Final = 32  # what a dead byte justifies, for each safe point that it has waited for
+DEFERRED_SAFE_POINTS_MAX: Final = 144  # a day, at the default interval
+REMOVED_ROWS_MAX: Final = 500  # by one command
+PAUSE_SECONDS: Final = 0.004  # about as long as a page or a command takes
+BUSY_PAUSES: Final = 8  # the pauses after each of them while the node has other work
+BUSY_ATTEMPTS: Final = 8
+
+
+@dataclass(slots=True)
+class _Backlog:
+    """A range with garbage below the safe point: for how many safe points, and since when it has been worth a scan."""
+
+    safe_points: int = 1
+    due_since: float | None = None
+
+
+class NodeCollector:
+    """The collector of one node. It works on one range at a time.
+
+    `store` returns the node's store, and `busy_seconds` the total time for which the node has been busy. Once a range
+    has waited for `interval_seconds`, the collector takes up to half of the node's time.
+    """
+
+    def __init__(
+        self,
+        store: Callable[[], Store],
+        rng: Callable[[], float],
+        busy_seconds: Callable[[], float],
+        interval_seconds: float,
+    ) -> None:
+        self._store = store
+        self._rng = rng
+        self._busy_seconds = busy_seconds
+        self._interval_seconds = interval_seconds
+        self.safe_point = 0
+        self._has_risen = Signal()
+        self._backlog: dict[int, _Backlog] = {}
+        self._estimates: dict[int, RangeSummary] = {}  # as of the last check, by group
+        self.removed_rows = 0
+        self.surveys = 0
+
+    def on_safe_point(self, safe_point: int) -> None:
+        """Note the cluster's safe point, which every heartbeat response carries."""
+        if safe_point <= self.safe_point:
+            return
+        self.safe_point = safe_point
+        for replica in self._store().replicas.by_group.values():
+            if isinstance(replica.machine, RangeStateMachine):
+                replica.machine.read_floor = max(replica.machine.read_floor, safe_point)
+        for each in self._backlog.values():
+            each.safe_points += 1
+        self._has_risen.set()
+
+    def lag_seconds(self) -> float:
+        """Return the longest time for which a range has been due for collection."""
+        now = self._store().now
+        return max([now - each.due_since for each in self._backlog.values() if each.due_since is not None], default=0.0)
+
+    def run(self) -> Coro[None]:
+        """Collect for as long as the node runs. Below SUMMARIES_VERSION, the placement driver's leader does that."""
+        while True:
+            yield from Wait(self._has_risen, CHECK_SECONDS)
+            self._has_risen.clear()
+            if self._store().hooks.versions.version < SUMMARIES_VERSION:
+                continue
+            for machine in self._due_ranges():
+                yield from self._collect(machine)
+            for machine in self._idle_estimates():
+                yield from self._collect(machine)
+                if self._has_risen.is_set:
+                    break
+
+    def _due_ranges(self) -> list[RangeStateMachine]:
+        """Update the backlog, and return the ranges that are worth a scan, with the largest dead share first."""
+        store = self._store()
+        backlog: dict[int, _Backlog] = {}
+        dead_shares: dict[RangeStateMachine, float] = {}
+        for machine in led_ranges(store) if self.safe_point else ():
+            statistics = machine.mvcc.statistics
+            if not statistics.may_have_expired(self.safe_point):
+                continue
+            summary = statistics.summary()
+            waiting = self._backlog.get(machine.group_id) or _Backlog()
+            backlog[machine.group_id] = waiting
+            if (
+                summary.size <= SMALL_RANGE_BYTES
+                or summary.size <= summary.dead_bytes * SCANNED_BYTES_PER_DEAD_BYTE * waiting.safe_points
+                or summary.oldest_intent <= self.safe_point
+                or waiting.safe_points >= DEFERRED_SAFE_POINTS_MAX
+                or store.dispatcher.disk.active
+            ):
+                waiting.due_since = store.now if waiting.due_since is None else waiting.due_since
+                dead_shares[machine] = summary.dead_bytes / max(1, summary.size)
+        self._backlog = backlog
+        return sorted(dead_shares, key=dead_shares.__getitem__, reverse=True)
+
+    def _idle_estimates(self) -> list[RangeStateMachine]:
+        """Return the ranges whose summaries are estimates, and have not changed since the last call."""
+        earlier = self._estimates
+        machines = [
+            each
+            for each in led_ranges(self._store())
+            if each.mvcc.statistics.is_estimate and each.size > SMALL_RANGE_BYTES
+        ]
+        self._estimates = {each.group_id: each.mvcc.statistics.summary() for each in machines}
+        return [each for each in machines if earlier.get(each.group_id) == self._estimates[each.group_id]]
+
+    def _collect(self, machine: RangeStateMachine) -> Coro[None]:
+        """Survey a range and remove its garbage. After any failure, the next check starts again."""
+        survey_id = 1 + int(self._rng() * (1 << 53))
+        begun = yield from _propose(machine, BeginSurvey(survey_id, self.safe_point))
+        if not isinstance(begun, SurveyBegun):
+            return
+        self.surveys += 1
+        waiting = self._backlog.get(machine.group_id) or _Backlog()
+        survey = Survey(machine, begun.newest_write)
+        while not survey.is_done:
+            yield from self._pause(waiting)
+            replica = self._store().replicas.by_group.get(machine.group_id)
+            is_leader = replica is not None and replica.machine is machine and machine.leader_state is not None
+            if not is_leader or machine.mvcc.statistics.survey_id != survey_id:
+                return
+            if not (yield from self._remove(machine, survey.next_page(), waiting)):
+                return
+        if isinstance((yield from _propose(machine, EndSurvey(survey_id, survey.found.pack()))), Done):
+            self._backlog.pop(machine.group_id, None)
+
+    def _remove(self, machine: RangeStateMachine, keys: list[bytes], waiting: _Backlog) -> Coro[bool]:
+        """Remove all expired rows of these keys, and return whether that has succeeded."""
+        limit = REMOVED_ROWS_MAX
+        while keys:
+            reply = yield from _propose(machine, RemoveGarbage(tuple(keys[:limit]), limit))
+            if isinstance(reply, DiskFull) and limit > 1:
+                limit //= 2
+                continue
+            if not isinstance(reply, GcResponse):
+                return False
+            self.removed_rows += reply.removed
+            del keys[: limit if reply.resume_key is None else keys.index(reply.resume_key)]
+            yield from self._pause(waiting)
+        return True
+
+    def _pause(self, waiting: _Backlog) -> Coro[None]:
+        """Leave time to other work, and more of it if the node uses that time."""
+        store = self._store()
+        is_behind = waiting.due_since is not None and store.now - waiting.due_since > self._interval_seconds
+        yield Sleep(0.0)  # The clock stands still during a step, so end the step before timing the pause.
+        for _ in range(1 if is_behind or store.dispatcher.disk.active else BUSY_PAUSES):
+            busy_before = self._busy_seconds()
+            yield Sleep(PAUSE_SECONDS)
+            if self._busy_seconds() - busy_before < PAUSE_SECONDS / 4:
+                return
+
+
+def led_ranges(store: Store) -> Iterator[RangeStateMachine]:
+    """Yield the ranges that a node leads."""
+    for replica in store.replicas.by_group.values():
+        if isinstance(replica.machine, RangeStateMachine) and replica.machine.leader_state is not None:
+            yield replica.machine
+
+
+def _propose(machine: RangeStateMachine, command: GcCommand) -> Coro[object]:
+    """Send a command to the local replica. Only a definite refusal is retried, so it is applied at most once."""
+    for _ in range(BUSY_ATTEMPTS):
+        reply = yield Send(LOCAL_NODE, machine.group_id, machine.range_version, command, OPERATION_TIMEOUT_SECONDS)
+        if not isinstance(reply, Busy):
+            return reply
+        yield Sleep(BUSY_PAUSES * PAUSE_SECONDS)
+    return None

@@ -1,0 +1,70 @@
+"""The scan that finds the garbage of one range, and measures the rows that remain (rule GC3)."""
+
+from typing import Final
+
+from argosy.ranges.base.keys import INTENT_KIND, VERSION_KIND, decode_key, version_commit_ts
+from argosy.ranges.state.mvcc import intent_commit_ts, intent_start_ts, record_start_ts
+from argosy.ranges.state.split_finder import rows_from
+from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.statistics import NEVER, RangeSummary
+
+PAGE_BYTES: Final = 1 << 20
+ROW_COST_BYTES: Final = 512  # Visiting a row takes about as long as reading this much.
+
+
+class Survey:
+    """A scan of a replica's rows in pages, between which the rows may change.
+
+    Create it after the replica has applied `BeginSurvey`. Versions above `newest_write` were written after that, and
+    the replicas count them by themselves.
+    """
+
+    def __init__(self, machine: RangeStateMachine, newest_write: int) -> None:
+        self._view = machine.mvcc.view
+        self._safe_point = machine.safe_point
+        self._counted_ts = newest_write
+        self._prefix, self._end = machine.span()
+        self._suffix = b""
+        self._replaced_at = NEVER  # the timestamp of the last version or intent seen of the key `_prefix`
+        self.found = RangeSummary()
+        self.is_done = False
+
+    def next_page(self) -> list[bytes]:
+        """Return the keys of the next page that have rows to remove. `found` leaves those rows out."""
+        size, dead_bytes, oldest_garbage, oldest_intent, newest_write, _ = self.found
+        expired: dict[bytes, None] = {}
+        bytes_left = PAGE_BYTES
+        for prefix, suffix, row in rows_from(self._view, self._prefix, self._suffix, self._end):
+            if prefix != self._prefix:
+                self._prefix = prefix
+                self._replaced_at = NEVER
+            if bytes_left <= 0:
+                self._suffix = suffix
+                break
+            row_bytes = len(prefix) + len(suffix) + len(row)
+            bytes_left -= row_bytes + ROW_COST_BYTES
+            if suffix[0] == VERSION_KIND:
+                commit_ts = version_commit_ts(suffix)
+                expires_at = commit_ts if row[0] else self._replaced_at
+                self._replaced_at = commit_ts
+                if commit_ts > self._counted_ts:
+                    continue
+                if commit_ts > newest_write:
+                    newest_write = commit_ts
+            elif suffix[0] == INTENT_KIND:
+                expires_at = NEVER
+                self._replaced_at = max(intent_commit_ts(row), self._safe_point + 1)
+                oldest_intent = min(oldest_intent, intent_start_ts(row))
+            else:
+                expires_at = record_start_ts(row)
+            if expires_at <= self._safe_point:
+                expired[prefix] = None
+                continue
+            size += row_bytes
+            if expires_at != NEVER:
+                dead_bytes += row_bytes
+                oldest_garbage = min(oldest_garbage, expires_at)
+        else:
+            self.is_done = True
+        self.found = RangeSummary(size, dead_bytes, oldest_garbage, oldest_intent, newest_write)
+        return list(map(decode_key, expired))

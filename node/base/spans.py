@@ -35,6 +35,11 @@ class SpanSet:
         bounds = ([start] if low & 1 else []) + self._bounds[low:high] + ([end] if high & 1 else [])
         return list(zip(bounds[::2], bounds[1::2], strict=True))
 
+    def gaps(self, start: bytes, end: bytes) -> list[Span]:
+        """Return the parts of [start, end) that are not in the set."""
+        bounds = [start, *(bound for span in self.intersection(start, end) for bound in span), end]
+        return [(low, high) for low, high in zip(bounds[::2], bounds[1::2], strict=True) if low < high]
+
     def spans(self) -> list[Span]:
         """Return all spans in order."""
         return list(zip(self._bounds[::2], self._bounds[1::2], strict=True))

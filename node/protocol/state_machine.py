@@ -58,6 +58,10 @@ class StateView(Protocol):
         """Delete one row if it exists. Only `StateMachine.apply` may call this."""
         ...
 
+    def note_empty(self, start: bytes, end: bytes) -> None:
+        """Note that all rows with `start <= prefix < end` have just been deleted. This changes no result of a read."""
+        ...
+
 
 class Caller(Protocol):
     """The user who has sent a request, as access control sees it (node/raftstore/access.py)."""

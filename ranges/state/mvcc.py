@@ -759,6 +759,8 @@ class MvccStorage:
         for prefix, suffix, row in cleared:
             self._delete(prefix, suffix, row)
         self.statistics.on_cleared()
+        if cleared:
+            self.view.note_empty(first, resume_prefix or last)
         if self.first_counted(first, last) is not None:  # The other noted spans stay true when rows vanish.
             self.forget_spans()
         return len(cleared), resume_prefix

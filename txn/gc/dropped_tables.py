@@ -89,17 +89,13 @@ class DroppedTableCleaner:
         return others
 
     def _clear_all(self, markers: list[DropMarker]) -> Coro[None]:
-        """Clear the spans of ascending markers, and delete the markers of those that are empty then."""
+        """Clear the spans of markers, and delete the markers of those that are empty then."""
         status = yield from self._database.router.call_pd(GetClusterStatus(), self._database.timeout)
         safe_point = status.safe_point if isinstance(status, ClusterStatusResponse) else 0
         finished = []
-        cleared_prefix = None
         for marker in markers:
-            if cleared_prefix is not None and marker.prefix.startswith(cleared_prefix):  # an index of that table
+            if (yield from self._clear(marker, safe_point)):
                 finished.append(marker)
-            elif (yield from self._clear(marker, safe_point)):
-                finished.append(marker)
-                cleared_prefix = marker.prefix
         if finished:
             with suppress(*OPERATION_ERRORS):  # A full disk may refuse this until further spans are cleared.
                 yield from self._database.run(partial(_delete_markers, finished))

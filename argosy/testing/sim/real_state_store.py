@@ -240,6 +240,11 @@ class RealStateStore(CheckedStateStore):
         super().delete(prefix, suffix)
         self._real.delete(prefix, suffix)
 
+    def note_empty(self, start: bytes, end: bytes) -> None:
+        """Let the real store's scans skip a span."""
+        super().note_empty(start, end)
+        self._real.note_empty(start, end)
+
     # -- Batches, snapshots and crashes ------------------------------------------------------------------------------
 
     def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:

@@ -142,6 +142,10 @@ class MemoryStateStore:
             self._prefixes.remove(prefix)
         self._unsealed_rows.append((prefix, suffix, None))
 
+    def note_empty(self, start: bytes, end: bytes) -> None:
+        """Check that a span has no rows."""
+        assert not self.span_contents(start, end), "a span that was noted as empty has rows"
+
     # -- Batches, snapshots and crashes ------------------------------------------------------------------------------
 
     def replica_states(self) -> dict[int, tuple[int, bytes]]:

@@ -13,6 +13,8 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
+from argosy.node.base.spans import SpanSet
+
 UNSORTED_PREFIXES_MAX: Final = 1024  # Sorting this many key prefixes takes 0.3 ms.
 # The number of prefixes that a scan first takes from each run. The window then grows.
 SCAN_WINDOW_INITIAL: Final = 32
@@ -103,11 +105,16 @@ class MemtableStack:
         # The last prefix that was looked up and its first suffix. `write` uses it to fill `first_suffix_below`.
         self._last_lookup = NO_LOOKUP
         self._retired: deque[Any] = deque()  # The containers of committed memtables, which are freed gradually.
+        # The spans of `note_empty`, until one of them is written to, or the memtable with their last deletions retires.
+        self._empty_spans: SpanSet | None = None
+        self._last_emptied: Memtable | None = None
 
     # -- writing ------------------------------------------------------------------------------------------------
 
     def write(self, prefix: bytes, suffix: bytes, value: bytes | None) -> bytes:
         """Set a row, or delete it if `value` is None. Returns the full key, which the caller sends to the writer."""
+        if self._empty_spans is not None and self._empty_spans.containing(prefix) is not None:
+            self._empty_spans = None
         active = self._active
         key = prefix + suffix
         if key in active.rows:
@@ -138,7 +145,7 @@ class MemtableStack:
         If the active memtable has none of the prefixes, each of its containers is extended in one operation.
         """
         active = self._active
-        if not active.suffixes.keys().isdisjoint(prefixes):
+        if self._empty_spans is not None or not active.suffixes.keys().isdisjoint(prefixes):
             return [self.write(prefix, suffix, value) for prefix, value in zip(prefixes, values, strict=True)]
         keys = [prefix + suffix for prefix in prefixes]
         active.rows.update(zip(keys, values, strict=True))
@@ -147,6 +154,12 @@ class MemtableStack:
         if len(active.unsorted) >= UNSORTED_PREFIXES_MAX:
             active.sort_prefixes()
         return keys
+
+    def note_empty(self, start: bytes, end: bytes) -> None:
+        """Let scans skip a span whose rows are all deleted. They would step over each deletion until its commit."""
+        self._empty_spans = self._empty_spans or SpanSet()
+        self._empty_spans.add(start, end)
+        self._last_emptied = self._active
 
     def rotate(self) -> None:
         """Make the active memtable immutable, and start a new one."""
@@ -158,6 +171,8 @@ class MemtableStack:
         oldest = self._memtables[-1]
         assert oldest is not self._active, "the active memtable cannot be retired"
         self._memtables = self._memtables[:-1]
+        if oldest is self._last_emptied:
+            self._empty_spans = self._last_emptied = None
         self._retired += (oldest.rows, oldest.suffixes, oldest.first_suffix_below, oldest.unsorted, *oldest.runs)
         return oldest
 

@@ -329,16 +329,28 @@ class StateReader(MemtableStack):
 
     def scan(self, start: bytes, end: bytes) -> Iterator[Row]:
         """Return the rows with `start <= prefix < end`, in ascending order."""
+        if self._empty_spans is not None and start < end and self._empty_spans.intersection(start, end):
+            return self._scan_gaps(self._empty_spans.gaps(start, end))
         disk, prefixes = self._scan_disk_forward(start, end), self.prefixes(start, end)
         first = next(prefixes, None)
         return disk if first is None else self._merge_forward(disk, chain((first,), prefixes))
 
     def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[Row]:
         """Return the first row of each prefix in [start, end). The cost does not grow with the other rows."""
+        if self._empty_spans is not None and start < end and self._empty_spans.intersection(start, end):
+            return self._first_rows_of_gaps(self._empty_spans.gaps(start, end), reverse)
         disk = self._first_disk_rows_reverse(start, end) if reverse else self._first_disk_rows(start, end)
         prefixes = self.prefixes_descending(start, end) if reverse else self.prefixes(start, end)
         first = next(prefixes, None)
         return disk if first is None else self._merge_first_rows(disk, chain((first,), prefixes), reverse)
+
+    def _scan_gaps(self, gaps: list[Span]) -> Iterator[Row]:
+        for start, end in gaps:
+            yield from self.scan(start, end)
+
+    def _first_rows_of_gaps(self, gaps: list[Span], reverse: bool) -> Iterator[Row]:
+        for start, end in gaps[::-1] if reverse else gaps:
+            yield from self.first_rows(start, end, reverse)
 
     def stored_rows(
         self, first: bytes, last: bytes, limit: int, bytes_max: int, judge: BulkJudge | None = None

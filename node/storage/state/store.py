@@ -383,6 +383,8 @@ class StateStore(StateReader):
         tombstones: Sequence[tuple[int, bytes]] = (),
     ) -> None:  # fmt: skip
         """Replace a span's rows and a group's replica state, and write the `tombstones`, all in one commit."""
+        if self._empty_spans is not None and self._empty_spans.intersection(start, end):
+            self._empty_spans = None
         self._flush_active()
         sequence = self._next_sequence()
         command = (

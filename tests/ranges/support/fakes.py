@@ -60,6 +60,9 @@ class FakeView:
         for prefix, value in zip(prefixes, values, strict=True):
             self.put(prefix, suffix, value)
 
+    def note_empty(self, start: bytes, end: bytes) -> None:
+        assert not any(start <= prefix < end for prefix in self.suffixes)
+
     def delete(self, prefix: bytes, suffix: bytes) -> None:
         if self.values.pop((prefix, suffix), None) is not None:
             suffixes = self.suffixes[prefix]

@@ -15,8 +15,9 @@ from argosy.bench.harness.processes import anonymous_bytes, child_pids
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, percentile
 from argosy.bench.scenarios.endurance.maintenance import Stopped
-from argosy.cli.support.json_output import range_json
 from argosy.node.base.errors import ArgosyError
+from argosy.runtime import remote
+from argosy.runtime.monitoring.summaries import fetch_figures
 
 MIB = 1 << 20
 FIFTHS = 5
@@ -102,10 +103,11 @@ def _resource_use(cluster: ProcessCluster) -> ResultRow:
         "live_mib": None,
     }
     with suppress(ArgosyError, BenchFailed, OSError, click.ClickException):
-        ranges = [range_json(each) for each in cluster.ranges()]
-        for figure, field in (("garbage_mib", "dead_bytes"), ("live_mib", "live_bytes")):
-            sizes = [each[field] for each in ranges if each.get(field) is not None]
-            figures[figure] = _mib(sum(sizes)) if sizes else None
+        with remote.open_connection(cluster.address(), None) as (connection, driver):
+            ranges = driver.run(fetch_figures(connection.client.router, cluster.ranges()))
+        if all(each.dead_bytes is not None for each in ranges):  # A partial sum would look like a collection.
+            figures["garbage_mib"] = _mib(sum(each.dead_bytes or 0 for each in ranges))
+            figures["live_mib"] = _mib(sum(each.live_bytes or 0 for each in ranges))
     return figures
 
 

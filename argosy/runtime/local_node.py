@@ -174,6 +174,8 @@ class LocalNode:
         self._closers.append(
             lambda: state_store.close(flush=self._started and self.event_loop.stop_reason in (None, CLOSED_MESSAGE))
         )
+        if options.listen is not None:  # A server is there to stay, whereas an embedded database may close soon.
+            state_store.advance_first_pass()
         directory.finish_upgrade()
         stored = self._load_identity(directory, options)
         self.has_joined = self.is_new and bool(stored.join_token)
@@ -210,6 +212,8 @@ class LocalNode:
         )
         if settings.memory_scale < 1:
             self._limit_input(settings.memory_scale)
+        if options.listen is not None or options.shared:
+            state_store.enable_fetching()
         self._check_voters(options, directory)
         self._hello = self.store.hello
         self._closers.append(lambda: self._record_conflict(directory))

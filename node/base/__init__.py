@@ -4,6 +4,7 @@ config.py         constants and settings of the node layer
 errors.py         exceptions of the node layer
 codec.py          the `Message` base class, and the MessagePack and CBOR encodings
 permissions.py    the declarations of who may send a request, and user names
+footprint.py      the rows that a request is expected to read
 coroutine.py      generator-based coroutines that wait for replies and timers
 clock.py          the node's monotonic clock, and wall time
 pauses.py         margins for timeouts, from the observed pauses of a process

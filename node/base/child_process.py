@@ -1,6 +1,6 @@
 """Starting and stopping a node's child processes, and making them exit with their parent.
 
-The children are node/storage/state/writer_process.py and node/storage/state/snapshot_export.py.
+The children are the writer, the snapshot export and the first pass of the state store (node/storage/state/).
 """
 
 import ctypes

@@ -24,6 +24,7 @@ import cbor2
 import msgspec
 
 from argosy.node.base.errors import InvalidMessage, Malformed, UnknownMessage
+from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
 
 DEPTH_MAX = 12
@@ -66,6 +67,15 @@ class Dispatchable:
     def key_access(self) -> KeyAccess | None:
         """Return all that a request with the permission "keys" reads and writes. With None, it needs an admin."""
         return None
+
+    def footprint(self) -> Footprint:
+        """Return the keys whose rows the evaluation is expected to read. By default, these are all of `key_access`."""
+        access = self.key_access()
+        if access is None:
+            return NO_FOOTPRINT
+        return Footprint(
+            [*access.reads, *[key for key, _ in access.writes]], [ScanWindow(*each) for each in access.spans]
+        )
 
 
 class Message(msgspec.Struct, Dispatchable, array_like=True, frozen=True, gc=False, forbid_unknown_fields=True):

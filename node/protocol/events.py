@@ -158,6 +158,12 @@ class DigestComputed(NamedTuple):
     digest: tuple[int, ...]
 
 
+class PagesFetched(NamedTuple):
+    """The pages that `StateStorePort.fetch` has requested under this id were read."""
+
+    fetch_id: int
+
+
 class SnapshotRestored(NamedTuple):
     """The snapshot given to `StateStorePort.restore` is durable."""
 

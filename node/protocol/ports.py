@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
+from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.access import Authority
 from argosy.node.protocol.events import Effects, LogRecord, RecoveredLog
 from argosy.node.protocol.state_machine import Request, StateMachine, StateView
@@ -35,6 +36,19 @@ class LogStorePort(Protocol):
 
 class StateStorePort(StateView, Protocol):
     """The applied rows of a node: a memtable on top of a database that the writer process makes durable."""
+
+    is_cold: bool  # Reads often miss the page cache, so callers should `fetch` their rows first.
+
+    def is_cached(self, footprint: Footprint) -> bool:
+        """Return whether the rows of a footprint can be read without waiting for the disk."""
+        ...
+
+    def fetch(self, footprint: Footprint) -> int:
+        """Start fetching missing pages of a footprint, or return 0 if there are none.
+
+        `PagesFetched` follows with the returned id. These pages may point to further ones, so ask again then.
+        """
+        ...
 
     def replica_states(self) -> dict[int, tuple[int, bytes]]:
         """Return the durable (applied index, replica state) of each group, at startup."""
@@ -100,6 +114,21 @@ class StateStorePort(StateView, Protocol):
 
         Returns the key at which to continue, and the number of rows. On corruption it raises `CorruptionError`, and
         `DiskFailed` follows.
+        """
+        ...
+
+    def is_warming(self) -> bool:
+        """Return whether reads are slow because a first pass over many rows has yet to verify them."""
+        ...
+
+    def is_verifying(self) -> bool:
+        """Return whether that pass is running."""
+        ...
+
+    def advance_first_pass(self) -> bytes:
+        """Start that pass or take its results, without waiting. Returns the key below which all rows are verified.
+
+        Call this repeatedly while `is_warming`. Corruption is reported as by `verify`.
         """
         ...
 

@@ -11,6 +11,7 @@ from typing import Any, Protocol
 
 from argosy.node.base.codec import Dispatchable, FastStruct
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.footprint import Footprint
 from argosy.node.raft.messages import Configuration
 
 
@@ -229,6 +230,14 @@ class StateMachine(Protocol):
 
     def restore(self, machine_state: bytes) -> None:
         """Reset to an encoded state and the rows in the view, after a snapshot or at startup."""
+        ...
+
+    def request_footprint(self, request: Request) -> Footprint:
+        """Return the rows that `admit` or `read` is expected to read."""
+        ...
+
+    def entry_footprint(self, body: bytes, request: Request | None) -> Footprint:
+        """Return the rows that `apply` is expected to read."""
         ...
 
     def admit(self, request: Request, now: float) -> Proposal | Answer | Wait:

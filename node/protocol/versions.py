@@ -19,6 +19,7 @@ APPLICATIONS_VERSION: Final = 8  # the one that has composite types, domains and
 ROUTINES_VERSION: Final = 9  # the one that has schemas, temporary tables, functions and triggers
 NORMALIZED_KEYS_VERSION: Final = 10  # the one that has normalized keys for jsonb, and the collations of columns
 SUMMARIES_VERSION: Final = 10  # the one in which ranges store their summaries, and each node collects its garbage
+WARMING_VERSION: Final = 10  # the one whose heartbeats say that a node is still verifying its rows
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments

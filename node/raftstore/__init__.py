@@ -6,6 +6,7 @@
 - `audit`: logs admin actions and refusals.
 - `dispatcher`: routes a request to a service or a replica, batches commands and assigns timestamps.
 - `local_reads`: answers the node's own queries under a lease, without a message.
+- `page_waits`: sets requests and entries aside while their pages are fetched from the disk.
 - `outbox`: collects a step's outgoing messages into frames, and tracks the connections to other nodes.
 - `proxy`: reaches a node through a third node.
 - `scrub`: verifies stored rows and compares replicas in the background.

@@ -194,6 +194,8 @@ class Dispatcher(DispatchQueues):
         if replica is None:
             store.reply(request, self.no_replica_reply(request))
             return
+        if store.state.is_cold and store.page_waits.hold_request(replica, request):
+            return
         if (
             kind is not None
             and message.needs_timestamp

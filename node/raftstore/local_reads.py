@@ -55,6 +55,8 @@ class LocalReader:
         request = Request(
             LOCAL_CONNECTION, 0, instruction.group_id, instruction.range_version, b"", message, now, timestamp
         )
+        if store.state.is_cold and not store.state.is_cached(machine.request_footprint(request)):
+            return None
         outcome = machine.read(request, now)
         store.keys_scanned += request.keys_scanned
         # A replica that serves only local reads never handles a `Ready`, which would start these tasks.

@@ -9,10 +9,12 @@ A replica that differs from a majority is quarantined. If there is no majority, 
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
 from argosy.node.base.errors import CorruptionError
+from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.protocol.events import DigestComputed
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound
 from argosy.node.protocol.scrub_messages import (
@@ -30,11 +32,13 @@ from argosy.node.raft.messages import Checkpoint, Configuration, Member
 from argosy.node.raft.quorum import has_quorum
 from argosy.node.replica.replica import Replica
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
+from argosy.node.storage.state.digests import SEGMENT_BYTES_MAX, SEGMENT_ROWS_MAX
 
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store
 
 FIRST_PASS_SECONDS: Final = 5.0  # The delay between a node's start and its first pass over its rows.
+FIRST_PASS_POLL_SECONDS: Final = 0.05
 SEGMENTS_PER_STEP: Final = 4  # With the pause below, the background pass takes about 1% of a core.
 STEP_PAUSE_SECONDS: Final = 0.5
 COMPARISONS_PER_PERIOD: Final = 720  # The limit per node. Each comparison makes every replica commit its state.
@@ -74,16 +78,36 @@ class Scrubber:
     def verify_forever(self) -> Coro[None]:
         """Verify all stored rows shortly after the start, and again after each period."""
         period = self._store.settings.scrub_seconds
-        yield Sleep(min(FIRST_PASS_SECONDS, period))
-        while True:
-            key = b""
-            while key < KEYS_END:
-                try:
-                    key, _ = self._store.state.verify(key, KEYS_END, SEGMENTS_PER_STEP)
-                except CorruptionError:
-                    return  # The state store stops the node.
+        state = self._store.state
+        if not state.is_verifying():
+            yield Sleep(min(FIRST_PASS_SECONDS, period))
+        key = b""
+        try:
+            while state.is_warming():
+                key = state.advance_first_pass()
+                yield Sleep(FIRST_PASS_POLL_SECONDS)
+            while True:
+                yield from self._verify_slowly(key)
+                key = b""
+                yield Sleep(period)
+        except CorruptionError:
+            return  # The state store stops the node.
+
+    def _verify_slowly(self, key: bytes) -> Coro[None]:
+        """Verify the rows from a key on. The pages of each step are fetched during the pause before it."""
+        store = self._store
+        while key < KEYS_END:
+            key, _ = store.state.verify(key, KEYS_END, SEGMENTS_PER_STEP)
+            window = ScanWindow(
+                key, KEYS_END, SEGMENTS_PER_STEP * SEGMENT_ROWS_MAX, SEGMENTS_PER_STEP * SEGMENT_BYTES_MAX
+            )
+            fetched: list[bool] = []
+            is_fetching = key < KEYS_END and store.page_waits.wait(
+                Footprint(windows=(window,)), partial(fetched.append, True)
+            )
+            yield Sleep(STEP_PAUSE_SECONDS)
+            while is_fetching and not fetched:
                 yield Sleep(STEP_PAUSE_SECONDS)
-            yield Sleep(period)
 
     def compare_forever(self) -> Coro[None]:
         """After each period, compare the replicas of every group that this node leads."""

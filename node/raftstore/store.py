@@ -29,6 +29,7 @@ from argosy.node.protocol.events import (
     Frame,
     Hello,
     LogSynced,
+    PagesFetched,
     PartialFrame,
     PeerRole,
     SendBacklog,
@@ -42,12 +43,13 @@ from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.protocol.requests import CommandRequest, QueryRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION
-from argosy.node.raft.messages import RaftMessage, Tick
+from argosy.node.raft.messages import Entry, RaftMessage, Tick
 from argosy.node.raftstore.access import AccessControl
 from argosy.node.raftstore.dispatcher import Dispatcher
 from argosy.node.raftstore.inbox import handle_frame
 from argosy.node.raftstore.local_reads import LOCAL_CONNECTION, LocalReader
 from argosy.node.raftstore.outbox import OVERLOADED_BODY, Outbox
+from argosy.node.raftstore.page_waits import PageWaits
 from argosy.node.raftstore.scrub import Scrubber
 from argosy.node.replica.context import StoreContext
 from argosy.node.replica.leader_drain import drain_leaders_on_full_disk
@@ -110,6 +112,7 @@ class Store(StoreContext):
         self._resumptions: list[Resumption] = []
         self._has_pending_sends = False  # A coroutine has sent a request since the last step ended.
         self.scrubber = Scrubber(self)
+        self.page_waits = PageWaits(self)
         self.access = AccessControl(self, hooks.create_authority)
         services = {ActAs: self.access.act_as, **self.scrubber.services(), **hooks.services}
         self.dispatcher = Dispatcher(self, services, hooks.fetch_timestamps)
@@ -386,6 +389,9 @@ class Store(StoreContext):
     def _on_digest(self, event: DigestComputed) -> None:
         self.scrubber.on_digest(event)
 
+    def _on_pages_fetched(self, event: PagesFetched) -> None:
+        self.page_waits.on_fetched(event.fetch_id)
+
     def _on_restored(self, event: SnapshotRestored) -> None:
         self.snapshots.on_restored(event.group_id)
 
@@ -485,6 +491,10 @@ class Store(StoreContext):
                 node, encode_raft_row(replica.group_id, replica.replica_id, target, message), self.now
             )
 
+    def hold_entries(self, replica: Replica, first_index: int, entries: Sequence[Entry]) -> None:
+        """Keep newly committed entries from being applied until their pages are in memory."""
+        self.page_waits.hold_entries(replica, first_index, entries)
+
     def schedule_apply(self, replica: Replica) -> None:
         """Have a replica apply its committed entries after this step's log write has been handed to the disk."""
         self._apply_queue[replica] = None
@@ -501,5 +511,6 @@ _HANDLERS: dict[type, Callable[[Store, Any], None]] = {
     SnapshotExported: Store._on_snapshot_exported,
     DigestComputed: Store._on_digest,
     SnapshotRestored: Store._on_restored,
+    PagesFetched: Store._on_pages_fetched,
     DiskFailed: Store._on_disk_failed,
 }

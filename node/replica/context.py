@@ -4,6 +4,7 @@ Replicas and their managers depend on the base classes here, and never on the st
 classes and not protocols, because mypyc compiles a call through a base class to a direct C call.
 """
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from mypy_extensions import mypyc_attr
@@ -15,7 +16,7 @@ from argosy.node.protocol.messages import NotLeader
 from argosy.node.protocol.ports import NodeIdentity, StateStorePort
 from argosy.node.protocol.requests import CommandRequest
 from argosy.node.protocol.state_machine import Request
-from argosy.node.raft.messages import RaftMessage
+from argosy.node.raft.messages import Entry, RaftMessage
 from argosy.node.replica.observer import ReplicaObserver
 from argosy.node.replica.reply_budget import ReplyBudget
 
@@ -61,6 +62,10 @@ class StoreContext:
 
     def schedule_if_ready(self, replica: "Replica") -> None:
         """Schedule a replica that has received an acknowledgement, if its Raft core now has work."""
+        raise NotImplementedError
+
+    def hold_entries(self, replica: "Replica", first_index: int, entries: Sequence[Entry]) -> None:
+        """Keep newly committed entries from being applied until their pages are in memory."""
         raise NotImplementedError
 
     def schedule_apply(self, replica: "Replica") -> None:

@@ -63,6 +63,7 @@ class PendingRequests:
     __slots__ = (
         "apply_queue",
         "config_changes",
+        "held_indexes",
         "node_by_replica",
         "park_deadlines",
         "parked",
@@ -78,6 +79,7 @@ class PendingRequests:
         self.node_by_replica: dict[int, int] = {}
         self.proposed: dict[int, Request] = {}
         self.apply_queue: list[tuple[int, Sequence[Entry]]] = []  # Committed entries that are not applied yet.
+        self.held_indexes: list[int] = []  # The first index of each item of that queue that waits for the disk.
         self.unproposed: list[AdmittedRequest] = []
         self.queued_reads: list[Request] = []
         self.reads_by_round: dict[int, list[Request]] = {}
@@ -92,6 +94,7 @@ class PendingRequests:
         in_use = self.node_by_replica or self.proposed or self.apply_queue or self.unproposed or self.queued_reads
         return not (
             in_use
+            or self.held_indexes
             or self.reads_by_round
             or self.parked
             or self.park_deadlines
@@ -443,6 +446,8 @@ class Replica:
             store.send_raft(self, target, message)
         if ready.committed:
             pending.apply_queue.append((ready.first_committed_index, ready.committed))
+            if store.state.is_cold:
+                store.hold_entries(self, ready.first_committed_index, ready.committed)
             size = 0
             for entry in ready.committed:
                 size += len(entry.body)
@@ -459,7 +464,9 @@ class Replica:
 
     def _process_rare_ready(self, ready: Ready) -> None:
         store = self.store
-        self.apply_committed()  # All of the following cases need the rows to be up to date.
+        if ready.snapshot is not None:
+            self.pending().held_indexes.clear()  # No entry may be applied on top of a later snapshot (rule IO2).
+        self.apply_committed()
         for token, index in ready.read_states:
             assert index <= self.raft.applied, "a read round must not be released before its index is applied"
             for request in self.pending().reads_by_round.pop(token, ()):
@@ -474,9 +481,13 @@ class Replica:
     # -- applying ----------------------------------------------------------------------------------------------------
 
     def apply_committed(self) -> None:
-        """Apply the committed entries in the apply queue."""
+        """Apply the committed entries in the apply queue, up to the first that waits for the disk (rule IO2)."""
         pending = self.pending()
         apply_queue, pending.apply_queue = pending.apply_queue, []
+        if pending.held_indexes:
+            count = [first for first, _ in apply_queue].index(pending.held_indexes[0])
+            pending.apply_queue = apply_queue[count:]
+            del apply_queue[count:]
         for first, committed in apply_queue:
             self._apply_entries(first, committed)
 

@@ -2,6 +2,7 @@
 
 - `state_machine`: `RangeStateMachine`, which checks routing and leadership before it runs a request.
 - `requests`: the base classes of range commands and queries.
+- `footprints`: the rows that a request is expected to read.
 - `mvcc`: versions, intents, transaction records and rollback records in storage.
 - `statistics`: the size, garbage, intents and newest write of a range, which follow its writes.
 - `span_cache`: the deleted spans that scans can skip, and the unchanged ones that refreshes can skip.

@@ -7,6 +7,7 @@ leadership before it calls them.
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.requests import CommandRequest, QueryRequest
 from argosy.node.protocol.state_machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, Wait
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
@@ -54,6 +55,10 @@ class RangeQuery(QueryRequest):
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all requested keys and spans lie in [start, end)."""
         raise NotImplementedError
+
+    def next_footprint(self, machine: "RangeStateMachine", request: Request) -> Footprint:
+        """Return the footprint of the next `read`. A query that continues earlier work overrides this."""
+        return self.footprint()
 
     def read(self, machine: "RangeStateMachine", request: Request, now: float) -> Answer | Wait | GrantReadIndex:
         """Answer the query, park it, or grant a read index to a follower."""

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from argosy.node.base.codec import Message
+from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StartGroup, Wait
@@ -91,6 +92,10 @@ class FindSizeSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND
 
     The reply is `SplitKeyResponse`, or `Refused` if no key divides the range.
     """
+
+    def next_footprint(self, machine: RangeStateMachine, request: Request) -> Footprint:
+        """Return the rows of the scan's next step."""
+        return Footprint(windows=(ScanWindow(machine.size_split_position, machine.end),))
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Advance the scan. The timestamp cache is not updated."""

@@ -51,6 +51,11 @@ class SplitKeyFinder:
         self._candidates: list[tuple[int, bytes]] = []
         self._split_key: bytes | None = None
 
+    @property
+    def position(self) -> bytes:
+        """The key at which the next step begins."""
+        return decode_key(self._cursor[0])
+
     def step(self, size: int) -> tuple[bool, bytes | None]:
         """Continue the scan of a range of about `size` bytes. Returns (whether it is done, the split key or None)."""
         if self._split_key is not None:

@@ -15,6 +15,7 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.codec import decode_trusted
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.state_machine import (
     Answer,
     ApplyResult,
@@ -41,6 +42,7 @@ from argosy.ranges.base.descriptor import RangeDescriptor, replica_descriptors
 from argosy.ranges.base.keys import PINNABLE_END, PINNABLE_START, encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.ranges.state.footprints import row_footprint
 from argosy.ranges.state.large_txns import NO_AGENT, LargeTxnAgent
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeQuery
@@ -281,6 +283,11 @@ class RangeStateMachine:
             self._size_finder = SplitKeyFinder(self.mvcc.view, self.start, self.end)
         return self._size_finder.step(self.mvcc.statistics.size)
 
+    @property
+    def size_split_position(self) -> bytes:
+        """The key at which `find_size_split_key` continues."""
+        return self.start if self._size_finder is None else self._size_finder.position
+
     def find_load_split_key(self, now: float, parts: int = 2) -> LoadDivision | None:
         """Start or poll the sampling for keys that divide the load into `parts`. Returns None until it is done."""
         finder = self._load_finder = self._load_finder or LoadSplitKeyFinder(now)
@@ -380,6 +387,18 @@ class RangeStateMachine:
         outcome = query.read(self, request, now)
         self.keys_read += request.keys_scanned
         return outcome
+
+    def request_footprint(self, request: Request) -> Footprint:
+        """Return the rows that `admit` or `read` is expected to read."""
+        message = request.message
+        footprint = message.next_footprint(self, request) if isinstance(message, RangeQuery) else message.footprint()
+        return row_footprint(footprint, self.start, self.end)
+
+    def entry_footprint(self, body: bytes, request: Request | None) -> Footprint:
+        """Return the rows that `apply` is expected to read."""
+        offset = _ENTRY_HEADER.size + 8 * _ENTRY_HEADER.unpack_from(body)[3]
+        command = decode_trusted(body[offset:]) if request is None else request.message
+        return row_footprint(command.footprint(), self.start, self.end)
 
     def routing_error(self, range_version: int) -> EpochNotMatch | RangeNotReady:
         """Return the error for a misrouted request that carried this range version (rule M1)."""

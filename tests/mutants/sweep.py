@@ -25,9 +25,11 @@ from tests.simulator import (
     zone_scenarios,
 )
 from tests.simulator.storage import test_collection
+from tests.simulator.storage import test_slow_reads
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
+SCENARIOS |= test_slow_reads.SCENARIOS
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
 SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
 SCENARIOS["surveys"] = test_collection.run_with_slow_surveys

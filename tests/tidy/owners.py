@@ -91,6 +91,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (
+        "node/storage/state/cold/fetcher.py",
         "sql_lite_frontend/functions/pg_library/long_matches.py",
         "argosy/testing/asyncio_loop.py",
         "sql_lite_frontend/base/stacks.py",
@@ -117,6 +118,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "queue": (
+        "node/storage/state/cold/fetcher.py",
         "sql_lite_frontend/functions/pg_library/long_matches.py",
         "sql_lite_frontend/base/stacks.py",
         "node/storage/log/store.py",

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from argosy.node.base.codec import Message
 from argosy.node.base.config import KEYS_SCANNED_PER_STEP
+from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -76,6 +77,11 @@ class ComputeRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COM
     def needs_timestamp(self) -> bool:  # type: ignore[override]
         """Whether the serving node must fetch the read timestamp."""
         return not self.read_ts
+
+    def next_footprint(self, machine: RangeStateMachine, request: Request) -> Footprint:
+        """Return the rows of the next slice."""
+        start = self.start if request.progress is None else request.progress.position
+        return Footprint(windows=(ScanWindow(start, self.end, self.limit),))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the span begins in [start, end). It may continue in another range."""

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, encode
+from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -139,6 +140,10 @@ class ConditionalBatch(Message, frozen=True, tag=Tag.CONDITIONAL_BATCH):
     key_commit_ts: tuple[int, ...]
     commands: tuple[ConditionalPut | Add, ...]
     expects_followup: ClassVar[bool] = True
+
+    def footprint(self) -> Footprint:
+        """Return the written keys."""
+        return Footprint([each.key for each in self.commands])
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return True. The commands were admitted under the entry's range version, so their keys are in the range."""

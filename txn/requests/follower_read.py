@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.requests import FollowerReadRequest
@@ -69,6 +70,10 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
     def is_long(self) -> bool:  # type: ignore[override]
         """Whether the wrapped query may visit many keys."""
         return self.query.is_long
+
+    def footprint(self) -> Footprint:
+        """Return that of the wrapped query."""
+        return self.query.footprint()
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the wrapped query belongs to the range [start, end)."""
@@ -177,6 +182,10 @@ class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_
     def key_access(self) -> KeyAccess:
         """Return the keys and spans, whose size the cluster version limits."""
         return KeyAccess([key for key, _ in self.keys], [(start, end) for start, end, _ in self.spans])
+
+    def footprint(self) -> Footprint:
+        """Return no rows, because the follower reads them."""
+        return NO_FOOTPRINT
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all keys and spans are in [start, end)."""

@@ -5,6 +5,7 @@ from math import inf
 from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message, UInt
+from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
@@ -345,6 +346,10 @@ class FindIntents(RangeQuery, Message, frozen=True, tag=Tag.FIND_INTENTS):
         """Validate the fields."""
         valid = is_valid_txn_id(self.txn_id) and are_valid_spans(((self.start, self.end),))
         require(valid, "a search for intents has an invalid transaction id or span")
+
+    def footprint(self) -> Footprint:
+        """Return the first rows of the span."""
+        return Footprint(windows=(ScanWindow(self.start, self.end),))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the span begins in [start, end). It may continue in another range."""

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, encode
+from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -100,6 +101,10 @@ class PutBatch(Message, frozen=True, tag=Tag.PUT_BATCH):
     keys: tuple[bytes, ...]
     values: tuple[bytes | None, ...]
     expects_followup: ClassVar[bool] = True
+
+    def footprint(self) -> Footprint:
+        """Return the written keys."""
+        return Footprint(self.keys)
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return True. The puts were admitted under the entry's range version, so their keys are in the range."""

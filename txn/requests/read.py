@@ -8,6 +8,7 @@ act on the answer only through the log. The replica confirms its leadership, by 
 from typing import ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait
@@ -126,6 +127,10 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
     def needs_timestamp(self) -> bool:  # type: ignore[override]
         """Whether the serving node must fetch the read timestamp."""
         return not self.read_ts
+
+    def footprint(self) -> Footprint:
+        """Return the rows of one reply."""
+        return Footprint(windows=(ScanWindow(self.start, self.end, self.limit, self.bytes_max, self.reverse),))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the scan begins in [start, end). It may continue in another range."""
@@ -351,6 +356,10 @@ class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTE
         require(self.start == b"" or is_valid_bound(self.start), "an intent scan has an invalid start key")
         require(self.limit > 0, "an intent scan's limit must be at least 1")
         require(self.max_start_ts >= 0, "an intent scan's max_start_ts must not be negative")
+
+    def next_footprint(self, machine: RangeStateMachine, request: Request) -> Footprint:
+        """Return the rows from `start` on."""
+        return Footprint(windows=(ScanWindow(self.start, machine.end),))
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Collect intents by looking at the first row of each key, which is where an intent sorts."""

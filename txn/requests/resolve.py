@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
@@ -173,6 +174,10 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
     def row_count(self) -> int:  # type: ignore[override]
         """The number of rows that it may change (node/admission/disk.py)."""
         return len(self.keys)
+
+    def footprint(self) -> Footprint:
+        """Return the keys of the intents."""
+        return Footprint(self.keys)
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all keys are in [start, end)."""

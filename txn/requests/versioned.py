@@ -3,6 +3,7 @@
 from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -44,6 +45,10 @@ class VersionedRead(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.VERS
     def is_long(self) -> bool:  # type: ignore[override]
         """Whether the wrapped query may visit many keys."""
         return self.query.is_long
+
+    def footprint(self) -> Footprint:
+        """Return that of the wrapped query."""
+        return self.query.footprint()
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the wrapped query belongs to the range [start, end)."""

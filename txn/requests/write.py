@@ -11,6 +11,7 @@ from sys import maxsize
 from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message, encode
+from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -305,6 +306,10 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
         """Whether a full disk accepts it, because it leads to free space."""
         return only_deletes(self.writes, complete=False)
 
+    def footprint(self) -> Footprint:
+        """Return the written keys."""
+        return Footprint([key for key, _, _ in self.writes])
+
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all writes are in [start, end)."""
         return start <= self.writes[0][0] and self.writes[-1][0] < end
@@ -346,6 +351,10 @@ class PrewriteBatch(Message, frozen=True, tag=Tag.PREWRITE_BATCH):
 
     key_commit_ts: tuple[int, ...]
     prewrites: tuple[Prewrite, ...]
+
+    def footprint(self) -> Footprint:
+        """Return the written keys."""
+        return Footprint([key for each in self.prewrites for key, _, _ in each.writes])
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return True. The prewrites were admitted under the entry's range version, so their keys are in the range."""

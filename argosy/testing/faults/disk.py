@@ -6,19 +6,29 @@ from argosy.testing.sim.disk import DISK_CAPACITY_BYTES
 
 SLOW_SECONDS = (0.5, 4.0)
 SLOW_FACTOR = (5.0, 60.0)
+READ_SECONDS = 0.002  # before the factor
+EVICTION_SECONDS = 0.3
 STALL_SECONDS = (1.0, 8.0)
 FULL_SECONDS = (0.5, 6.0)
 CORRUPTION_DETECTION_SECONDS = (0.0, 4.0)  # from a bit flip to the restart that detects it
 
 
 def slow_disk(context: FaultContext) -> str:
-    """Slow down all disk writes of one node for a while."""
+    """Slow down the disk of one node for a while, and keep dropping its rows from the page cache."""
     node = context.rng.choice(context.cluster.live_nodes())
     node.disk_latency_factor = factor = context.rng.uniform(*SLOW_FACTOR)
 
+    def evict() -> None:
+        if node.disk_latency_factor == factor:
+            node.evict_pages(READ_SECONDS * factor)
+            node.world.call_later(EVICTION_SECONDS, evict)
+
     def stop() -> None:
         node.disk_latency_factor = 1.0
+        node.end_slow_reads()
 
+    node.first_pass_steps = 1
+    evict()
     return f"{node} is {factor:.0f} times slower for {context.after(SLOW_SECONDS, stop):.2f} s"
 
 

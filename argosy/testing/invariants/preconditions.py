@@ -122,6 +122,8 @@ class PreconditionChecker:
         store: Any = process.port
         # With an empty apply queue, all committed entries have been replayed, unless their replica was quarantined.
         if store.replicas._logs_without_state and not store._apply_queue and not process.was_repaired:
+            if any(each.raft.applied < each.raft.applying for each in store.replicas.by_group.values()):
+                return  # Entries wait for the disk.
             for group_id, log in store.replicas._logs_without_state.items():
                 if log.base != (0, 0) or log.entries:
                     raise Violation(

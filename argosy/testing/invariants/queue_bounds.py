@@ -77,6 +77,7 @@ RETAINED_WHEN_IDLE = {
         (
             "CatalogLeaderState._pending_drops",
             "CatalogLeaderState._last_heard",
+            "CatalogLeaderState.is_warming",
             "CatalogLeaderState._replicas_by_group",
         ),
         "the contents of node heartbeats",
@@ -170,6 +171,7 @@ def _components(node: Any) -> Iterator[Any]:
         store.outbox,
         store.dispatcher,
         store.access,
+        store.page_waits,
         store.coroutines,
         store.liveness,
         store.replicas,

@@ -5,6 +5,7 @@ network.py            connections, latency, partitions and frame faults
 zones.py              the regions and zones of the processes, and the delays between them
 disk.py               the durable contents of a node, and an in-memory log store
 state_store.py        an in-memory state store
+page_cache.py         the keys that a node must read from a slow disk
 cluster.py            nodes that start, crash and restart, and the cluster of them
 raft_safety.py        checks of Raft's safety properties, fed by the log and state stores
 mvcc_model.py         a reference model that checks every read and commit against the applied versions

@@ -14,6 +14,7 @@ from argosy.node.raft.membership import all_members
 from argosy.node.storage.disk.space import DiskSpaceMonitor
 from argosy.node.storage.integrity.repair import classify_damage
 from argosy.node.storage.state.writer_process import COMMIT_DUE_SECONDS
+from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import DISK_CAPACITY_BYTES, CorruptBytes, SimDisk
@@ -54,6 +55,7 @@ class SimNode(SimProcess):
         self.has_latent_corruption = False
         self.was_repaired = False  # whether a start has ever repaired its disk
         self.disk_latency_factor = 1.0
+        self.first_pass_steps = 0  # how long its state store is warming after a start
         self.flush_blocked_until = 0.0  # No state commit completes before this time.
         self.stall_seconds = 0.0  # extra latency of the next log sync
         # If set, the node crashes in its next step that sends frames, and this function picks how many are sent first.
@@ -102,6 +104,8 @@ class SimNode(SimProcess):
             self.state_store.space = DiskSpaceMonitor(
                 Path(self.address), self.stepper, lambda: (self.disk.free_bytes, DISK_CAPACITY_BYTES)
             )
+            self.state_store.page_cache.block = self.stepper.block
+            self.state_store.first_pass_steps = self.first_pass_steps
             store = self.cluster.build_store(self)
         except DiskError as error:
             self.cluster.log(f"{self.name} fails to start: {error}")
@@ -173,6 +177,17 @@ class SimNode(SimProcess):
         if detected != self.has_latent_corruption and (detected or self.cluster.files is not None):
             problem = "was reported corrupt, but is intact" if detected else "is corrupt, but passed its checks"
             raise Violation(f"the disk of {self.name} {problem}")
+
+    def evict_pages(self, read_seconds: float) -> None:
+        """Drop the rows of all ranges from the page cache, if the node is up. Reading a key takes `read_seconds`."""
+        if self.up:
+            self.state_store.evict(SYSTEM_SPACE, read_seconds)
+
+    def end_slow_reads(self) -> None:
+        """Have all rows in memory and verified, also after the next start."""
+        self.first_pass_steps = 0
+        if self.up:
+            self.state_store.warm_up()
 
     def corrupt_disk(self, pick: Callable[[int], int]) -> str:
         """Flip one stored bit, and describe its location. With real files, the node is stopped first."""
@@ -323,6 +338,7 @@ class SimCluster:
             )
             node.disk.free_bytes, node.disk.failing_operation = DISK_CAPACITY_BYTES, ""
             node.stepper.end_starvation()
+            node.end_slow_reads()
             if node.start_count:
                 node.restart()
 

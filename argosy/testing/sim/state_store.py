@@ -8,7 +8,7 @@ from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from itertools import chain, groupby
+from itertools import chain, groupby, islice
 from operator import itemgetter
 from typing import Any
 
@@ -17,6 +17,7 @@ from sortedcontainers import SortedList
 from argosy.node.base.codec import FastStruct, encode, typed_decoder
 from argosy.node.base.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_ROWS_MAX
 from argosy.node.base.errors import CorruptionError, DiskError
+from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.events import (
     TOMBSTONE_INDEX,
     DigestComputed,
@@ -30,6 +31,7 @@ from argosy.node.storage.disk.space import DiskSpaceMonitor
 from argosy.node.storage.state.digests import compute_digest
 from argosy.node.storage.state.format import encode_row
 from argosy.testing.sim.disk import DiskLatency, DurableRow, ScheduleEvent, SimDisk, delete_row, find_row_slice, put_row
+from argosy.testing.sim.page_cache import SimPageCache
 
 ROWS_PER_CHUNK = 16  # small, so that snapshots have several chunks
 PREFIXES_END = b"\xff" * 8  # sorts after every prefix
@@ -80,22 +82,73 @@ class MemoryStateStore:
         self._unflushed_rows = 0
         self._mutation_count = 0
         self.failed = False
+        self.page_cache = SimPageCache(schedule)
+        self.is_cold = False
+        self.first_pass_steps = 0  # the calls of `advance_first_pass` that remain
+
+    # -- Slow reads --------------------------------------------------------------------------------------------------
+
+    def evict(self, first: bytes, read_seconds: float) -> None:
+        """Drop the keys from `first` on from the page cache. Reading one takes `read_seconds` until `warm_up`."""
+        self.is_cold = True
+        self.page_cache.read_seconds = read_seconds
+        self.page_cache.evicted = set(self._prefixes.irange(first))
+
+    def warm_up(self) -> None:
+        """Have all keys in memory and verified."""
+        self.is_cold = False
+        self.page_cache.evicted.clear()
+        self.first_pass_steps = 0
+
+    def is_cached(self, footprint: Footprint) -> bool:
+        """Return whether no key of a footprint is evicted."""
+        return self.page_cache.evicted.isdisjoint(self._prefixes_of(footprint))
+
+    def fetch(self, footprint: Footprint) -> int:
+        """Start reading the evicted keys of a footprint. `PagesFetched` follows, unless the result is 0."""
+        return self.page_cache.fetch(self._prefixes_of(footprint))
+
+    def _prefixes_of(self, footprint: Footprint) -> Iterator[bytes]:
+        yield from footprint.keys
+        for each in footprint.windows:
+            yield from islice(
+                self._prefixes.irange(each.start, each.end, (True, False), each.reverse), each.rows_max + 1
+            )
+
+    def is_warming(self) -> bool:
+        """Return whether the first pass has steps left."""
+        return self.first_pass_steps > 0
+
+    def is_verifying(self) -> bool:
+        """Return False, because only the scrub starts a simulated pass."""
+        return False
+
+    def advance_first_pass(self) -> bytes:
+        """Count one step, and leave all rows to the scrub."""
+        self.first_pass_steps -= 1
+        return b""
 
     # -- Rows --------------------------------------------------------------------------------------------------------
 
     def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
         """Return the value of one row, or None."""
+        if self.is_cold:
+            self.page_cache.touch(prefix)
         rows = self._rows.get(prefix, ())
         first, end = find_row_slice(rows, prefix, suffix)
         return rows[first][2] if first < end else None
 
     def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         """Return the current rows of one prefix, from the suffix `start` on."""
+        if self.is_cold:
+            self.page_cache.touch(prefix)
         rows = self._rows.get(prefix, ())
         return map(_row_suffix_and_value, rows[bisect_left(rows, (prefix, start)) :] if start else rows)
 
     def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
         """Return the first row of one prefix, or None."""
+        if self.is_cold:
+            self.page_cache.touch(prefix)
         rows = self._rows.get(prefix)
         return None if rows is None else rows[0][1:]
 
@@ -107,6 +160,8 @@ class MemoryStateStore:
         """Yield the first row of each prefix in [start, end), descending if `reverse`."""
         mutation_count = self._mutation_count
         for prefix in self._prefixes.irange(start, end, (True, False), reverse):
+            if self.is_cold:
+                self.page_cache.touch(prefix)
             yield self._rows[prefix][0]
             assert mutation_count == self._mutation_count, "rows changed during a scan"
 
@@ -114,6 +169,8 @@ class MemoryStateStore:
         """Yield the rows with start <= prefix < end."""
         mutation_count = self._mutation_count
         for prefix in self._prefixes.irange(start, end, (True, False)):
+            if self.is_cold:
+                self.page_cache.touch(prefix)
             for row in self._rows[prefix]:
                 yield row
                 assert mutation_count == self._mutation_count, "rows changed during a scan"
@@ -230,7 +287,7 @@ class MemoryStateStore:
     def _compute_digest(self, group_id: int, index: int, first: bytes, last: bytes) -> DigestComputed:
         rows = [
             (prefix + suffix, encode_row(prefix + suffix, len(suffix), value))
-            for prefix, suffix, value in self.scan(first, last)
+            for prefix, suffix, value in chain(*MemoryStateStore.span_contents(self, first, last))
         ]
         return DigestComputed(group_id, index, tuple(compute_digest(rows, "")))
 

@@ -175,6 +175,7 @@ class ProcessStepper:
         self._inbox: list[Any] = []
         self.last_events: list[Any] = []  # the events of the last step
         self._step_requested = False
+        self._is_stepping = False
         self._clock_offset = world.rng.uniform(0, CLOCK_OFFSET_SECONDS)
         self.clock_rate = 1 + world.rng.uniform(-world.clock_rate_error, world.clock_rate_error)
         self._busy_until = 0.0  # the end of the current step or pause
@@ -200,6 +201,11 @@ class ProcessStepper:
     def pause(self, seconds: float) -> None:
         """Take no steps for `seconds`. Events that arrive meanwhile wait."""
         self._busy_until = max(self._busy_until, self._world.now + seconds)
+
+    def block(self, seconds: float) -> None:
+        """Make the running step take longer. Outside a step, such as in a checker, this does nothing."""
+        if self._is_stepping:
+            self._busy_until += seconds
 
     def starve(self, seconds: float, mean_pause: float, rng: Random) -> None:
         """Run in short slices between random pauses for `seconds`, as on an overloaded host."""
@@ -311,7 +317,9 @@ class ProcessStepper:
         self._step_requested, self._inbox, self.last_events = False, [], events
         self.steps += 1
         self._busy_until = now + STEP_SECONDS
+        self._is_stepping = True
         effects = port.step(clock, events)
+        self._is_stepping = False
         if self.seconds_per_message:
             self._busy_until += self.seconds_per_message * _count_raft_messages(events, effects)
         self.busy_seconds += self._busy_until - now

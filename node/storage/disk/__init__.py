@@ -7,5 +7,7 @@
 - `integrity`: checks that an environment is intact and has not been replaced.
 - `lmdb_pages`: validates the page structure of an LMDB file.
 - `lmdb_btree`: reads the B+trees of a possibly damaged file without LMDB.
+- `lmdb_search`: searches those trees in their raw pages, which is faster.
+- `page_cache`: reads that know whether their pages are in memory.
 - `suspect_marker`: the file that makes the next start inspect the state store.
 """

@@ -125,12 +125,15 @@ class TreeReader:
         if flags != BIG_DATA:
             raise CorruptPageError(f"page {page.number} has a row with the flags {flags:#x}")
         page_number, stored = self._read_overflow(page, slot)
+        self._check_overflow_header(page_number, size, stored)
+        return stored[HEADER_BYTES:]
+
+    def _check_overflow_header(self, page_number: int, size: int, stored: bytes) -> None:
         # A run has spare pages only if one transaction wrote its key twice, which no writer of these trees does.
         pages = (HEADER_BYTES + size + self._page_bytes - 1) // self._page_bytes
         stored_number, _, kind, count = _overflow_header.unpack_from(stored)
         if (stored_number, kind, count) != (page_number, OVERFLOW, pages):
             raise CorruptPageError(f"overflow page {page_number} has a wrong header")
-        return stored[HEADER_BYTES:]
 
     # -- locating ------------------------------------------------------------------------------------------------
 

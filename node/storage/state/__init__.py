@@ -7,7 +7,7 @@ kind and version).
 - `store`: the `StateStore` class, which batches writes and tracks their flushes.
 - `memtable`: the applied rows that are not durable yet.
 - `reader`: reads that merge the memtables with LMDB, and check the rows that they use.
-- `read_ahead`: requests the pages of scans and huge rows before they are touched.
+- `cold/`: reads of rows that are not verified yet, or not in memory.
 - `writer_client`: the pipe to the writer process, which resends frames after a crash.
 - `writer_process`: the child process that commits to LMDB.
 - `snapshot_export`: copies a span into chunks for a Raft snapshot.

@@ -16,7 +16,11 @@ from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.base.spans import Span, SpanSet
 from argosy.node.protocol.state_machine import row_head
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
+from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS
+from argosy.node.storage.disk.page_cache import CachedFile
 from argosy.node.storage.disk.suspect_marker import mark_suspect
+from argosy.node.storage.state.cold.quick_verify import IntactSpan, QuickVerifier
+from argosy.node.storage.state.cold.read_ahead import CHECK_BYTES, HUGE_ROW_BYTES, NOT_STARTED, ReadAhead
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
     CRC_RESIDUE,
@@ -30,13 +34,13 @@ from argosy.node.storage.state.format import (
 )
 from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeyCursor
 from argosy.node.storage.state.memtable import FEW_ROWS, SUFFIX_END, MemtableStack
-from argosy.node.storage.state.read_ahead import CHECK_BYTES, HUGE_ROW_BYTES, NOT_STARTED, ReadAhead
 from argosy.node.storage.state.verify import StateVerifier
 
 _ABSENT: Any = object()
 STEPS_BEFORE_SEEK: Final = 4  # A seek costs about as much as stepping over this many rows.
 EAGER_SEEKS_MAX: Final = 32  # Prefixes in a row that a scan leaves by a seek without trying a step first.
 LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only once per read transaction.
+SEEKS_PER_SAMPLE: Final = 32  # The page faults are counted after this many seeks that were not cached.
 LARGE_ROWS_MAX: Final = 4096
 SEEK_CACHE_MAX: Final = 32_768  # About 5 MiB with short keys.
 HEAD_CACHE_MAX: Final = 65_536
@@ -84,6 +88,9 @@ class StateReader(MemtableStack):
         self._has_long_keys = self._has_large_rows = False  # as of the read transaction
         self._data_fd = -1  # The descriptor of the LMDB data file.
         self._read_ahead = ReadAhead(self._data_fd)
+        self._file = CachedFile(self._data_fd)
+        self._search: QuickVerifier | None = None  # It lasts as long as the read transaction.
+        self._seeks_left = SEEKS_PER_SAMPLE
         self._verified = SpanSet()
         self._all_verified = False
         # It caches branch pages for as long as the read transaction lasts.
@@ -116,6 +123,17 @@ class StateReader(MemtableStack):
             self._seek_cache.clear()
             self._head_cache.clear()
             self._verifier = None
+            self._search = None
+
+    def _tree_search(self) -> QuickVerifier:
+        if self._transaction is None:
+            self._begin_read()
+        if self._search is None:
+            self._search = QuickVerifier(self._file)
+        return self._search
+
+    def _sample_misses(self) -> None:
+        """Check how often reads wait for the disk. Only a subclass can do something about it."""
 
     # -- integrity ------------------------------------------------------------------------------------------------
 
@@ -148,13 +166,31 @@ class StateReader(MemtableStack):
             self._verifier = None
         return end, rows
 
+    def _confirm_intact(self, key: bytes) -> bool:
+        """Verify the segment of a key in the quick way. Returns False if `_verify_segments` must decide."""
+        try:
+            span = self._tree_search().confirm(key)
+        except SEARCH_ERRORS:
+            return False
+        if span is not None:
+            self._note_intact(span)
+        return span is not None
+
+    def _note_intact(self, span: IntactSpan) -> None:
+        for key in span.huge_rows:
+            self._read_ahead.note_huge_row(key)
+        self._verified.add(span.start, span.end)
+        self._all_verified = self._verified.containing(b"") == FULL_SPAN
+
     def _ensure_verified(self, first: bytes, last: bytes) -> Span:
         """Verify the keys from `first` through `last` unless that was done. Returns the verified span around them."""
         while not self._all_verified:
             span = self._verified.containing(first)
             if span is not None and (span[1] > last or span[1] == KEYS_END):
                 return span
-            self._verify_segments(first if span is None else span[1], KEYS_END, 1)
+            key = first if span is None else span[1]
+            if not self._confirm_intact(key):
+                self._verify_segments(key, KEYS_END, 1)
         return FULL_SPAN
 
     def _seek(self, cursor: Any, target: bytes) -> bytes | None:
@@ -164,6 +200,10 @@ class StateReader(MemtableStack):
         key: bytes | None = cursor.key() if cursor.set_range(target) else None
         if key is not None and self._seek_cache.get(target) == key:
             return key
+        self._seeks_left -= 1
+        if not self._seeks_left:
+            self._seeks_left = SEEKS_PER_SAMPLE
+            self._sample_misses()
         if cursor.last() if key is None else cursor.prev():
             before = cursor.key()
             self._check_row(cursor, before)
@@ -466,6 +506,8 @@ class StateReader(MemtableStack):
             cursor = self._new_cursor()
             if self._seek(cursor, first) is not None:
                 bound = min(last, self._ensure_verified(first, first)[1])
+                bytes_left = CHECK_BYTES
+                faults = NOT_STARTED
                 for key, stored in cursor.iternext():
                     if crc32(stored, crc32(key)) != CRC_RESIDUE:  # `decode_row`, inlined because every row passes here
                         raise checksum_error(self._path, key)
@@ -473,6 +515,9 @@ class StateReader(MemtableStack):
                         bound = min(last, self._ensure_verified(first, min(key, last))[1])
                         if key >= last:
                             return
+                    if (bytes_left := bytes_left - len(stored)) < 0:
+                        bytes_left = CHECK_BYTES
+                        faults = self._read_ahead.advance(faults, key, last)
                     size = len(key) - stored[0]
                     yield key[:size], key[size:], stored[1:-CHECKSUM_BYTES]
             self._ensure_verified(first, last)

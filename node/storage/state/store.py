@@ -17,6 +17,7 @@ from mypy_extensions import mypyc_attr
 from argosy.node.base.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_BYTES_MAX, MEMTABLE_ROWS_MAX
 from argosy.node.base.errors import CorruptionError, DiskError, NodeError
 from argosy.node.base.files import make_directory
+from argosy.node.base.footprint import Footprint
 from argosy.node.base.fork import fork_registry
 from argosy.node.protocol.events import (
     TOMBSTONE_INDEX,
@@ -26,14 +27,20 @@ from argosy.node.protocol.events import (
     SnapshotRestored,
     StateFlushed,
 )
+from argosy.node.storage.disk.lmdb_btree import KEYS_END, Extent
 from argosy.node.storage.disk.lmdb_environment import measure_usage
+from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS
+from argosy.node.storage.disk.page_cache import CachedFile, NotCached, disable_read_ahead
 from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage
 from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.chunk_file import ChunkFile, new_chunk_list
+from argosy.node.storage.state.cold.fetcher import MissRate, PageFetcher
+from argosy.node.storage.state.cold.first_pass import FirstPass
+from argosy.node.storage.state.cold.read_ahead import HUGE_ROW_BYTES, ReadAhead, major_faults
+from argosy.node.storage.state.cold.residency import touch_key, touch_window
 from argosy.node.storage.state.export_client import ExportClient
 from argosy.node.storage.state.format import StateTrees, corruption_error
 from argosy.node.storage.state.memtable import NO_LOOKUP, ROW_MEMORY_BYTES
-from argosy.node.storage.state.read_ahead import HUGE_ROW_BYTES, ReadAhead
 from argosy.node.storage.state.reader import CORRUPTION_ERRORS, StateReader
 from argosy.node.storage.state.snapshot_export import EMPTY_EXPORT, SnapshotExport, export_inline
 from argosy.node.storage.state.verify import StateVerifier
@@ -56,6 +63,9 @@ FRAME_ROWS = 1024  # The number of rows collected for one frame. A memtable's fi
 FRAME_BYTES = 1 << 20  # A frame is sent once its values total this size. Unsent rows do not count towards the load.
 RELEASE_ROWS = 2000  # The number of retired rows that one `pump` frees, in about 0.3 ms.
 CONTAINERS_PER_ROW = 4  # A row has an entry in at most this many containers of its memtable.
+FIRST_PASS_BYTES_MIN = 32 << 20  # Reads verify a smaller file in less time than a process needs to start.
+FIRST_PASS_STARTS_MAX = 3
+PROBED_KEYS_MAX = 4096  # per footprint
 CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # The files that node/storage/integrity/repair.py has replaced.
 
 
@@ -102,9 +112,18 @@ class StateStore(StateReader):
         self._pending_commits: deque[tuple[int, StateFlushed | SnapshotRestored | None]] = deque()
         self._exports: deque[SnapshotExport] = deque()  # Only the first export is running.
         self._export_client = ExportClient(self._path)
+        self._first_pass: FirstPass | None = None
+        self._first_pass_starts_left = 0
+        self._fetcher: PageFetcher | None = None
+        self._miss_rate = MissRate(0)
+        self._fetched_extents = 0
+        self.is_cold = False
+        self._start_writer(writer_class, meanwhile)
+
+    def _start_writer(self, writer_class: type[WriterClient], meanwhile: Callable[[], None] | None) -> None:
         try:
             make_directory(self._path)
-            self._writer = writer_class(self._path, memory_scale)
+            self._writer = writer_class(self._path, self._memory_scale)
         except OSError as error:
             raise DiskError(f"the state store {self._path} cannot be opened: {error}") from error
         fork_registry.add(self)  # From here on, a forked child would keep the writer's pipe open.
@@ -122,6 +141,10 @@ class StateStore(StateReader):
         self._initial_replica_states = self._trees.read_replica_states()
         self._data_fd = os.open(self._path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
         self._read_ahead = ReadAhead(self._data_fd)
+        self._file = CachedFile(self._data_fd)
+        disable_read_ahead(self._data_fd)
+        if os.fstat(self._data_fd).st_size >= FIRST_PASS_BYTES_MIN:
+            self._first_pass_starts_left = FIRST_PASS_STARTS_MAX
 
     def _await_writer_hello(self) -> int:
         """Wait until the writer has created or opened the environment, and return its last committed sequence."""
@@ -213,6 +236,8 @@ class StateStore(StateReader):
 
         Call this after each step, and whenever a descriptor is ready.
         """
+        if self.is_cold and self._fetcher is not None:
+            self._fetcher.submit()
         if self._failure or self._can_skip_poll():
             return []
         return self._poll_children(wait=False)
@@ -248,6 +273,7 @@ class StateStore(StateReader):
         except (NodeError, OSError) as error:
             self._fail(error, events)
         self.free_retired(RELEASE_ROWS)
+        self._sample_misses()
         return events
 
     def _fail(self, error: Exception, events: list[Any]) -> None:
@@ -459,6 +485,64 @@ class StateStore(StateReader):
         events.append(SnapshotExported(export.export_id, index, replica_state, chunks))
         self._start_export()
 
+    # -- pages that are not in memory -----------------------------------------------------------------------------
+
+    def enable_fetching(self) -> None:
+        """Let threads wait for the disk. That pays only if the event loop has other callers to serve meanwhile."""
+        self._fetcher = PageFetcher(self._path / "data.mdb", self._notify)
+        self._miss_rate = MissRate(major_faults())
+
+    def _sample_misses(self) -> None:
+        if self._fetcher is not None:
+            if self.is_cold:
+                self._fetcher.submit()
+            misses = major_faults() + self._file.waits + self._fetched_extents
+            self.is_cold = self._miss_rate.is_high(misses, self.space.now())
+
+    def is_cached(self, footprint: Footprint) -> bool:
+        """Return whether the rows of a footprint can be read without waiting for the disk."""
+        return not self._missing_extents(footprint)
+
+    def fetch(self, footprint: Footprint) -> int:
+        """Start fetching missing pages of a footprint (see `StateStorePort`)."""
+        if self._fetcher is None or not (missing := self._missing_extents(footprint)):
+            return 0
+        fetch_id = self._fetcher.add(missing)
+        if self.is_cold:
+            self._fetched_extents += len(missing)
+        else:
+            self._fetcher.submit()
+        return fetch_id
+
+    def _missing_extents(self, footprint: Footprint) -> list[Extent]:
+        """Return the pages that are known to be missing. Damage is left to the read that follows."""
+        missing: list[Extent] = []
+        self._file.may_wait = False
+        try:
+            search = self._tree_search()
+            keys = list(footprint.keys[:PROBED_KEYS_MAX])
+            for window in footprint.windows:
+                keys.append(window.end if window.reverse else window.start)
+                try:
+                    keys.append(touch_window(search, window))
+                except NotCached as window_error:
+                    missing += window_error.extents
+            covered = b""
+            for key in sorted(keys):
+                try:
+                    is_unverified = not self._all_verified and self._verified.containing(key) is None
+                    if is_unverified and self._confirm_intact(key) and not self._has_large_rows:
+                        continue  # That has read all pages, except a neighbour's large value.
+                    if key >= covered:
+                        covered = touch_key(search, key)
+                except NotCached as key_error:
+                    missing += key_error.extents
+        except (DiskError, *CORRUPTION_ERRORS, *SEARCH_ERRORS):
+            missing.clear()
+        finally:
+            self._file.may_wait = True
+        return list(dict.fromkeys(missing))
+
     # -- integrity ----------------------------------------------------------------------------------------------
 
     def digest(self, group_id: int, index: int, start: bytes, end: bytes) -> None:
@@ -477,6 +561,38 @@ class StateStore(StateReader):
             corruption = self._on_corruption(error)
             self._notify(DiskFailed(str(corruption)))
             raise corruption from None
+
+    def is_warming(self) -> bool:
+        """Return whether the first pass is still to come, or running."""
+        return self._first_pass is not None or (self._first_pass_starts_left > 0 and not self._all_verified)
+
+    def is_verifying(self) -> bool:
+        """Return whether the first pass is running."""
+        return self._first_pass is not None
+
+    def advance_first_pass(self) -> bytes:
+        """Start the first pass, or take its results (see `StateStorePort`)."""
+        process = self._first_pass
+        if process is None and self.is_warming():
+            self._first_pass_starts_left -= 1
+            with suppress(OSError):
+                self._first_pass = FirstPass(self._path, self._verified_until())
+        elif process is not None:
+            for span in process.poll():
+                self._note_intact(span)
+            if process.has_ended or self._all_verified:
+                self._stop_first_pass()
+                self.verify(self._verified_until(), KEYS_END, 1)  # The process exits at a damaged segment.
+        return self._verified_until()
+
+    def _verified_until(self) -> bytes:
+        span = self._verified.containing(b"")
+        return b"" if span is None else span[1]
+
+    def _stop_first_pass(self) -> None:
+        if self._first_pass is not None:
+            self._first_pass.close()
+            self._first_pass = None
 
     def mark_diverged(self, group_id: int, replica_id: int) -> None:
         """Stop the node, so that its next start quarantines a replica that differs from its majority."""
@@ -510,6 +626,9 @@ class StateStore(StateReader):
                 export.cancel()
             self._exports.clear()
             self._export_client.close()
+            self._stop_first_pass()
+            if self._fetcher is not None:
+                self._fetcher.close()
             self._end_read()
             if self._trees is not None:
                 self._trees.environment.close()
@@ -527,4 +646,6 @@ class StateStore(StateReader):
         self._failure = f"this process is a fork of the node that owns {self._path}, and must not access it"
         self._transaction = self._cursor = self._trees = None
         self._memtables = ()
+        self._first_pass = None
+        self._fetcher = None
         self._writer.close_in_child()

@@ -64,6 +64,7 @@ class CatalogLeaderState:
         self._pending_drops: dict[int, dict[int, int]] = {}
         self.quarantined: dict[int, tuple[tuple[int, int], ...]] = {}  # node -> (group id, replica id) pairs
         self.inconsistent: dict[int, tuple[int, ...]] = {}  # node -> group ids
+        self.is_warming: dict[int, bool] = {}  # by node
         self.gateway_problems: dict[int, tuple[str, ...]] = {}  # by node
         self.replaced: dict[tuple[int, int, int], None] = {}  # recent (group id, node, replica id), oldest first
 
@@ -94,6 +95,7 @@ class CatalogLeaderState:
                 self.quarantined,
                 self.inconsistent,
                 self.gateway_problems,
+                self.is_warming,
             ):
                 table.pop(row.node, None)
             self._clear_node(row.node)
@@ -133,6 +135,7 @@ class CatalogLeaderState:
             linked,
             node in self._pauses and self._pauses[node].margin(now) > 0,
             int(first_store) if first_store.isdecimal() else 0,
+            is_warming=self.is_warming.get(node, True),  # A new leader does not know before the first heartbeat.
         )
 
     def silent_seconds(self, node: int, now: float) -> float:

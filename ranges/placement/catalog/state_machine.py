@@ -11,6 +11,7 @@ from typing import Any
 from argosy.node.base.codec import decode_trusted
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep
+from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
 from argosy.node.protocol.messages import Done, DropReplica, Refused
 from argosy.node.protocol.state_machine import (
     Answer,
@@ -116,6 +117,14 @@ class ClusterCatalog:
     def span(self) -> tuple[bytes, bytes]:
         """Return the span of the catalog's row prefixes, which sort before those of every range."""
         return CATALOG_START, CATALOG_END
+
+    def request_footprint(self, request: Request) -> Footprint:
+        """Return no rows, because the placement driver must never wait behind other groups."""
+        return NO_FOOTPRINT
+
+    def entry_footprint(self, body: bytes, request: Request | None) -> Footprint:
+        """Return no rows, as for a request."""
+        return NO_FOOTPRINT
 
     def span_of_state(self, machine_state: bytes) -> tuple[bytes, bytes]:
         """Return the catalog's span, which does not depend on the state."""
@@ -470,6 +479,7 @@ class ClusterCatalog:
         if (outcome := self.versions.check_heartbeat(heartbeat.node, heartbeat.versions)) is not None:
             return outcome
         leader_state.record_heartbeat(heartbeat.node, self.now, heartbeat.write_stall_reason)
+        leader_state.is_warming[heartbeat.node] = heartbeat.is_warming
         leader_state.connectivity.record(heartbeat, self.now)
         if (record.incarnation, record.address) != (heartbeat.incarnation, heartbeat.address):
             command = PutNode(heartbeat.node, heartbeat.incarnation, heartbeat.address, heartbeat.labels)

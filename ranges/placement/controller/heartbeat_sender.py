@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.ports import NodeIdentity
-from argosy.node.protocol.versions import VersionGate
+from argosy.node.protocol.versions import WARMING_VERSION, VersionGate
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting
@@ -95,6 +95,10 @@ class LocalReplicas:
     def gateway_problems(self) -> tuple[str, ...]:
         """Return a sentence for each gateway process that does not serve, or keeps stopping."""
         return tuple([each[:REASON_CHARACTERS_MAX] for each in self._store.gateway_problems()])
+
+    def is_warming(self) -> bool:
+        """Return whether the node is still verifying its rows after a start."""
+        return self._store.state.is_warming()
 
     def quarantined(self) -> list[tuple[int, int]]:
         """Return the group and replica id of each damaged replica."""
@@ -360,6 +364,7 @@ class HeartbeatSender:
             self._meter.minor_work,
             NodeVersions(gate.supported.lowest, gate.supported.highest, gate.version, gate.promised),
             self._replicas.gateway_problems() if self._sends_gateway_problems else (),
+            is_warming=gate.version >= WARMING_VERSION and self._replicas.is_warming(),
         )
 
     def _handle_response(self, reply: NodeHeartbeatResponse, batch: dict[int, LocalReplica | None]) -> bool:

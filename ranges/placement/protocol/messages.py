@@ -149,6 +149,7 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
       not warm.
     - `versions`: the cluster versions that it supports and has promised.
     - `gateway_problems`: a sentence for each failing gateway process. It is set only for a leader that accepts it.
+    - `is_warming`: it is still verifying its rows after a start. This is set only from WARMING_VERSION on.
     """
 
     node: int
@@ -171,6 +172,7 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     minor_work: int = 0
     versions: NodeVersions = FIRST_NODE_VERSIONS
     gateway_problems: tuple[str, ...] = ()
+    is_warming: bool = False
 
     def check(self) -> None:
         """Raise ValueError if a field exceeds its limit."""

@@ -44,7 +44,7 @@ class NodeView:
     `silent_seconds` is the time since its last heartbeat. `connected` is False if there is no connection to the node,
     which reveals a stopped process sooner than silence does. `starved` is True if its recent heartbeats were
     repeatedly late, as those of a node that is short of CPU are. `first_store` is set for the further stores of
-    `argosy start --cores`.
+    `argosy start --cores`. `is_warming` is True while it verifies its rows after a start.
     """
 
     node: int
@@ -55,6 +55,7 @@ class NodeView:
     connected: bool = True
     starved: bool = False
     first_store: int = 0
+    is_warming: bool = False
 
     @property
     def machine(self) -> int:

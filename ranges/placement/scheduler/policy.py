@@ -232,12 +232,15 @@ def _preferred_leader(projection: ProjectedView, placement: Placement) -> int:
     """Return the best voter that is more preferred than the leader, or 0 if the leader stays."""
     rank = projection.topology.leader_rank
     better = [node for node in placement.voters if node in projection.steady and rank(node) < rank(placement.leader)]
+    better = [node for node in better if node not in projection.warming]
     return _best_leader(projection, better) if placement.leader else 0
 
 
 def _best_leader(projection: ProjectedView, candidates: list[int]) -> int:
     rank = projection.topology.leader_rank
-    return min(candidates, key=lambda node: (rank(node), projection.leaders[node], node), default=0)
+    return min(
+        candidates, key=lambda node: (node in projection.warming, rank(node), projection.leaders[node], node), default=0
+    )
 
 
 def _repaired_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...] | None:

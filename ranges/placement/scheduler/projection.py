@@ -55,6 +55,7 @@ class ProjectedView:
         writable = [view for view in not_dead if view.state == "up" and not view.write_stall_reason]
         self.targets = [view.node for view in writable if view.node in self._responsive]
         self.steady = [node for node in self.targets if not cluster_view.nodes[node].starved]
+        self.warming = {view.node for view in views if view.is_warming}
         self.index, self.topology = cluster_view.index, cluster_view.topology
         self._counts = self.index.counts.copy()
         self.replicas, self.leaders = self._counts.replicas, self._counts.leaders
@@ -78,7 +79,9 @@ class ProjectedView:
         return sum([node in self._responsive for node in voters]) > len(voters) // 2
 
     def may_hand_over(self, leader: int, node: int) -> bool:
-        """Return whether balancing may move a leadership to `node`, which must be at least as preferred (rule D3)."""
+        """Return whether balancing may move a leadership to `node`: it is as preferred, and warm (rules D3, IO3)."""
+        if node in self.warming:
+            return False
         return self.topology.leader_rank(node) <= self.topology.leader_rank(leader)
 
     def new_partners(self, node: int, others: tuple[int, ...]) -> tuple[int, int]:

@@ -75,6 +75,7 @@ class FakeLeaseholder:
         self.raft = SimpleNamespace(term=3, lease_until=10.0)
         self.group = SimpleNamespace(leader_term=3, machine=self.machine, raft=self.raft)
         self.replicas = SimpleNamespace(by_group={GROUP: self.group})
+        self.state = SimpleNamespace(is_cold=False)
         self.identity = SimpleNamespace(node=NODE_ID)
         self.now, self.keys_scanned = 9.0, 0
         self.timestamp: int | None = 12 << 16

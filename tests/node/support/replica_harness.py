@@ -124,6 +124,7 @@ class FakeStateStore:
     def __init__(self, calls: CallLog) -> None:
         self.calls = calls
         self.load_factor = 0.0
+        self.is_cold = False
 
     def load(self) -> float:
         return self.load_factor

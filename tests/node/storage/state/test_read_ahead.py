@@ -5,7 +5,7 @@ from itertools import count
 
 import pytest
 
-from argosy.node.storage.state import read_ahead
+from argosy.node.storage.state.cold import read_ahead
 from argosy.node.storage.state.store import StateStore
 
 HUGE = b"huge" * 100_000
@@ -13,6 +13,7 @@ SCANS = {
     "forward": lambda state, *span: list(state.first_rows(*span)),
     "reverse": lambda state, *span: list(state.first_rows(*span, reverse=True)),
     "bulk": lambda state, *span: state.stored_rows(*span, 4_096, 1 << 24),
+    "all rows": lambda state, *span: list(state.scan(*span)),
 }
 
 

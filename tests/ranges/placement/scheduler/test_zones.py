@@ -1,6 +1,7 @@
 """Tests of the spread over failure domains, of leader preferences, and of the failures that the status reports."""
 
 from collections import Counter
+from dataclasses import replace
 from itertools import combinations
 
 import pytest
@@ -168,3 +169,16 @@ def test_status_follows_failures_and_moves() -> None:
     assert survival_of(harness) == ("node", "a zone, let node 4 take replicas again, or add nodes")
     harness.set_node(4, "zone=c", silent_seconds=10.0)
     assert survival_of(harness) == ("nothing", "a node, repair or replace node 4")
+
+
+def test_warming_node_gets_leaders_only_from_a_drain_that_has_no_other_choice() -> None:
+    harness = cluster("abc")
+    prefer(harness, "zone=a")
+    view = harness.cluster_view
+    view.update_nodes({**view.nodes, 3: replace(view.nodes[3], is_warming=True)}, view.now)
+    prefer(harness, "zone=c", "zone=a")
+    assert leader_zones(harness) == {"a"}
+    for node, zone in ((1, "b"), (2, "c")):
+        harness.set_state(node, "draining")
+        harness.run_until_stable()
+        assert leader_zones(harness) == {zone}

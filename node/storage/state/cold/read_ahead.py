@@ -5,7 +5,6 @@ read would fetch a hundred useless pages. The tree names the right ones. Request
 the read that follows. The caller must hold a read transaction (see node/storage/disk/lmdb_btree.py).
 """
 
-import os
 import resource
 from collections.abc import Iterable
 from contextlib import suppress
@@ -13,6 +12,7 @@ from typing import Final
 
 from argosy.node.storage.disk.lmdb_btree import Extent, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError
+from argosy.node.storage.disk.page_cache import request_pages
 from argosy.node.storage.state.format import ROWS_TREE
 from argosy.node.storage.state.long_keys import MARKER_BYTES
 
@@ -20,7 +20,6 @@ CHECK_BYTES: Final = 32 << 10  # A scan calls `ReadAhead.advance` each time that
 NOT_STARTED: Final = -1
 BYTES_PER_FAULT: Final = 128 << 10
 WINDOW_BYTES_MAX: Final = 8 << 20
-REQUEST_BYTES_MAX: Final = 128 << 10  # Linux cuts a longer request down to the read-ahead size of the device.
 HUGE_ROW_BYTES: Final = 128 << 10
 HUGE_ROWS_MAX: Final = 16_384
 
@@ -86,6 +85,4 @@ class ReadAhead:
         self._advise(start, end)
 
     def _advise(self, start: int, end: int) -> None:
-        if hasattr(os, "posix_fadvise"):
-            for offset in range(start, end, REQUEST_BYTES_MAX):
-                os.posix_fadvise(self._fd, offset, min(end - offset, REQUEST_BYTES_MAX), os.POSIX_FADV_WILLNEED)
+        request_pages(self._fd, [Extent(start, end - start)])

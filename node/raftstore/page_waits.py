@@ -1,0 +1,94 @@
+"""Requests and committed entries that wait for pages of the state store, so that the event loop does not.
+
+While the state store is cold, work whose footprint is not in memory is set aside until threads have fetched it (rules
+IO1 and IO2). A request waits before any of its checks, so for correctness it has merely arrived later.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
+from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
+from argosy.node.protocol.messages import OVERLOADED
+from argosy.node.protocol.state_machine import Request
+from argosy.node.raft.messages import COMMAND, Entry
+from argosy.node.replica.replica import Replica
+
+if TYPE_CHECKING:
+    from argosy.node.raftstore.store import Store
+
+# Each fetch reveals the next level of a tree. Work runs after this many even if its pages were evicted again.
+FETCHES_MAX: Final = 10
+WAITING_REQUESTS_MAX: Final = 1024  # Half of what a node admits, which leaves room for reads of cached keys.
+
+
+class PageWaits:
+    """The work of one node that waits for the disk."""
+
+    def __init__(self, store: "Store") -> None:
+        self._store = store
+        self._retries: dict[int, list[Callable[[], None]]] = {}  # by the id of the fetch
+        self._waiting_requests = 0
+        self._released: Request | None = None
+
+    def wait(self, footprint: Footprint, resume: Callable[[], None], fetches_left: int = FETCHES_MAX) -> bool:
+        """Return False if a footprint is in memory. Otherwise fetch it, and call `resume` in a later step."""
+        fetch_id = self._store.state.fetch(footprint) if fetches_left and footprint != NO_FOOTPRINT else 0
+        if fetch_id:
+            self._retries.setdefault(fetch_id, []).append(partial(self._retry, footprint, resume, fetches_left - 1))
+        return fetch_id > 0
+
+    def _retry(self, footprint: Footprint, resume: Callable[[], None], fetches_left: int) -> None:
+        if not self.wait(footprint, resume, fetches_left):
+            resume()
+
+    def on_fetched(self, fetch_id: int) -> None:
+        """Continue the work that has waited for a fetch."""
+        for retry in self._retries.pop(fetch_id, ()):
+            retry()
+
+    def hold_request(self, replica: Replica, request: Request) -> bool:
+        """Return whether a request needs the disk. It is then dispatched again later, or has been rejected."""
+        machine = replica.machine
+        is_redirected = replica.is_follower and request.message.kind != "nearby"
+        if request is self._released or machine is None or is_redirected:
+            return False
+        footprint = machine.request_footprint(request)
+        if self._waiting_requests >= WAITING_REQUESTS_MAX and not self._store.state.is_cached(footprint):
+            self._store.reply(request, OVERLOADED)
+            return True
+        is_held = self.wait(footprint, partial(self._release_request, request))
+        self._waiting_requests += is_held
+        return is_held
+
+    def _release_request(self, request: Request) -> None:
+        store = self._store
+        self._waiting_requests -= 1
+        if request.arrived_at < store.now - REQUEST_TIMEOUT_SECONDS:
+            store.admission.completed.append(request)
+            return
+        self._released = request
+        store.dispatch_to_replica(request)
+        self._released = None
+
+    def hold_entries(self, replica: Replica, first_index: int, entries: Sequence[Entry]) -> None:
+        """Keep newly committed entries, and so all later ones, from being applied until their pages are in memory."""
+        machine = replica.machine
+        assert machine is not None, "an uninitialized replica cannot apply entries"
+        pending = replica.pending()
+        footprints = [
+            machine.entry_footprint(entry.body, pending.proposed.get(index))
+            for index, entry in enumerate(entries, first_index)
+            if entry.kind == COMMAND
+        ]
+        keys = [key for each in footprints for key in each.keys]
+        windows = [window for each in footprints for window in each.windows]
+        if self.wait(Footprint(keys, windows), partial(self._release_entries, replica, first_index)):
+            pending.held_indexes.append(first_index)
+
+    def _release_entries(self, replica: Replica, first_index: int) -> None:
+        held_indexes = replica.pending().held_indexes
+        if first_index in held_indexes:
+            held_indexes.remove(first_index)
+            self._store.schedule_apply(replica)

@@ -1,0 +1,79 @@
+"""Reads of a file that know whether the operating system has its pages in memory.
+
+This needs Linux's RWF_NOWAIT, on a file system that supports it. Elsewhere every page counts as cached.
+"""
+
+import errno
+import os
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from argosy.node.storage.disk.lmdb_btree import Extent
+
+REQUEST_BYTES_MAX: Final = 128 << 10  # Linux cuts a longer request down to the read-ahead size of the device.
+
+
+class NotCached(Exception):
+    """A read would have had to wait for `extents`."""
+
+    def __init__(self, extents: list[Extent]) -> None:
+        self.extents = extents
+
+
+def request_pages(fd: int, extents: Iterable[Extent]) -> None:
+    """Have the disk start on all extents, without waiting for any."""
+    if hasattr(os, "posix_fadvise"):
+        for start, size in extents:
+            for offset in range(start, start + size, REQUEST_BYTES_MAX):
+                os.posix_fadvise(fd, offset, min(start + size - offset, REQUEST_BYTES_MAX), os.POSIX_FADV_WILLNEED)
+
+
+def disable_read_ahead(fd: int) -> None:
+    """Make each read through a descriptor fetch only its own pages."""
+    if hasattr(os, "posix_fadvise"):
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
+
+
+class CachedFile:
+    """A file that is open as `fd`. `waits` counts the extents for which reads have waited."""
+
+    def __init__(self, fd: int) -> None:
+        self.fd = fd
+        self.may_wait = True
+        self.waits = 0
+        self._flags: int = getattr(os, "RWF_NOWAIT", 0)
+        self._buffer = memoryview(bytearray(REQUEST_BYTES_MAX))
+
+    def read(self, extents: Sequence[tuple[int, int]]) -> list[bytes]:
+        """Return the bytes of each (offset, size). The missing ones are requested from the disk together.
+
+        Raises `NotCached` in place of that unless `may_wait` is set, and `OSError`.
+        """
+        parts = [self._read_cached(offset, size) for offset, size in extents]
+        return parts if all(parts) else self._complete(extents, parts)
+
+    def read_one(self, offset: int, size: int) -> bytes:
+        """Return one extent, as `read` does."""
+        return self._read_cached(offset, size) or self._complete([(offset, size)], [b""])[0]
+
+    def _complete(self, extents: Sequence[tuple[int, int]], parts: list[bytes]) -> list[bytes]:
+        missing = [Extent(*extent) for extent, part in zip(extents, parts, strict=True) if not part]
+        if not self.may_wait:
+            raise NotCached(missing)
+        self.waits += len(missing)
+        request_pages(self.fd, missing)
+        return [part or os.pread(self.fd, size, offset) for (offset, size), part in zip(extents, parts, strict=True)]
+
+    def _read_cached(self, offset: int, size: int) -> bytes:
+        """Return an extent, or empty bytes if a part of it is not in memory."""
+        if self._flags:
+            buffer = self._buffer[:size] if size <= REQUEST_BYTES_MAX else memoryview(bytearray(size))
+            try:
+                return buffer.tobytes() if os.preadv(self.fd, (buffer,), offset, self._flags) == size else b""
+            except BlockingIOError:
+                return b""
+            except OSError as error:
+                if error.errno not in (errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS, errno.EPERM):
+                    raise
+                self._flags = 0
+        return os.pread(self.fd, size, offset)

@@ -1,0 +1,183 @@
+"""The quick verification, the first pass, and the fetching of pages that are not in memory."""
+
+import os
+import shutil
+import signal
+import time
+from queue import SimpleQueue
+from random import Random
+
+import pytest
+
+from argosy.node.base.errors import CorruptionError
+from argosy.node.base.footprint import Footprint, ScanWindow
+from argosy.node.protocol.events import PagesFetched
+from argosy.node.storage.disk.lmdb_btree import KEYS_END
+from argosy.node.storage.disk.page_cache import CachedFile
+from argosy.node.storage.integrity.inspection import open_data_file
+from argosy.node.storage.state import store
+from argosy.node.storage.state.cold import first_pass
+from argosy.node.storage.state.cold.fetcher import COLD_MISSES, COLD_SECONDS, MissRate
+from argosy.node.storage.state.cold.quick_verify import QuickVerifier
+from argosy.node.storage.state.store import StateStore
+from argosy.node.storage.state.verify import StateVerifier
+from tests.node.support import corruption
+
+PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
+LONG_KEY = b"x" * 2_000
+
+
+def prefix(number):
+    return b"k%04d" % number
+
+
+def value(number):
+    """Return values of one size, then of varying sizes, and then large ones."""
+    return b"<%04d>" % number * (20 if number < 3_000 else 2 + number % 41 if number < 6_000 else 900)
+
+
+@pytest.fixture(scope="module")
+def original(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("node")
+    state = StateStore(directory / "state", print)
+    rows = [(prefix(number), b"\3", value(number)) for number in range(6_400)]
+    state.bootstrap([(b"huge", b"\3", bytes(200_000)), *rows, (LONG_KEY, b"\3", b"long")], {1: (1, b"state")})
+    state.close()
+    return directory
+
+
+@pytest.fixture
+def path(original, tmp_path):
+    return shutil.copytree(original, tmp_path / "node") / "state"
+
+
+@pytest.fixture
+def events():
+    return SimpleQueue()
+
+
+@pytest.fixture
+def state(path, events, monkeypatch):
+    monkeypatch.setattr(store, "FIRST_PASS_BYTES_MIN", 0)
+    state = StateStore(path, events.put)
+    yield state
+    state.close()
+
+
+def finish_first_pass(state):
+    key = b""
+    while state.is_warming():
+        key = state.advance_first_pass()
+        time.sleep(0.005)
+    return key
+
+
+def test_intact_segments_without_long_keys_are_confirmed(path):
+    with open_data_file(path) as fd:
+        verifier = QuickVerifier(CachedFile(fd))
+        *segments, last = StateVerifier(path, fd).segments(b"")
+        shared_leaf, _ = corruption.locate(path, LONG_KEY[:100])
+        for segment in [each for each in segments if each.end < shared_leaf.keys[0]]:
+            assert verifier.confirm(segment.start)[:2] == segment[:2]
+        assert verifier.confirm(last.start) is None
+
+
+@pytest.mark.parametrize("number", [1_000, 4_000, 6_200])
+def test_nothing_is_confirmed_that_the_full_check_rejects(path, number):
+    page, _ = corruption.locate(path, prefix(number))
+    rng = Random(number)
+    rejected = 0
+    with open_data_file(path) as fd:
+        for offset in [*range(48), *rng.sample(range(len(page.data)), 150)]:
+            corruption.flip_bits(path, page, offset, 1 << rng.randrange(8))
+            try:
+                with StateVerifier(path, fd) as verifier:
+                    verifier.verify_segment(next(verifier.segments(prefix(number))))
+            except CorruptionError:
+                rejected += 1
+                assert QuickVerifier(CachedFile(fd)).confirm(prefix(number)) is None, offset
+            corruption.flip_bits(path, page, offset, 0)
+    assert rejected > 40
+
+
+def test_first_pass_verifies_everything_although_a_process_is_killed(state):
+    state.advance_first_pass()
+    state._first_pass._child.kill()
+    assert finish_first_pass(state) == KEYS_END
+    assert list(state._read_ahead.huge_rows) == [b"huge\3"]
+
+
+@pytest.mark.parametrize("damage", [corruption.flip_value, corruption.zero_page])
+def test_first_pass_stops_the_node_at_damage(state, path, damage):
+    damage(path, prefix(4_000))
+    with pytest.raises(CorruptionError):
+        finish_first_pass(state)
+    assert state._verified.containing(prefix(4_000)) is None
+
+
+def test_warming_ends_if_no_process_can_run(state, monkeypatch):
+    monkeypatch.setattr("sys.executable", "")
+    assert finish_first_pass(state) == b""
+
+
+def test_close_ends_a_hung_first_pass(state):
+    state.advance_first_pass()
+    child = state._first_pass._child
+    child.send_signal(signal.SIGSTOP)
+    state.close()
+    assert child.returncode == -signal.SIGKILL
+
+
+def test_step_is_repeated_if_a_commit_has_disturbed_it(state, path, monkeypatch):
+    def disturbed(*_):
+        monkeypatch.setattr(first_pass, "QuickVerifier", QuickVerifier)
+        state.commit_batch(1, 2, None)
+        state.wait_flushed()
+        raise CorruptionError("a reused page")
+
+    monkeypatch.setattr(first_pass, "QuickVerifier", disturbed)
+    assert first_pass.verify_step(str(path), state._file, b"").end > prefix(0)
+
+
+def test_fetches_bring_in_a_footprint_and_little_else(state, events, monkeypatch):
+    cached = {}
+    pread = os.pread
+
+    def slow_read(fd, size, offset):
+        cached.update({each: pread(fd, PAGE_BYTES, each) for each in range(offset, offset + size, PAGE_BYTES)})
+        return pread(fd, size, offset)
+
+    def cached_read(file, offset, size):
+        is_cached = all(each in cached for each in range(offset, offset + size, PAGE_BYTES))
+        return pread(file.fd, size, offset) if is_cached else b""
+
+    monkeypatch.setattr(os, "pread", slow_read)
+    monkeypatch.setattr(CachedFile, "_read_cached", cached_read)
+    state.enable_fetching()
+    cases = [
+        (Footprint([prefix(500), prefix(6_200)]), [499, 500, 6_199, 6_200]),
+        (Footprint(windows=[ScanWindow(prefix(1_000), b"l", 700, 1 << 20)]), range(1_000, 1_701)),
+        (Footprint(windows=[ScanWindow(b"k", prefix(5_000), 700, 1 << 20, reverse=True)]), range(4_299, 5_000)),
+        (Footprint(windows=[ScanWindow(prefix(6_010), b"l", 4_096, 1 << 20)]), range(6_010, 6_060)),
+    ]
+    for _ in ("unverified", "verified"):
+        for footprint, numbers in cases:
+            cached.clear()
+            assert not state.is_cached(footprint)
+            while fetch_id := state.fetch(footprint):
+                assert events.get(timeout=60) == PagesFetched(fetch_id)
+            content = b"".join(cached[each] for each in sorted(cached))
+            assert all(value(number) in content for number in numbers)
+            assert not any(value(number) in content for number in (2_500, 3_500, 6_350))
+    assert state._file.waits == 0
+    for number in range(0, 6_000, 100):
+        state.first_row(prefix(number))
+    assert state.is_cold, "reads that wait make the store cold before the step ends"
+
+
+def test_only_frequent_misses_make_a_store_cold():
+    rate = MissRate(0)
+    assert not any(rate.is_high(second, second) for second in range(100))
+    assert rate.is_high(100 + COLD_MISSES, 100)
+    assert rate.is_high(100 + COLD_MISSES, 100 + COLD_SECONDS)
+    assert not rate.is_high(100 + COLD_MISSES, 100 + 2 * COLD_SECONDS)

@@ -1,0 +1,101 @@
+"""Reads that take longer than a lease, and nodes that still verify their rows (rules IO1 to IO3)."""
+
+import pytest
+
+from argosy.node.base.coroutine import Gather, Sleep
+from argosy.node.raftstore import page_waits
+from argosy.ranges.base.keys import USER_SPACE, encode_key
+from argosy.ranges.placement.protocol.admin import AdminSplit
+from tests.simulator.cluster_harness import ClusterHarness
+
+READ_SECONDS = 2.0
+KEYS = [b"key %02d" % number for number in range(12)]
+
+
+def cold_cluster(seed):
+    harness = ClusterHarness(seed)
+    for key in KEYS:
+        harness.put(key, key)
+    harness.world.run(5.0)
+    for node in harness.cluster.nodes:
+        node.state_store.evict(encode_key(USER_SPACE + KEYS[0]), READ_SECONDS)
+    return harness
+
+
+def together(*coroutines):
+    return (yield from Gather(coroutines))
+
+
+def cached_reads(harness):
+    for _ in range(20):
+        yield Sleep(READ_SECONDS / 10)
+        started = harness.world.now
+        assert (yield from harness.admin_client.database.get(b"first")) == b"row"
+        assert harness.world.now - started < READ_SECONDS / 10, "a cached read has waited for the disk"
+
+
+def slow_reads(seed):
+    harness = cold_cluster(seed)
+    database = harness.admin_client.database
+    elections = len(harness.cluster.safety.leaders)
+
+    def cold_get(key):
+        started = harness.world.now
+        assert (yield from database.get(key)) == key
+        assert harness.world.now - started < 2 * READ_SECONDS, "pages are fetched together"
+
+    def cold_put(number):
+        yield Sleep(number // 2 * 0.3)
+        yield from database.put(KEYS[number], b"new")
+        yield from database.put(b"cached", KEYS[number])
+
+    harness.execute(together(cached_reads(harness), *map(cold_put, range(6)), *map(cold_get, KEYS[6:])))
+    harness.world.run(2 * READ_SECONDS)
+    assert [node.state_store.page_cache.faults for node in harness.cluster.nodes] == [0, 0, 0]
+    assert len(harness.cluster.safety.leaders) == elections
+    assert len({node.store.replicas.by_group[1].raft.applied for node in harness.cluster.nodes}) == 1
+    harness.cluster.compare_replicas()
+
+
+def warming(seed):
+    harness = ClusterHarness(seed)
+    for key in KEYS[:8]:
+        harness.execute(harness.admin_client.client.router.call_pd(AdminSplit(USER_SPACE + key), 10.0))
+        harness.world.run(1.0)
+    node = harness.leader()
+
+    def leads():
+        return any(each.leader_term for each in node.store.replicas.by_group.values())
+
+    node.crash()
+    harness.world.run(5.0)
+    node.first_pass_steps = 10**6
+    node.restart()
+    assert not harness.world.run(20.0, leads), "a warming node was given a leadership"
+    node.end_slow_reads()
+    assert harness.world.run(20.0, leads)
+
+
+SCENARIOS = {"slow-reads": slow_reads, "warming": warming}
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario(name):
+    SCENARIOS[name](1)
+
+
+def test_cached_reads_pass_when_too_many_requests_wait(monkeypatch):
+    monkeypatch.setattr(page_waits, "WAITING_REQUESTS_MAX", 6)
+    harness = cold_cluster(1)
+    gets = map(harness.admin_client.database.get, KEYS[:7])
+    assert list(harness.execute(together(cached_reads(harness), *gets)))[1:] == KEYS[:7]
+
+
+def test_ranges_are_served_while_all_nodes_are_warming():
+    harness = ClusterHarness()
+    for node in harness.cluster.nodes:
+        node.crash()
+        node.first_pass_steps = 10**6
+        node.restart()
+    harness.put(b"second", b"row")
+    assert harness.leader().state_store.is_warming()

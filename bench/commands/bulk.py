@@ -1,5 +1,6 @@
 """Commands that measure bulk work: loads, scans, backups and the replacement of a dead node."""
 
+from pathlib import Path
 from typing import Any
 
 import click
@@ -7,6 +8,8 @@ import click
 from argosy.bench.commands.options import SECONDS_TYPE, Command, json_option
 from argosy.bench.commands.output import run_and_print
 from argosy.ranges.base.config import VALUE_BYTES_MAX
+
+LARGE_CASES = ("incremental-backup", "full-backup", "old-versions", "drop", "restart", "cold-gets", "cold-scan", "idle")
 
 
 def _bulk_options(command: Command) -> Command:
@@ -75,3 +78,21 @@ def backup(mib: int, seconds: float, runs: int, as_json: bool) -> None:
     from argosy.bench.scenarios.bulk.backup import run
 
     run_and_print(as_json, lambda progress: run(mib, seconds, runs, progress))
+
+
+@click.command(short_help="Measure costs that must not grow with the data.")
+@click.option("--mib", default=1024, type=click.IntRange(1), help="Load this many MiB of keys and values.")
+@click.option("--value-bytes", default=100, type=click.IntRange(0, 1 << 20), help="Make each value this long.")
+@click.option("--case", "cases", multiple=True, type=click.Choice(LARGE_CASES), help="Run only this case. Repeatable.")
+@click.option("--seconds", default=15.0, type=SECONDS_TYPE, help="Make each measurement this long.")
+@click.option("--data", type=click.Path(file_okay=False, path_type=Path), help="Keep the rows here for later runs.")
+@json_option
+def large(mib: int, value_bytes: int, cases: tuple[str, ...], seconds: float, data: Path | None, as_json: bool) -> None:
+    """Load one node, and measure restarts, reads from the disk, backups, old versions, DROP TABLE and idleness.
+
+    Larger values load much faster. A backup is cut off after --seconds or 1 GiB, so the disk needs no room for a second
+    copy. After each restart, the benchmark waits up to two minutes for the node to verify its rows.
+    """
+    from argosy.bench.scenarios.large.run import run
+
+    run_and_print(as_json, lambda progress: run(mib, value_bytes, cases or LARGE_CASES, seconds, data, progress))

@@ -9,6 +9,7 @@
 - `sql_bulk`: statements on a whole table, compared with PostgreSQL.
 - `contention`: many clients that increment one counter.
 - `bulk`: bulk loading, scans and repair, optionally compared with another release.
+- `large`: costs that must not grow with the size or the age of a database.
 - `metrics`: the cost of scraping every node's metrics.
 - `endurance`: rate, memory and disk use over many retention periods.
 - `idle`: the CPU and memory cost of idle ranges.

@@ -9,6 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
+from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
 from argosy.node.protocol.messages import OVERLOADED
 from argosy.node.protocol.state_machine import Request
@@ -32,7 +33,13 @@ class PageWaits:
         self._waiting_requests = 0
         self._released: Request | None = None
 
-    def wait(self, footprint: Footprint, resume: Callable[[], None], fetches_left: int = FETCHES_MAX) -> bool:
+    def until_cached(self, footprint: Footprint) -> Coro[None]:
+        """Wait until a footprint is in memory, for background work that reads the rows itself."""
+        fetched = Signal()
+        if self._wait(footprint, fetched.set):
+            yield from Wait(fetched)
+
+    def _wait(self, footprint: Footprint, resume: Callable[[], None], fetches_left: int = FETCHES_MAX) -> bool:
         """Return False if a footprint is in memory. Otherwise fetch it, and call `resume` in a later step."""
         fetch_id = self._store.state.fetch(footprint) if fetches_left and footprint != NO_FOOTPRINT else 0
         if fetch_id:
@@ -40,7 +47,7 @@ class PageWaits:
         return fetch_id > 0
 
     def _retry(self, footprint: Footprint, resume: Callable[[], None], fetches_left: int) -> None:
-        if not self.wait(footprint, resume, fetches_left):
+        if not self._wait(footprint, resume, fetches_left):
             resume()
 
     def on_fetched(self, fetch_id: int) -> None:
@@ -58,7 +65,7 @@ class PageWaits:
         if self._waiting_requests >= WAITING_REQUESTS_MAX and not self._store.state.is_cached(footprint):
             self._store.reply(request, OVERLOADED)
             return True
-        is_held = self.wait(footprint, partial(self._release_request, request))
+        is_held = self._wait(footprint, partial(self._release_request, request))
         self._waiting_requests += is_held
         return is_held
 
@@ -84,7 +91,7 @@ class PageWaits:
         ]
         keys = [key for each in footprints for key in each.keys]
         windows = [window for each in footprints for window in each.windows]
-        if self.wait(Footprint(keys, windows), partial(self._release_entries, replica, first_index)):
+        if self._wait(Footprint(keys, windows), partial(self._release_entries, replica, first_index)):
             pending.held_indexes.append(first_index)
 
     def _release_entries(self, replica: Replica, first_index: int) -> None:

@@ -9,7 +9,6 @@ A replica that differs from a majority is quarantined. If there is no majority, 
 """
 
 from collections.abc import Callable
-from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
@@ -94,20 +93,15 @@ class Scrubber:
             return  # The state store stops the node.
 
     def _verify_slowly(self, key: bytes) -> Coro[None]:
-        """Verify the rows from a key on. The pages of each step are fetched during the pause before it."""
+        """Verify the rows from a key on, in small steps that do not wait for the disk in the event loop."""
         store = self._store
         while key < KEYS_END:
-            key, _ = store.state.verify(key, KEYS_END, SEGMENTS_PER_STEP)
             window = ScanWindow(
                 key, KEYS_END, SEGMENTS_PER_STEP * SEGMENT_ROWS_MAX, SEGMENTS_PER_STEP * SEGMENT_BYTES_MAX
             )
-            fetched: list[bool] = []
-            is_fetching = key < KEYS_END and store.page_waits.wait(
-                Footprint(windows=(window,)), partial(fetched.append, True)
-            )
+            yield from store.page_waits.until_cached(Footprint(windows=(window,)))
+            key, _ = store.state.verify(key, KEYS_END, SEGMENTS_PER_STEP)
             yield Sleep(STEP_PAUSE_SECONDS)
-            while is_fetching and not fetched:
-                yield Sleep(STEP_PAUSE_SECONDS)
 
     def compare_forever(self) -> Coro[None]:
         """After each period, compare the replicas of every group that this node leads."""

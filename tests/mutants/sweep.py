@@ -24,8 +24,7 @@ from tests.simulator import (
     upgrade_scenario,
     zone_scenarios,
 )
-from tests.simulator.storage import test_collection
-from tests.simulator.storage import test_slow_reads
+from tests.simulator.storage import test_collection, test_slow_reads
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS

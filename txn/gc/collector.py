@@ -136,6 +136,8 @@ class NodeCollector:
         survey = Survey(machine, begun.newest_write)
         while not survey.is_done:
             yield from self._pause(waiting)
+            if self._store().state.is_cold:
+                yield from self._store().page_waits.until_cached(survey.next_footprint())
             replica = self._store().replicas.by_group.get(machine.group_id)
             is_leader = replica is not None and replica.machine is machine and machine.leader_state is not None
             if not is_leader or machine.mvcc.statistics.survey_id != survey_id:

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.ranges.base.keys import INTENT_KIND, VERSION_KIND, decode_key, version_commit_ts
 from argosy.ranges.state.mvcc import intent_commit_ts, intent_start_ts, record_start_ts
 from argosy.ranges.state.split_finder import rows_from
@@ -28,6 +29,10 @@ class Survey:
         self._replaced_at = NEVER  # the timestamp of the last version or intent seen of the key `_prefix`
         self.found = RangeSummary()
         self.is_done = False
+
+    def next_footprint(self) -> Footprint:
+        """Return the rows of the next page."""
+        return Footprint(windows=(ScanWindow(self._prefix, self._end, PAGE_BYTES // ROW_COST_BYTES, PAGE_BYTES),))
 
     def next_page(self) -> list[bytes]:
         """Return the keys of the next page that have rows to remove. `found` leaves those rows out."""

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, UInt
+from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Request
 from argosy.node.protocol.tags import Tag
@@ -39,6 +40,10 @@ class ClearSpan(GcCommand, Message, frozen=True, tag=Tag.CLEAR_SPAN):
     def row_count(self) -> int:  # type: ignore[override]
         """The number of rows that it may change (node/admission/disk.py)."""
         return self.limit
+
+    def footprint(self) -> Footprint:
+        """Return the rows that it may remove."""
+        return Footprint(windows=(ScanWindow(self.start, self.end, self.limit),))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the span begins in [start, end)."""
@@ -78,6 +83,10 @@ class PushWriters(RangeQuery, Message, frozen=True, tag=Tag.PUSH_WRITERS):
     def key_access(self) -> KeyAccess:
         """Return the span. A scan of it would have the same effect on writers."""
         return KeyAccess(spans=((self.start, self.end),))
+
+    def footprint(self) -> Footprint:
+        """Return no rows."""
+        return NO_FOOTPRINT
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the span begins in [start, end)."""

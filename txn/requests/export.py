@@ -3,6 +3,7 @@
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, UInt
+from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -48,6 +49,12 @@ class ExportVersions(RangeQuery, Message, frozen=True, tag=Tag.EXPORT_VERSIONS):
         valid_span = are_valid_spans(((self.start, self.end),)) and self.start < self.end
         require(valid_span, "an export has an invalid start or end key")
         require(self.after < self.read_ts and self.start_ts <= self.read_ts, "an export has invalid timestamps")
+
+    def next_footprint(self, machine: RangeStateMachine, request: Request) -> Footprint:
+        """Return the rows of one page, unless an incremental backup skips the range."""
+        if machine.mvcc.statistics.is_unchanged_since(self.after):
+            return NO_FOOTPRINT
+        return Footprint(windows=(ScanWindow(self.start, self.end),))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the export begins in [start, end). It may continue in another range."""

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, UInt
+from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -103,6 +104,10 @@ class CollectGarbage(GcCommand, Message, frozen=True, tag=Tag.COLLECT_GARBAGE):
         """The number of rows that it may change (node/admission/disk.py)."""
         return self.limit
 
+    def footprint(self) -> Footprint:
+        """Return the rows of the page."""
+        return Footprint(windows=(ScanWindow(self.start, b"\xff", self.limit),))
+
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
@@ -139,6 +144,10 @@ class FindGarbage(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_GARB
     def check(self) -> None:
         """Validate the key."""
         require(is_valid_bound(self.start), "a garbage search has an invalid start key")
+
+    def next_footprint(self, machine: RangeStateMachine, request: Request) -> Footprint:
+        """Return the rows of the search."""
+        return Footprint(windows=(ScanWindow(self.start, machine.end, GC_BATCH_ROWS),))
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
         """Search a bounded number of keys for the next candidate."""
@@ -186,6 +195,10 @@ class RemoveGarbage(GcCommand, Message, frozen=True, tag=Tag.REMOVE_GARBAGE):
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all keys are in [start, end)."""
         return start <= self.keys[0] and self.keys[-1] < end
+
+    def footprint(self) -> Footprint:
+        """Return the keys."""
+        return Footprint(self.keys)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]

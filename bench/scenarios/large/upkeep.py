@@ -33,7 +33,7 @@ class _BackupLimit:
         self.bytes_done = 0
         self.seconds = 0.0
 
-    def __call__(self, stage: str, bytes_done: int, bytes_total: int) -> None:
+    def __call__(self, stage: str, bytes_done: int, _total: int) -> None:
         self._store.progress(f"backed up {bytes_done >> 20:,} MiB")
         self.bytes_done = bytes_done
         self.seconds = time.monotonic() - self._started

@@ -1,9 +1,9 @@
 """The quick verification, the first pass, and the fetching of pages that are not in memory."""
 
 import os
+import select
 import shutil
 import signal
-import time
 from queue import SimpleQueue
 from random import Random
 
@@ -68,7 +68,8 @@ def finish_first_pass(state):
     key = b""
     while state.is_warming():
         key = state.advance_first_pass()
-        time.sleep(0.005)
+        if state._first_pass is not None:
+            select.select([state._first_pass._pipe], [], [])
     return key
 
 

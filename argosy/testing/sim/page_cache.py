@@ -18,15 +18,14 @@ class SimPageCache:
         self._fetch_ids = count(1)
         self.evicted: set[bytes] = set()
         self.read_seconds = 0.0
-        self.block: Callable[[float], None] = lambda seconds: None
+        self.block: Callable[[float], bool] = lambda seconds: False
         self.faults = 0
 
     def touch(self, prefix: bytes) -> None:
-        """Read a key in the event loop."""
-        if prefix in self.evicted:
+        """Read a key in the event loop. A checker's read between two steps does not count."""
+        if prefix in self.evicted and self.block(self.read_seconds):
             self.evicted.remove(prefix)
             self.faults += 1
-            self.block(self.read_seconds)
 
     def fetch(self, prefixes: Iterable[bytes]) -> int:
         """Start reading the evicted ones among some keys. Returns the id of the fetch, or 0 if there are none."""

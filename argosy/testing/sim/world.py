@@ -202,10 +202,11 @@ class ProcessStepper:
         """Take no steps for `seconds`. Events that arrive meanwhile wait."""
         self._busy_until = max(self._busy_until, self._world.now + seconds)
 
-    def block(self, seconds: float) -> None:
-        """Make the running step take longer. Outside a step, such as in a checker, this does nothing."""
+    def block(self, seconds: float) -> bool:
+        """Make the running step take longer. Returns False outside a step, such as in a checker."""
         if self._is_stepping:
             self._busy_until += seconds
+        return self._is_stepping
 
     def starve(self, seconds: float, mean_pause: float, rng: Random) -> None:
         """Run in short slices between random pauses for `seconds`, as on an overloaded host."""

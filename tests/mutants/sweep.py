@@ -25,6 +25,7 @@ from tests.simulator import (
     zone_scenarios,
 )
 from tests.simulator.storage import test_collection, test_slow_reads
+from tests.txn.gc import test_survey
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
@@ -32,6 +33,7 @@ SCENARIOS |= test_slow_reads.SCENARIOS
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
 SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
 SCENARIOS["surveys"] = test_collection.run_with_slow_surveys
+SCENARIOS["survey-pages"] = test_survey.run_interleavings
 FIRST_SEED = 1000
 SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
 

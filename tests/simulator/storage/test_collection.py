@@ -5,6 +5,7 @@ import pytest
 from argosy.backup.export import SpanReader
 from argosy.ranges.base.keys import MAX_KEY, USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, ListRanges
+from argosy.ranges.placement.protocol.messages import RaiseGcBounds
 from argosy.ranges.state.statistics import NEVER, RangeStatistics, unpack_summary
 from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.runtime.monitoring.summaries import fetch_figures
@@ -109,6 +110,13 @@ def test_little_garbage_waits_until_it_is_worth_a_scan(harness):
         assert harness.exact(b"b").dead_bytes
     harness.advance()
     assert not harness.exact(b"b").dead_bytes
+
+
+def test_worker_collects_by_itself_in_an_older_cluster(harness, monkeypatch):
+    monkeypatch.setattr(RaiseGcBounds, "since", 1_000)
+    harness.write(b"b", 1)
+    harness.advance()
+    assert {len(list(each.machine.mvcc.view.scan(*each.machine.span()))) for each in harness.replicas(b"b")} == {100}
 
 
 def test_lag_grows_until_a_due_range_is_collected(harness, monkeypatch):

@@ -10,6 +10,7 @@ from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Send
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import Refused
+from argosy.ranges.state.mvcc import MvccStorage
 from argosy.testing.runner import simulation
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.worker import GcWorker
@@ -114,6 +115,28 @@ def test_watches_of_one_span_share_their_requests(cluster):
         db.put("a", "more")
     assert all(len([next(watch) for _ in range(11)]) == 11 for watch in watches)
     assert totals(cluster).changes_sent - sent == 10
+
+
+def test_watch_catches_up_without_reading_an_unchanged_range(cluster, monkeypatch):
+    db = cluster.database
+    cluster.split("m")
+    db.put("x", "old")
+    after = db.put("a", "old")
+    db.put("b", "new")
+    visited = set()
+    scan_keys = MvccStorage.scan_keys
+
+    def recording_scan(*arguments):
+        for row in scan_keys(*arguments):
+            visited.add(row[0][1:2])
+            yield row
+
+    monkeypatch.setattr(MvccStorage, "scan_keys", recording_scan)
+    with db.watch(prefix="", after=after) as watch:
+        assert keys_of(watch.next_batch(5)) == [b"b"]
+        db.put("y", "new")
+        assert keys_of(watch.next_batch(5)) == [b"y"]
+    assert visited == {b"a", b"b"}
 
 
 def test_progress_keeps_an_idle_watch_above_the_safe_point(cluster):

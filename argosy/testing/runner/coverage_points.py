@@ -496,6 +496,7 @@ SQL_PROBES = (
     CoverageProbe("sql: failed backfill removed", "argosy.sql.statements.index:_drop_index"),
     CoverageProbe("sql: index dropped", "argosy.sql.statements.schema.removal:drop_index"),
     CoverageProbe("sql: dropped data purged", "argosy.sql.statements.table:purge_dropped"),
+    CoverageProbe("sql: dropped span cleared", "argosy.ranges.state.mvcc:MvccStorage.clear_span"),
 )
 
 PROBES: tuple[CoverageProbe, ...] = (*RAFT_PROBES, *NODE_PROBES, *RANGE_PROBES, *TXN_PROBES, *SQL_PROBES)

@@ -16,10 +16,9 @@ from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import Session
-from argosy.sql.statements.table import purge_dropped
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
-from argosy.sql.storage.key_encoding import LEASES_PREFIX, prefix_end, table_prefix
+from argosy.sql.storage.key_encoding import LEASES_PREFIX, dropped_key, prefix_end, table_prefix
 from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.testing.checkers import sql_indexes
@@ -27,6 +26,7 @@ from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.sets_counters import SetAdd, SetChecker, SetRead
 from argosy.testing.workloads.sql.transfers import SqlWorkload, execute_for_count, query_rows
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.gc.dropped_tables import delete_page
 
 ITEMS = b"items"
 LIMITS = LoadLimits(spill_bytes=1_000, inline_bytes=500, inline_index_rows=3, delete_keys=4)
@@ -175,8 +175,12 @@ class SqlSchemaWorkload(SqlWorkload):
         """Reclaim all unpublished storage, even that of live transactions. Those must then fail to commit."""
         database = session.engine.database
         leases = yield from database.scan(LEASES_PREFIX, prefix_end(LEASES_PREFIX))
-        yield from database.run(partial(revoke_leases, [decode_plain(value)[1] for _, value in leases]))
-        yield from purge_dropped(database, session.progress)
+        prefixes = [decode_plain(value)[1] for _, value in leases]
+        yield from database.run(partial(revoke_leases, prefixes))
+        for prefix in prefixes:  # A client of an earlier release purges at once, so a late spill would be an orphan.
+            start = yield from database.get(dropped_key(prefix))
+            while start is not None:
+                start = yield from database.run(partial(delete_page, dropped_key(prefix), prefix, start))
 
     # -- Reads -------------------------------------------------------------------------------------------------------
 

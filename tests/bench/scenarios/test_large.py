@@ -1,0 +1,32 @@
+"""`argosy bench large`: its guards, and the cases that are quick on a tiny store."""
+
+import pytest
+
+from argosy.bench.commands.bulk import LARGE_CASES
+from argosy.bench.results.errors import BenchFailed
+from argosy.bench.scenarios.large.run import CASES, run
+from argosy.bench.scenarios.large.store import LargeStore
+
+
+def test_command_offers_every_case():
+    assert tuple(CASES) == LARGE_CASES
+
+
+def test_size_beyond_the_free_space_is_refused():
+    with pytest.raises(BenchFailed, match="MiB free"):
+        next(run(1 << 40, 100, (), 1.0, None, print))
+
+
+def test_directory_with_other_data_is_left_untouched(tmp_path):
+    (tmp_path / "other").touch()
+    with pytest.raises(BenchFailed, match="use an empty directory"):
+        next(run(1, 100, (), 1.0, tmp_path, print))
+    assert [each.name for each in tmp_path.iterdir()] == ["other"]
+
+
+def test_kept_rows_serve_a_later_run(tmp_path, monkeypatch):
+    monkeypatch.setattr(LargeStore, "wait_until_quiet", lambda _: True)
+    assert [row["operation"] for row in run(1, 1000, (), 60.0, tmp_path, print)] == ["load"]
+    incremental, full = run(1, 1000, ("incremental-backup", "full-backup"), 60.0, tmp_path, print)
+    assert incremental["finished"]
+    assert full["rows_per_second"] > 0

@@ -8,7 +8,7 @@ act on the answer only through the log. The replica confirms its leadership, by 
 from typing import ClassVar
 
 from argosy.node.base.codec import Message
-from argosy.node.base.footprint import Footprint, ScanWindow
+from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait
@@ -357,13 +357,18 @@ class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTE
         require(self.limit > 0, "an intent scan's limit must be at least 1")
         require(self.max_start_ts >= 0, "an intent scan's max_start_ts must not be negative")
 
+    def _skips(self, machine: RangeStateMachine) -> bool:
+        return machine.mvcc.statistics.summary().oldest_intent > self.max_start_ts
+
     def next_footprint(self, machine: RangeStateMachine, request: Request) -> Footprint:
-        """Return the rows from `start` on."""
+        """Return the rows from `start` on, unless the range's summary answers the query."""
+        if self._skips(machine):
+            return NO_FOOTPRINT
         return Footprint(windows=(ScanWindow(self.start, machine.end),))
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Collect intents by looking at the first row of each key, which is where an intent sorts."""
-        if machine.mvcc.statistics.summary().oldest_intent > self.max_start_ts:
+        if self._skips(machine):
             return Answer(ScanIntentsResponse((), None))
         intents: list[Intent] = []
         first, last, size = encode_key(max(self.start, machine.start)), encode_key(machine.end), 0

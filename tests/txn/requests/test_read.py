@@ -13,6 +13,7 @@ from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.statistics import RangeStatistics
 from argosy.txn.evaluation import read as read_evaluation
 from argosy.txn.protocol import replies
 from argosy.txn.protocol.replies import RefreshResume
@@ -251,6 +252,14 @@ def test_query_intent_finds_an_intent_or_a_version() -> None:
     assert query(machine, QueryIntent(key("b"), TXN_1, 5)) == replies.QueryIntentResponse(0, False)
     machine.mvcc.put_intent(Intent(key("b"), TXN_1, 5, 5, 6, key("b"), (), True), b"")
     assert query(machine, QueryIntent(key("b"), TXN_1, 5)) == replies.QueryIntentResponse(6, True)
+
+
+def test_scan_intents_fetches_no_pages_of_a_range_that_it_skips() -> None:
+    machine = leader("bc")
+    machine.mvcc.statistics = RangeStatistics()
+    machine.mvcc.put_intent(Intent(key("b"), TXN_1, 5, 5, 6, key("b"), (), False), b"")
+    assert not machine.request_footprint(make_request(machine, ScanIntents(b"", 100, 4))).windows
+    assert machine.request_footprint(make_request(machine, ScanIntents(b"", 100, 5))).windows
 
 
 def test_scan_intents_is_paginated(monkeypatch: pytest.MonkeyPatch) -> None:

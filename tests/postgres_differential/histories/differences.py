@@ -105,6 +105,10 @@ def find_leniency(steps: list[Step], ours: Outcome, theirs: Outcome) -> str:
             return leniency.topic
     if "UPDATE OF g" in history and "DO UPDATE SET" in steps[-1].text:
         return "PostgreSQL counts all generated columns as assigned in an upsert"
+    skipped = re.findall(r"TRIGGER (\w+) AFTER .*UPDATE OF .* FOR EACH STATEMENT", history)
+    has_actions = re.search("ON UPDATE (CASCADE|SET)", history)
+    if has_actions and any(str(ours).count(f"{name} UPDATE") > str(theirs).count(f"{name} UPDATE") for name in skipped):
+        return "PostgreSQL forgets a statement trigger with a column list if a cascade updates the same table"
     fires_early = steps[-1].text.startswith("WITH") and re.search("TRIGGER .* BEFORE .* STATEMENT", history)
     if fires_early and _without_observations(ours) == _without_observations(theirs):
         return "the order of the parts of a WITH matters to a statement trigger"

@@ -48,10 +48,13 @@ class Postgres(Subject):
         connection.add_notice_handler(lambda notice: self._notices.append(notice.message_primary))
 
     def reset(self) -> None:
-        """Empty the database."""
+        """Empty the database. Dead rows in the catalog would make each history slower than the last."""
         super().__init__()
         for text in ("ROLLBACK", "DISCARD ALL", "DROP SCHEMA public CASCADE", "CREATE SCHEMA public"):
             self._connection.execute(text)
+        self._connection.execute(
+            "VACUUM pg_class, pg_attribute, pg_type, pg_depend, pg_constraint, pg_trigger, pg_proc"
+        )
 
     @property
     def status(self) -> str:

@@ -156,8 +156,7 @@ def print_ranges(session: AdminSession, with_garbage: bool = False) -> None:
     """Print every range."""
     ranges = list_ranges(session.request)
     if session.as_json or with_garbage:
-        with session.connect() as (connection, driver):
-            rows = zip(ranges, driver.run(fetch_figures(connection.client.router, ranges)), strict=True)
+        rows = zip(ranges, _figures(session, ranges), strict=True)
         if session.as_json:
             output.print_json([range_json(status) | figures._asdict() for status, figures in rows])
         else:
@@ -167,6 +166,11 @@ def print_ranges(session: AdminSession, with_garbage: bool = False) -> None:
     for each in ranges:
         if each.hot_spot is not None:
             click.echo(describe_hot_spot(each.hot_spot))
+
+
+def _figures(session: AdminSession, ranges: list[RangeStatus]) -> list[RangeFigures]:
+    with session.connect() as (connection, driver):
+        return driver.run(fetch_figures(connection.client.router, ranges))
 
 
 def _garbage_cells(status: RangeStatus, figures: RangeFigures) -> tuple[object, ...]:

@@ -12,6 +12,7 @@ from argosy.cli.support.event_log import EventLog
 from argosy.cli.support.event_observer import EventObserver
 from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS, HotSpot
 from argosy.ranges.placement.protocol.messages import RangeReport
+from argosy.runtime.monitoring.summaries import RangeFigures
 from tests.ranges.support.catalog_harness import FULL_RANGE, CatalogHarness
 
 
@@ -22,6 +23,7 @@ def harness(monkeypatch) -> CatalogHarness:
     harness.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 900, 1500, 600), busy_percent=83, minor_work=7)
     harness.catalog.cluster_view.observe_load()
     monkeypatch.setattr(AdminSession, "request", lambda session, message: harness.call(message))
+    monkeypatch.setattr("argosy.cli.ranges._figures", lambda session, ranges: [RangeFigures(3, 5, 700, None, 900)])
     return harness
 
 
@@ -47,6 +49,12 @@ def test_nodes_and_ranges_show_their_load(harness):
     (node,), (first_range,) = (json.loads(run(command, "--json")) for command in ("nodes", "ranges"))
     assert (node["busy_percent"], node["work"], first_range["load"], first_range["work"]) == (83, 1507, 900, 1500)
     assert " 83% " in run("nodes")
+
+
+def test_ranges_show_their_garbage(harness):
+    (first_range,) = json.loads(run("ranges", "--json"))
+    assert [first_range[name] for name in RangeFigures._fields] == [3, 5, 700, None, 900]
+    assert "3 B 5 B 700 - 900" in " ".join(run("ranges", "--garbage").replace("│", " ").split())
 
 
 def test_rules_switches_balancing_and_other_options_keep_it(harness, monkeypatch):

@@ -75,7 +75,7 @@ async def _gets(store: LargeStore, rows: int, beside: "subprocess.Popen[bytes] |
 
 
 def restart(store: LargeStore) -> ResultRow:
-    """Compare the gets just after a restart with those of a small store. The page cache is left as it is."""
+    """Compare the gets just after a restart and a crash with those of a small store. The page cache is left alone."""
     shape = Shape(min(store.shape.rows, SMALL_STORE_BYTES // store.shape.row_bytes), store.shape.value_bytes)
     store.wait_until_quiet()
     with LargeStore(shape, store.seconds, store.progress) as small_store:
@@ -84,7 +84,11 @@ def restart(store: LargeStore) -> ResultRow:
         small = trio.run(_gets, small_store, shape.rows)
     start_seconds = store.reopen()
     large = trio.run(_gets, store, store.shape.rows)
+    store.reopen(is_crash=True)
+    crashed = trio.run(_gets, store, store.shape.rows)
+    store.wait_until_quiet()
     return large._asdict() | {
+        "crashed_cpu_us_per_request": crashed.cpu_us_per_request,
         "start_seconds": round(start_seconds, 1),
         "small_cpu_us_per_request": small.cpu_us_per_request,
         "cpu_of_small": round(large.cpu_us_per_request / max(small.cpu_us_per_request, 1), 2),

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -115,10 +116,10 @@ class LargeStore(ProcessCluster):
             db.get(KEY_FORMAT % 0)
         self._started_at = time.monotonic()
 
-    def reopen(self, *options: str, is_cold: bool = False) -> float:
+    def reopen(self, *options: str, is_cold: bool = False, is_crash: bool = False) -> float:
         """Restart the node with options of `argosy start`, and return the seconds from its start to a first read."""
         self.progress("restarting the node")
-        self.processes[0].terminate()
+        self.processes[0].send_signal(signal.SIGKILL if is_crash else signal.SIGTERM)
         self.processes[0].wait()
         if is_cold:
             self.evict()

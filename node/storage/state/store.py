@@ -34,8 +34,10 @@ from argosy.node.storage.disk.page_cache import CachedFile, NotCached, disable_r
 from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage
 from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.chunk_file import ChunkFile, new_chunk_list
+from argosy.node.storage.state.cold.clean_stop import leave_note, take_note
 from argosy.node.storage.state.cold.fetcher import MissRate, PageFetcher
 from argosy.node.storage.state.cold.first_pass import FirstPass
+from argosy.node.storage.state.cold.quick_verify import IntactSpan
 from argosy.node.storage.state.cold.read_ahead import HUGE_ROW_BYTES, ReadAhead, major_faults
 from argosy.node.storage.state.cold.residency import touch_key, touch_window
 from argosy.node.storage.state.export_client import ExportClient
@@ -121,6 +123,8 @@ class StateStore(StateReader):
         self._start_writer(writer_class, meanwhile)
 
     def _start_writer(self, writer_class: type[WriterClient], meanwhile: Callable[[], None] | None) -> None:
+        if take_note(self._path):  # The writer may change the file as soon as it runs.
+            self._note_intact(IntactSpan(b"", KEYS_END, huge_rows=[]))
         try:
             make_directory(self._path)
             self._writer = writer_class(self._path, self._memory_scale)
@@ -143,8 +147,11 @@ class StateStore(StateReader):
         self._read_ahead = ReadAhead(self._data_fd)
         self._file = CachedFile(self._data_fd)
         disable_read_ahead(self._data_fd)
-        if os.fstat(self._data_fd).st_size >= FIRST_PASS_BYTES_MIN:
+        if self._is_large():
             self._first_pass_starts_left = FIRST_PASS_STARTS_MAX
+
+    def _is_large(self) -> bool:
+        return self._data_fd >= 0 and os.fstat(self._data_fd).st_size >= FIRST_PASS_BYTES_MIN
 
     def _await_writer_hello(self) -> int:
         """Wait until the writer has created or opened the environment, and return its last committed sequence."""
@@ -614,9 +621,11 @@ class StateStore(StateReader):
         Rows that are not flushed are replayed from the Raft log at the next start. A full disk is therefore neither an
         error nor a reason to wait.
         """
+        stays_verified = False
         try:
             if flush and not self._failure and not self.space.write_error:
                 self.wait_flushed()
+                stays_verified = self._all_verified and self._is_large()
         except DiskError:
             if self._failure:
                 raise
@@ -636,6 +645,8 @@ class StateStore(StateReader):
                 os.close(self._data_fd)
                 self._data_fd = -1
             self._writer.close()
+        if stays_verified:
+            leave_note(self._path)
 
     def release_after_fork(self) -> None:
         """Give up the store in a forked child, which shares its locks and handles with the parent.

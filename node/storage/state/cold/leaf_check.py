@@ -40,7 +40,7 @@ class CheckedRows:
             lower, upper = unused_space(number, LEAF, data)
             position = len(keys)
             layout = _uniform_layout(data[HEADER_BYTES:lower], data[upper : upper + NODE_BYTES], upper, len(data))
-            if layout is not None and (crc32(data[upper:]) == layout.crc or layout.matches_unpadded(data[upper:])):
+            if layout is not None and layout.matches(data[upper:]):
                 keys += layout.in_order(layout.keys.unpack(data))
                 self.checksums += layout.in_order(layout.checksums.unpack(data))
             else:
@@ -101,7 +101,7 @@ class _UniformLayout(NamedTuple):
     crc: int
     padding: slice
 
-    def matches_unpadded(self, nodes: bytes) -> bool:
+    def matches(self, nodes: bytes) -> bool:
         """Return whether the nodes have the right CRC once their padding is zero. LMDB leaves old bytes there."""
         cleaned = bytearray(nodes)
         cleaned[self.padding] = bytes(len(nodes[self.padding]))

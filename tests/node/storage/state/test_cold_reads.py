@@ -16,7 +16,7 @@ from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.page_cache import CachedFile
 from argosy.node.storage.integrity.inspection import open_data_file
 from argosy.node.storage.state import store
-from argosy.node.storage.state.cold import first_pass
+from argosy.node.storage.state.cold import clean_stop, first_pass
 from argosy.node.storage.state.cold.fetcher import COLD_MISSES, COLD_SECONDS, MissRate
 from argosy.node.storage.state.cold.quick_verify import QuickVerifier
 from argosy.node.storage.state.store import StateStore
@@ -114,6 +114,28 @@ def test_first_pass_stops_the_node_at_damage(state, path, damage):
     with pytest.raises(CorruptionError):
         finish_first_pass(state)
     assert state._verified.containing(prefix(4_000)) is None
+
+
+@pytest.mark.parametrize("event", ["nothing", "unfinished pass", "crash", "later crash", "damage", "copy", "boot"])
+def test_store_stays_verified_only_across_a_clean_stop(path, tmp_path, monkeypatch, event):
+    monkeypatch.setattr(store, "FIRST_PASS_BYTES_MIN", 0)
+    monkeypatch.setattr(clean_stop, "BOOT_ID_FILE", tmp_path / "boot")
+    clean_stop.BOOT_ID_FILE.write_text("first")
+    state = StateStore(path, print)
+    state.verify(b"", KEYS_END, 1 if event == "unfinished pass" else 1_000)
+    state.close(flush=event != "crash")
+    if event == "later crash":
+        StateStore(path, print).close(flush=False)
+    elif event == "damage":
+        corruption.zero_page(path, prefix(4_000))
+    elif event == "copy":
+        path = shutil.copytree(path, tmp_path / "copy")
+    elif event == "boot":
+        clean_stop.BOOT_ID_FILE.write_text("second")
+    state = StateStore(path, print)
+    is_warming = state.is_warming()
+    state.close()
+    assert is_warming == (event != "nothing")
 
 
 def test_warming_ends_if_no_process_can_run(state, monkeypatch):

@@ -127,6 +127,7 @@ class NodeCollector:
 
     def _collect(self, machine: RangeStateMachine) -> Coro[None]:
         """Survey a range and remove its garbage. After any failure, the next check starts again."""
+        statistics = machine.mvcc.statistics  # A split, a merge or a snapshot replaces it.
         survey_id = 1 + int(self._rng() * (1 << 53))
         begun = yield from _propose(machine, BeginSurvey(survey_id, self.safe_point))
         if not isinstance(begun, SurveyBegun):
@@ -140,7 +141,7 @@ class NodeCollector:
                 yield from self._store().page_waits.until_cached(survey.next_footprint())
             replica = self._store().replicas.by_group.get(machine.group_id)
             is_leader = replica is not None and replica.machine is machine and machine.leader_state is not None
-            if not is_leader or machine.mvcc.statistics.survey_id != survey_id:
+            if not is_leader or machine.mvcc.statistics is not statistics:
                 return
             if not (yield from self._remove(machine, survey.next_page(), waiting)):
                 return

@@ -15,6 +15,7 @@ from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc import collector, survey
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.protocol.errors import Aborted
+from argosy.txn.requests.clear import ClearSpan
 from tests.simulator.cluster_harness import ClusterHarness
 
 SETTLE_SECONDS = 3 * collector.CHECK_SECONDS
@@ -101,6 +102,18 @@ def test_idle_range_refuses_an_expired_transaction(harness, has_new_leader):
                 yield from operation
 
     harness.execute(use())
+
+
+def test_range_is_collected_while_spans_keep_being_cleared(harness, monkeypatch):
+    monkeypatch.setattr(survey, "PAGE_BYTES", survey.ROW_COST_BYTES)
+    harness.write(b"b", 100)
+    harness.advance(seconds=0.0)
+    command = ClearSpan(USER_SPACE + b"bx", USER_SPACE + b"by", dropped_ts=0, limit=1)
+    for _ in range(40):
+        harness.execute(harness.router.call(command.start, command, 5.0))
+        harness.world.run(0.1)
+    for replica in harness.replicas(b"b"):
+        assert exact_summary(replica.machine.mvcc.view.scan(*replica.machine.span())).dead_bytes == 0
 
 
 def test_little_garbage_waits_until_it_is_worth_a_scan(harness):

@@ -125,7 +125,9 @@ class HashJoin:
                 return None
             keys = self._matcher.left_keys(rows, self._params)
             self._output = self._matcher.join_rows(rows, keys, self._hash_table, self._params)
-        yield from self._execution.workspace.pace(len(batch) if self._matcher.condition is None else BATCH_ROWS)
+        yield from self._execution.workspace.pace(
+            len(batch) if self._matcher.condition is None else BATCH_ROWS, self._execution.transaction
+        )
         return batch
 
     def _start(self) -> Coro[RowsByKey]:

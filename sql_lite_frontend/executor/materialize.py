@@ -90,7 +90,7 @@ class MaterializeOperator:
             batch = self._rows[self._emitted_count :]
             if batch:
                 self._emitted_count += len(batch)
-                yield from self._execution.workspace.pace(len(batch))
+                yield from self._execution.workspace.pace(len(batch), self._execution.transaction)
                 return batch
             if not cache.exhausted:
                 yield from cache.read_batch()
@@ -98,7 +98,7 @@ class MaterializeOperator:
             if cache.overflow is not None:
                 self._spilled = self._spilled or cache.overflow.find(self._key)
                 if (spilled := next(self._spilled, None)) is not None:
-                    yield from self._execution.workspace.pace(len(spilled))
+                    yield from self._execution.workspace.pace(len(spilled), self._execution.transaction)
                     return spilled
             self.exhausted = True
         return None if self.exhausted else (yield from self._read_fallback())

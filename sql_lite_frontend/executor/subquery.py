@@ -127,7 +127,7 @@ class ApplyOperator:
                     break
                 result = self._results[key] = yield from self._evaluate(values)
                 self._memory.add_bytes(_estimate_result_bytes(key, result))
-                yield from execution.workspace.pace(0)
+                yield from execution.workspace.pace(0, execution.transaction)
             output.append((*row, self._results[key]))
         self._pending = rows[len(output) :]
         self.exhausted = self._source.exhausted and not self._pending

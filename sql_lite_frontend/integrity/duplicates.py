@@ -91,7 +91,6 @@ class DuplicateSearch:
             for batch in spool.batches():
                 self._add(batch)
                 self._spilled_rows_read += len(batch)
-                yield from self._workspace.pace(len(batch))
-                self._reader.snapshot.state.activity.note()
+                yield from self._workspace.pace(len(batch), self._reader.snapshot)
                 yield from self._reader.progress(f"spilled keys of {self._name}", self._spilled_rows_read)
             yield from self._search_overflow(level + 1)

@@ -34,7 +34,7 @@ class ProjectSetOperator:
             self._pending = (each for row in rows for each in self._expand(row))
             output = list(islice(self._pending, BATCH_ROWS))
         self.exhausted = self._source.exhausted and len(output) < BATCH_ROWS
-        yield from self._execution.workspace.pace(len(output))
+        yield from self._execution.workspace.pace(len(output), self._execution.transaction)
         return output
 
     def _expand(self, row: Row) -> Iterable[Row]:
@@ -100,7 +100,7 @@ class LateralJoin:
                 self._running = None
                 if self._padding is not None and not self._has_match:
                     output.append(self._row + self._padding)
-            yield from self._execution.workspace.pace(0)
+            yield from self._execution.workspace.pace(0, self._execution.transaction)
         self.exhausted = self._source.exhausted and self._running is None and not self._pending
         return output
 

@@ -13,7 +13,6 @@ from argosy.sql.base.limits import BATCH_ROWS, MERGED_RUNS, SORT_RUN_ROWS
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.spill.spool import SpillFile, Spool, in_batches
-from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.planner import plan
 
 
@@ -74,18 +73,19 @@ def merge_runs(runs: Sequence[Iterator[Rows]], order: RowOrder) -> Iterator[Rows
 class _SpilledRuns:
     """Sorted runs in temporary files. Each level has its own file, and each of its runs merges a full level below."""
 
-    def __init__(self, workspace: Workspace, order: RowOrder) -> None:
-        self._workspace, self._order = workspace, order
+    def __init__(self, execution: Execution, order: RowOrder) -> None:
+        self._execution = execution
+        self._order = order
         self._levels: dict[int, tuple[SpillFile, list[Spool]]] = {}
 
     def add(self, runs: Sequence[Iterator[Rows]], level: int = 0) -> Coro[None]:
         """Merge runs into one, which follows the earlier ones."""
-        workspace = self._workspace
+        workspace = self._execution.workspace
         file, spools = self._levels.setdefault(level, (SpillFile(workspace), []))
         spools.append(Spool(file, None, workspace.allowance // MERGED_RUNS))
         for batch in merge_runs(runs, self._order):
             spools[-1].append(batch)
-            yield from workspace.pace(len(batch))
+            yield from workspace.pace(len(batch), self._execution.transaction)
         if len(spools) == MERGED_RUNS:
             del self._levels[level]
             yield from self.add([each.batches() for each in spools], level + 1)
@@ -120,7 +120,7 @@ class SortOperator:
             self._output = iter(())
             self._memory.release()
         else:
-            yield from self._execution.workspace.pace(BATCH_ROWS)
+            yield from self._execution.workspace.pace(BATCH_ROWS, self._execution.transaction)
         return batch
 
     def _sort_top(self) -> Coro[Iterator[Rows]]:
@@ -130,7 +130,7 @@ class SortOperator:
             if len(top) > count + BATCH_ROWS:
                 self._order.sort(top)
                 del top[count:]
-                yield from self._execution.workspace.pace(0)
+                yield from self._execution.workspace.pace(0, self._execution.transaction)
         return in_batches(self._finish_run(top))
 
     def _finish_run(self, rows: Rows) -> Rows:
@@ -142,14 +142,14 @@ class SortOperator:
 
     def _sort_all(self) -> Coro[Iterator[Rows]]:
         memory, in_memory, pending = self._memory, list[Rows](), Rows()
-        spilled = _SpilledRuns(self._execution.workspace, self._order)
+        spilled = _SpilledRuns(self._execution, self._order)
         while (rows := (yield from self._source.next())) is not None:
             pending += rows
             memory.add(rows)
             if memory.is_full or len(pending) >= SORT_RUN_ROWS:
                 in_memory.append(self._finish_run(pending))
                 pending = []
-                yield from self._execution.workspace.pace(len(in_memory[-1]))
+                yield from self._execution.workspace.pace(len(in_memory[-1]), self._execution.transaction)
             if memory.is_full:
                 runs, in_memory = list(map(in_batches, in_memory)), []
                 yield from spilled.add(runs)

@@ -83,11 +83,14 @@ class Workspace:
         if self.clock is not None:
             self._pause_at = self.clock() + TURN_SECONDS
 
-    def pace(self, rows: int) -> Coro[None]:
+    def pace(self, rows: int, transaction: KvTransaction | None = None) -> Coro[None]:
         """Account for a batch that needed no I/O, and return to the event loop once enough work has accumulated.
 
-        Other coroutines run during that pause, and the statement can be cancelled there.
+        Other coroutines run during that pause, and the statement can be cancelled there. The work counts as
+        activity of `transaction`, which thus keeps its snapshot (rule F7).
         """
+        if transaction is not None:
+            transaction.state.activity.note()
         self._work += rows + BATCH_WORK
         if self._work >= WORK_PER_STEP if self.clock is None else self.clock() >= self._pause_at:
             self._work = 0

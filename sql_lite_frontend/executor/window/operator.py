@@ -81,7 +81,7 @@ class WindowOperator:
                 self._source = None
             complete = self._take_current() if rows is None else self._split(rows)
             self._output = self._window.evaluate(complete, self._execution.params)
-        yield from self._execution.workspace.pace(max(4 * len(batch), BATCH_ROWS // 4))
+        yield from self._execution.workspace.pace(max(4 * len(batch), BATCH_ROWS // 4), self._execution.transaction)
         return batch
 
     def _split(self, rows: Rows) -> list[IndexedRows]:

@@ -111,7 +111,7 @@ class Interpreter(Evaluator):
 
     def _iterate(self, loop: pl.Loop | pl.For) -> Coro[tuple[bool, Leaving]]:
         """Run the body once. Returns whether the loop ends, and what it then returns."""
-        yield from self.state.workspace.pace(1)  # A loop must yield even if its body is empty.
+        yield from self.state.workspace.pace(1, self.state.transaction)  # A loop must yield even without a body.
         leaving = yield from self._body(loop.body)
         if isinstance(leaving, pl.Jump) and leaving.label in ("", loop.label):
             return leaving.exits, None

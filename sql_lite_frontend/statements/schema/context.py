@@ -104,7 +104,7 @@ class SchemaContext:
             page = yield from self.transaction.scan_page(start, prefix_end(table.prefix))
             for offset in range(0, len(page.rows), BATCH_ROWS):
                 yield from visit(decode(page.rows[offset : offset + BATCH_ROWS], ()))
-                yield from self.state.workspace.pace(BATCH_ROWS)
+                yield from self.state.workspace.pace(BATCH_ROWS, self.state.transaction)
             yield from self.loading.checkpoint()
             start, rows_done = page.resume_key, rows_done + len(page.rows)
             if start is not None:

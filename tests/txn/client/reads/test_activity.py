@@ -62,6 +62,16 @@ def test_a_load_into_a_new_table_holds_until_the_rollback(node):
         wait_for("the release", lambda: not held_timestamps(node))
 
 
+def test_a_join_that_reads_nothing_counts_as_activity(node, monkeypatch):
+    notes = []
+    monkeypatch.setattr(activity.Activity, "note", lambda self: notes.append(self))
+    with closing(dbapi.connect(node)) as connection:
+        connection.execute(
+            "SELECT count(*) FROM generate_series(1, 300) a, generate_series(1, 300) b WHERE a < b"
+        ).fetchall()
+    assert len(notes) > 20
+
+
 @pytest.mark.parametrize("seconds", [-1, float("nan"), "1 d"])
 def test_a_bad_limit_is_refused(seconds):
     with pytest.raises((TypeError, ValueError), match="max_hold_seconds must be"):

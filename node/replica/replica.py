@@ -148,8 +148,6 @@ class Replica:
         self.group_id, self.replica_id = group_id, replica_id
         self.raft = raft
         self.machine = machine
-        # The configuration and state version last written to the replica state, which is rewritten only when either
-        # changes.
         # These two fields belong to `ReplicaLiveness` (node/replica/liveness.py).
         self.liveness_configuration: Configuration | None = None
         self.indexed_configuration: Configuration | None = None

@@ -152,6 +152,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     # time and randomness
     "time": (
         "node/base/clock.py",
+        "node/storage/state/cold/clean_stop.py",
         "argosy/gateway/postgres/housekeeping.py",
         "argosy/gateway/backups/child.py",
         "bench/*",

@@ -123,7 +123,9 @@ class StateStore(StateReader):
         self._start_writer(writer_class, meanwhile)
 
     def _start_writer(self, writer_class: type[WriterClient], meanwhile: Callable[[], None] | None) -> None:
-        if take_note(self._path):  # The writer may change the file as soon as it runs.
+        self._inherited_at = take_note(self._path)  # The writer may change the file as soon as it runs.
+        self._scrubbed_until = b""
+        if self._inherited_at is not None:
             self._note_intact(IntactSpan(b"", KEYS_END, huge_rows=[]))
         try:
             make_directory(self._path)
@@ -563,11 +565,14 @@ class StateStore(StateReader):
         """Verify up to `segments` segments of a span, even if they were verified before (see `StateStorePort`)."""
         self._verifier = None  # Its cached pages would hide new damage.
         try:
-            return self._verify_segments(start, end, segments)
+            reached, rows = self._verify_segments(start, end, segments)
         except CORRUPTION_ERRORS as error:
             corruption = self._on_corruption(error)
             self._notify(DiskFailed(str(corruption)))
             raise corruption from None
+        if start <= self._scrubbed_until < reached:
+            self._scrubbed_until = reached
+        return reached, rows
 
     def is_warming(self) -> bool:
         """Return whether the first pass is still to come, or running."""
@@ -646,7 +651,7 @@ class StateStore(StateReader):
                 self._data_fd = -1
             self._writer.close()
         if stays_verified:
-            leave_note(self._path)
+            leave_note(self._path, self._inherited_at if self._scrubbed_until < KEYS_END else None)
 
     def release_after_fork(self) -> None:
         """Give up the store in a forked child, which shares its locks and handles with the parent.

@@ -11,28 +11,32 @@ from typing import Final
 
 NOTE_FILE: Final = "verified"
 BOOT_ID_FILE: Final = Path("/proc/sys/kernel/random/boot_id")
+VALID_SECONDS: Final = 3600.0  # Under frequent restarts, the scrub never reaches the last rows.
 PAUSE_SECONDS: Final = 0.025  # The times of files advance in steps of up to 10 ms.
 
 
-def leave_note(path: Path) -> None:
-    """Record that all segments of the store in `path` are verified. Its writer must have exited."""
+def leave_note(path: Path, inherited_at: float | None) -> None:
+    """Record that all segments of the store in `path` are verified. Its writer must have exited.
+
+    `inherited_at` is the result of `take_note`, unless the caller has verified all segments itself.
+    """
     with suppress(OSError):
-        fingerprint = _fingerprint(path)
+        content = b"%f %b" % (time.monotonic() if inherited_at is None else inherited_at, _fingerprint(path))
         time.sleep(PAUSE_SECONDS)
-        (path / NOTE_FILE).write_bytes(fingerprint)
+        (path / NOTE_FILE).write_bytes(content)
 
 
-def take_note(path: Path) -> bool:
-    """Remove the note, and return whether it describes the store as it is now."""
+def take_note(path: Path) -> float | None:
+    """Remove the note. If it is valid, return when the process that verified the store closed it."""
     note = path / NOTE_FILE
-    try:
-        fingerprint = note.read_bytes()
-        noted_at = note.stat().st_mtime_ns
-        note.unlink()
+    with suppress(OSError, ValueError):
+        closed_at, _, fingerprint = note.read_bytes().partition(b" ")
         # Within one tick of the file system's clock, a further change would have left the fingerprint as it was.
-        return fingerprint == _fingerprint(path) and noted_at > (path / "data.mdb").stat().st_ctime_ns
-    except OSError:
-        return False
+        is_newer = note.stat().st_mtime_ns > (path / "data.mdb").stat().st_ctime_ns
+        note.unlink()
+        if is_newer and fingerprint == _fingerprint(path) and 0 <= time.monotonic() - float(closed_at) < VALID_SECONDS:
+            return float(closed_at)
+    return None
 
 
 def _fingerprint(path: Path) -> bytes:

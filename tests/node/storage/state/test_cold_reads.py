@@ -4,8 +4,12 @@ import os
 import select
 import shutil
 import signal
+import time
+from functools import partial
+from pathlib import Path
 from queue import SimpleQueue
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -136,6 +140,20 @@ def test_store_stays_verified_only_across_a_clean_stop(path, tmp_path, monkeypat
     is_warming = state.is_warming()
     state.close()
     assert is_warming == (event != "nothing")
+
+
+@pytest.mark.parametrize("is_scrubbed", [False, True])
+def test_restarts_do_not_put_off_the_verification_for_ever(path, monkeypatch, is_scrubbed):
+    monkeypatch.setattr(store, "FIRST_PASS_BYTES_MIN", 0)
+    monkeypatch.setattr(clean_stop, "BOOT_ID_FILE", Path(__file__))
+    warming = []
+    for now in (0.0, 3_000.0, 6_000.0):
+        monkeypatch.setattr(clean_stop, "time", SimpleNamespace(monotonic=partial(float, now), sleep=time.sleep))
+        state = StateStore(path, print)
+        warming.append(state.is_warming())
+        state.verify(b"", KEYS_END, 1_000 if is_scrubbed or not now else 1)
+        state.close()
+    assert warming == [True, False, not is_scrubbed]
 
 
 def test_warming_ends_if_no_process_can_run(state, monkeypatch):

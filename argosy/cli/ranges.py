@@ -156,11 +156,14 @@ def print_ranges(session: AdminSession, with_garbage: bool = False) -> None:
     """Print every range."""
     ranges = list_ranges(session.request)
     if session.as_json or with_garbage:
-        rows = zip(ranges, _figures(session, ranges), strict=True)
+        all_figures = _figures(session, ranges)
+        rows = zip(ranges, all_figures, strict=True)
         if session.as_json:
             output.print_json([range_json(status) | figures._asdict() for status, figures in rows])
         else:
             output.console().print(output.make_table("", GARBAGE_COLUMNS, [_garbage_cells(*each) for each in rows]))
+            if RangeFigures() in all_figures:
+                click.echo("A range has no figures while its leader does not answer, or until an upgrade is finalized.")
         return
     output.console().print(output.make_table("", RANGE_COLUMNS, [range_cells(each) for each in ranges]))
     for each in ranges:

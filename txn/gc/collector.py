@@ -11,7 +11,7 @@ from argosy.node.protocol.versions import SUMMARIES_VERSION
 from argosy.node.raftstore.store import Store
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import RangeSummary
-from argosy.txn.gc.survey import Survey
+from argosy.txn.gc.survey import Survey, random_prefix
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.replies import GcResponse, SurveyBegun
 from argosy.txn.requests.gc import BeginSurvey, EndSurvey, GcCommand, RemoveGarbage
@@ -78,12 +78,19 @@ class NodeCollector:
 
     def run(self) -> Coro[None]:
         """Collect for as long as the node runs. Below SUMMARIES_VERSION, the placement driver's leader does that."""
+        is_first_round = True
         while True:
             yield from Wait(self._has_risen, CHECK_SECONDS)
             self._has_risen.clear()
             if self._store().hooks.versions.version < SUMMARIES_VERSION:
                 continue
-            for machine in self._due_ranges():
+            due = self._due_ranges()
+            if is_first_round and (large := [each for each in due if each.size > SMALL_RANGE_BYTES]):
+                # A database that is only ever open for a second would otherwise scan the same rows each time.
+                is_first_round = False
+                chosen = large[int(self._rng() * len(large))]
+                yield from self._collect(chosen, random_prefix(chosen, self._rng))
+            for machine in due:
                 yield from self._collect(machine)
             for machine in self._idle_estimates():
                 yield from self._collect(machine)
@@ -125,8 +132,11 @@ class NodeCollector:
         self._estimates = {each.group_id: each.mvcc.statistics.summary() for each in machines}
         return [each for each in machines if earlier.get(each.group_id) == self._estimates[each.group_id]]
 
-    def _collect(self, machine: RangeStateMachine) -> Coro[None]:
-        """Survey a range and remove its garbage. After any failure, the next check starts again."""
+    def _collect(self, machine: RangeStateMachine, first: bytes = b"") -> Coro[None]:
+        """Survey a range and remove its garbage. After any failure, the next check starts again.
+
+        A scan from the encoded key `first` only removes garbage, and leaves the summary as it is.
+        """
         statistics = machine.mvcc.statistics  # A split, a merge or a snapshot replaces it.
         survey_id = 1 + int(self._rng() * (1 << 53))
         begun = yield from _propose(machine, BeginSurvey(survey_id, self.safe_point))
@@ -134,7 +144,7 @@ class NodeCollector:
             return
         self.surveys += 1
         waiting = self._backlog.get(machine.group_id) or _Backlog()
-        survey = Survey(machine, begun.newest_write)
+        survey = Survey(machine, begun.newest_write, first)
         while not survey.is_done:
             yield from self._pause(waiting)
             if self._store().state.is_cold:
@@ -145,7 +155,7 @@ class NodeCollector:
                 return
             if not (yield from self._remove(machine, survey.next_page(), waiting)):
                 return
-        if isinstance((yield from _propose(machine, EndSurvey(survey_id, survey.found.pack()))), Done):
+        if not first and isinstance((yield from _propose(machine, EndSurvey(survey_id, survey.found.pack()))), Done):
             self._backlog.pop(machine.group_id, None)
 
     def _remove(self, machine: RangeStateMachine, keys: list[bytes], waiting: _Backlog) -> Coro[bool]:

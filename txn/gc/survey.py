@@ -1,14 +1,16 @@
 """The scan that finds the garbage of one range, and measures the rows that remain (rule GC3)."""
 
+from collections.abc import Callable
 from typing import Final
 
 from argosy.node.base.footprint import Footprint, ScanWindow
-from argosy.ranges.base.keys import INTENT_KIND, VERSION_KIND, decode_key, version_commit_ts
+from argosy.ranges.base.keys import INTENT_KIND, VERSION_KIND, decode_key, encode_key, version_commit_ts
 from argosy.ranges.state.mvcc import intent_commit_ts, intent_start_ts, record_start_ts
 from argosy.ranges.state.split_finder import rows_from
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import NEVER, RangeSummary
 
+BISECTIONS_MAX: Final = 16
 PAGE_BYTES: Final = 1 << 20
 ROW_COST_BYTES: Final = 512  # Visiting a row takes about as long as reading this much.
 
@@ -17,14 +19,15 @@ class Survey:
     """A scan of a replica's rows in pages, between which the rows may change.
 
     Create it after the replica has applied `BeginSurvey`. Versions above `newest_write` were written after that, and
-    the replicas count them by themselves.
+    the replicas count them by themselves. The scan leaves out the encoded keys below `first`.
     """
 
-    def __init__(self, machine: RangeStateMachine, newest_write: int) -> None:
+    def __init__(self, machine: RangeStateMachine, newest_write: int, first: bytes = b"") -> None:
         self._view = machine.mvcc.view
         self._safe_point = machine.safe_point
         self._counted_ts = newest_write
         self._prefix, self._end = machine.span()
+        self._prefix = max(self._prefix, first)
         self._suffix = b""
         self._replaced_at = NEVER  # the timestamp of the last version or intent seen of the key `_prefix`
         self.found = RangeSummary()
@@ -73,3 +76,25 @@ class Survey:
             self.is_done = True
         self.found = RangeSummary(size, dead_bytes, oldest_garbage, oldest_intent, newest_write)
         return list(map(decode_key, expired))
+
+
+def random_prefix(machine: RangeStateMachine, rng: Callable[[], float]) -> bytes:
+    """Return one of a range's encoded keys, by halving the span between its outer keys a few times."""
+    first, last = machine.span()
+    chosen = first
+    for _ in range(1 + int(rng() * BISECTIONS_MAX)):
+        lowest = next(machine.mvcc.scan_keys(first, last), None)
+        highest = next(machine.mvcc.scan_keys(first, last, reverse=True), None)
+        if lowest is None or highest is None:
+            break
+        chosen = lowest[0]
+        low = decode_key(lowest[0])
+        high = decode_key(highest[0])
+        width = max(len(low), len(high))
+        total = int.from_bytes(low.ljust(width, b"\0")) + int.from_bytes(high.ljust(width, b"\0"))
+        middle = min(encode_key((total // 2).to_bytes(width)), highest[0])
+        if rng() < 0.5:
+            first = middle
+        else:
+            last = middle
+    return chosen

@@ -132,6 +132,22 @@ def test_worker_collects_by_itself_in_an_older_cluster(harness, monkeypatch):
     assert {len(list(each.machine.mvcc.view.scan(*each.machine.span()))) for each in harness.replicas(b"b")} == {100}
 
 
+def test_nodes_that_never_finish_a_survey_still_reach_the_end_of_a_range(harness, monkeypatch):
+    monkeypatch.setattr(survey, "PAGE_BYTES", 10 * survey.ROW_COST_BYTES)
+    monkeypatch.setattr(collector, "PAUSE_SECONDS", 1.0)
+    for _ in range(5):
+        harness.put(b"b099", b"v" * 100)
+    harness.advance(seconds=0.0)
+    for _ in range(40):
+        for node in harness.cluster.nodes:
+            node.crash()
+            node.restart()
+        harness.world.run(10.0)
+        if not any(each.machine.mvcc.statistics.summary().dead_bytes for each in harness.replicas(b"b")):
+            return
+    pytest.fail("the garbage has remained")
+
+
 def test_lag_grows_until_a_due_range_is_collected(harness, monkeypatch):
     def lag():
         return max(monitoring_of(node.store)._sources.gc_collector.lag_seconds() for node in harness.cluster.nodes)
@@ -140,7 +156,7 @@ def test_lag_grows_until_a_due_range_is_collected(harness, monkeypatch):
     monkeypatch.setattr(collector, "PAUSE_SECONDS", 10.0)
     harness.advance(seconds=9.0)
     assert lag() > 8.0
-    harness.world.run(60.0)
+    harness.world.run(120.0)
     assert lag() == 0.0
 
 

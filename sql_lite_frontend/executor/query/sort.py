@@ -73,7 +73,7 @@ def merge_runs(runs: Sequence[Iterator[Rows]], order: RowOrder) -> Iterator[Rows
 class _SpilledRuns:
     """Sorted runs in temporary files. Each level has its own file, and each of its runs merges a full level below."""
 
-    def __init__(self, execution: Execution, order: RowOrder) -> None:
+    def __init__(self, execution: ExecutionContext, order: RowOrder) -> None:
         self._execution = execution
         self._order = order
         self._levels: dict[int, tuple[SpillFile, list[Spool]]] = {}

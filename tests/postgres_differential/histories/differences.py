@@ -38,6 +38,7 @@ LENIENCIES = (
         r"{} FOREIGN KEY [^)]*\)[^)]*\)[^,]*SET DEFAULT",
     ),
     Leniency("uniqueness at the end of a statement", r"UPDATE t\d SET", "23505"),
+    Leniency("value of a domain that a trigger replaces", "", "23514 value for domain code", r"r\.v := "),
     Leniency("schema change with pending checks", "", "55006 .* pending trigger events"),
     Leniency("ON CONFLICT with a deferrable constraint", "ON CONFLICT +DO NOTHING", "55000"),
     Leniency("new type of a column that is in use", " TYPE ", "0A000 cannot alter type of a column used"),
@@ -105,6 +106,9 @@ def find_leniency(steps: list[Step], ours: Outcome, theirs: Outcome) -> str:
             return leniency.topic
     if "UPDATE OF g" in history and "DO UPDATE SET" in steps[-1].text:
         return "PostgreSQL counts all generated columns as assigned in an upsert"
+    keeps_mode = re.search(r"(?s)SAVEPOINT part.*SET CONSTRAINTS.*ROLLBACK TO part", history)
+    if keeps_mode and {ours.state, theirs.state} in ({"", "23503"}, {"", "23505"}):
+        return "PostgreSQL keeps the SET CONSTRAINTS of a released savepoint when an outer one is rolled back"
     skipped = re.findall(r"TRIGGER (\w+) AFTER .*UPDATE OF .* FOR EACH STATEMENT", history)
     has_actions = re.search("ON UPDATE (CASCADE|SET)", history)
     if has_actions and any(str(ours).count(f"{name} UPDATE") > str(theirs).count(f"{name} UPDATE") for name in skipped):

@@ -82,6 +82,6 @@ def test_revision_that_is_collected_between_two_pages_counts_as_compacted(cluste
     safe_point = run(store.database.router.get_timestamps())
     for replica in cluster._ready_cluster.cluster.nodes[0].store.replicas.by_group.values():
         if replica.group_id and replica.machine.start >= ETCD_SPACE:
-            replica.machine.safe_point = safe_point
+            replica.machine.raise_safe_point(safe_point)
     with pytest.raises(errors.Compacted):
         run(reader.next_page())

@@ -83,7 +83,7 @@ def test_garbage_collection_counts_as_compaction(cluster, run, store, start, put
     safe_point = run(store.database.router.get_timestamps())
     for group_id in run(store.database.group_ids_for_span(b"a", b"z")):
         for node in cluster._ready_cluster.cluster.nodes:
-            node.store.replicas.by_group[group_id].machine.safe_point = safe_point
+            node.store.replicas.by_group[group_id].machine.raise_safe_point(safe_point)
     with pytest.raises(errors.Compacted):
         run(store.range(m.RangeRequest(b"a", revision=old)))
     oldest = run(start(start_revision=old).next_response()).compact_revision

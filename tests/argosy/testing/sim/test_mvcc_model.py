@@ -43,6 +43,9 @@ class RowRecorder:
     def __init__(self):
         self.written = []
 
+    def first_row(self, prefix):
+        return None
+
     def put(self, prefix, suffix, value):
         self.written.append((prefix, suffix, value))
 

@@ -1,6 +1,7 @@
 """Prints results to standard output and progress to standard error."""
 
 import json
+import os
 import re
 import sys
 import time
@@ -27,7 +28,7 @@ def print_rows(rows: Iterable[ResultRow], as_json: bool) -> None:
     """Print rows as complete JSON lines, or as name=value pairs without the individual runs."""
     for row in rows:
         if as_json:
-            print(json.dumps(row), flush=True)
+            print(json.dumps(row, default=os.fspath), flush=True)
         elif "about" not in row:
             print("  ".join(f"{name}={_format_value(value)}" for name, value in flatten_row(row).items()), flush=True)
 

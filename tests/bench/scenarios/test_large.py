@@ -1,8 +1,11 @@
 """`argosy bench large`: its guards, and the cases that are quick on a tiny store."""
 
+import json
+
 import pytest
 
 from argosy.bench.commands.bulk import LARGE_CASES
+from argosy.bench.results.console import print_rows
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.scenarios.large.run import CASES, run
 from argosy.bench.scenarios.large.store import LargeStore
@@ -22,6 +25,11 @@ def test_directory_with_other_data_is_left_untouched(tmp_path):
     with pytest.raises(BenchFailed, match="use an empty directory"):
         next(run(1, 100, (), 1.0, tmp_path, print))
     assert [each.name for each in tmp_path.iterdir()] == ["other"]
+
+
+def test_json_output_names_the_directory(tmp_path, capsys):
+    print_rows([{"data": tmp_path}], as_json=True)
+    assert json.loads(capsys.readouterr().out) == {"data": str(tmp_path)}
 
 
 def test_kept_rows_serve_a_later_run(tmp_path, monkeypatch):

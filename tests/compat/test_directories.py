@@ -41,7 +41,10 @@ def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
         dataset.verify(db, *expected)
 
 
-@every_format
+@pytest.mark.parametrize(  # No release has written formats 9 and 10, whose clusters are slow to check.
+    "version",
+    [pytest.param(each, marks=[pytest.mark.long] * (each in (9, 10))) for each in archives.recorded_formats()],
+)
 @pytest.mark.parametrize("ending", [pytest.param("stopped", marks=pytest.mark.long), "killed"])
 def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
     with Cluster(archives.extract(version, f"cluster-{ending}", tmp_path)) as cluster:

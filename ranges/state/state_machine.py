@@ -114,7 +114,7 @@ NO_OBSERVER: Final = LeaderObserver()
 
 
 class ClusterKnowledge(NamedTuple):
-    """What a node has heard from the placement driver. `min_start_ts` returns what came with its timestamps."""
+    """A node's copy of the cluster version, and of the `min_start_ts` that arrives with timestamps."""
 
     versions: VersionGate
     min_start_ts: Callable[[], int]

@@ -105,7 +105,7 @@ class SafePointTracker:
         expired = [each for each in samples if each.time + seconds <= now]
         limit = (yield from self._holds.limit()) if expired else 0
         held = [each for each in expired if each.timestamp > limit]
-        del held[1:-1]  # Without the oldest, holds that overlap would stop collection for ever.
+        del held[1:-1]  # Keeping the oldest sample lets the safe point advance while holds overlap.
         expired = [each for each in expired if each.timestamp <= limit]
         expired = [each for each in expired if each.cluster == self._cluster] or [
             GcSample(*each[:2]) for each in expired[-1:]

@@ -8,7 +8,8 @@ that the span implies, because the same transaction may have changed them after 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import count
+from itertools import count, repeat
+from operator import call
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.ranges.base.config import SCAN_ROWS_MAX
@@ -73,6 +74,7 @@ class ScanDecoder:
         self.prefix = scan.prefix
         self.entry_lookup, self.row_lookup = BatchLookup(), BatchLookup()
         self.row_key = scan.table.row_key
+        self.row_keys = scan.table.row_keys
         self.key_prefix = partial(scan.table.key_prefix, scan.index)
         self._encoder = None if scan.index.is_primary else IndexEncoder(scan.table, scan.index)
         self.decode_rows: RowDecoder | None = None
@@ -364,7 +366,7 @@ class IndexLookup:
             if primary_keys is None:
                 self.exhausted = True
                 return None
-            self._keys = [self._decoder.row_key(each) for each in primary_keys]
+            self._keys = self._decoder.row_keys(primary_keys)
         lookup = self._decoder.row_lookup
         keys, self._keys = self._keys[: lookup.size], self._keys[lookup.size :]
         self.exhausted = self._entries.exhausted and not self._keys
@@ -424,7 +426,7 @@ def build_values(node: plan.Values) -> OperatorFactory:
     compile_rows = _compile_by_column if len(node.rows) > 1 and node.fields else compile_values
     size = 1 if any(calls_table_function(*each) for each in node.rows) else BATCH_ROWS
     lists = [compile_rows(node.rows[start : start + size]) for start in range(0, len(node.rows), size)]
-    return lambda execution: InMemoryScan(rows(execution.params) for rows in lists)
+    return lambda execution: InMemoryScan(map(call, lists, repeat(execution.params)))
 
 
 def _compile_by_column(rows: Sequence[Sequence[Expression]]) -> Callable[[Sequence[Value]], Rows]:

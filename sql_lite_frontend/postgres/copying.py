@@ -1,7 +1,7 @@
 """COPY FROM STDIN and COPY TO STDOUT. The formats are those of sql_lite_frontend/copying/, with PostgreSQL's values."""
 
 import codecs
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from functools import partial
 
 from argosy.node.base.coroutine import Coro
@@ -142,8 +142,9 @@ class _TextDecoder(RowDecoder):
         self._held: list[str] = []  # Pieces without a line end wait here, so that a long row is not copied for each.
         self._held_chars = 0
 
-    def feed_bytes(self, data: bytes, final: bool) -> Iterable[Row]:
-        """Yield the rows that this piece completes, and all others if it is the `final` one."""
+    def feed_bytes(self, data: bytes, final: bool) -> Rows:
+        """Return the rows that this piece completes, and all others if it is the `final` one."""
+        rows = Rows()
         try:
             text = self._characters.decode(data, final)
         except UnicodeDecodeError as error:
@@ -152,9 +153,10 @@ class _TextDecoder(RowDecoder):
         self._held_chars += len(text)
         if final or "\n" in text or "\r" in text or self._held_chars > RECORD_CHARS_MAX:
             text, self._held, self._held_chars = "".join(self._held), [], 0
-            yield from self.feed_columns(text, self._readers) or self.feed(text)
+            rows += self.feed_columns(text, self._readers) or self.feed(text)
         if final:
-            yield from self.finish()
+            rows += self.finish()
+        return rows
 
     def _take_record(self, record: str) -> Row | None:
         self._ended = self._ended or record == END_OF_DATA  # Whatever follows is ignored, also in CSV.

@@ -6,8 +6,10 @@ default (sql_lite_frontend/storage/descriptor_encoding.py). A field's name is th
 Expressions and queries are stored as SQL text, which shows its dialect (sql_lite_frontend/parser/stored.py).
 """
 
+from collections.abc import Callable
 from collections.abc import Sequence as Items
 from dataclasses import dataclass, replace
+from functools import cached_property, partial
 from typing import NamedTuple, TypeVar
 
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
@@ -15,7 +17,7 @@ from argosy.sql.base.datatypes.definition import Converter, DataType
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.user_types import Composite, map_fields, record_type
 from argosy.sql.base.limits import NAME_BYTES_MAX
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_keys, encode_tuple, index_prefix
@@ -24,6 +26,7 @@ from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
 
 # In `Index.columns`, the position of the index's first expression. It is above every column position.
 FIRST_EXPRESSION = 1 << 12
+KeyEncoder = Callable[[Items[Row]], list[bytes]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -229,7 +232,7 @@ class PastLayout:
     types: tuple[Type, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Table:
     """A table descriptor.
 
@@ -285,10 +288,15 @@ class Table:
             older.append(OlderRows(past.types, tuple(positions.get(each.id, -1) for each in self.columns), missing))
         return row_layout(types, tuple(older))
 
-    @property
+    @cached_property
     def prefix(self) -> bytes:
         """The key prefix of the table's rows."""
         return index_prefix(self.storage_id, PRIMARY_INDEX_ID)
+
+    @cached_property
+    def unique_prefixes(self) -> tuple[bytes, ...]:
+        """The key prefixes of `unique_indexes`."""
+        return tuple(map(self.index_prefix, self.unique_indexes))
 
     def index_prefix(self, index: Index) -> bytes:
         """Return the key prefix of an index's entries."""
@@ -300,11 +308,16 @@ class Table:
             return self.key_prefix(self.primary_index, values)
         return self.prefix + encode_tuple(values)
 
-    def row_keys(self, columns: Items[Items[Value]]) -> list[bytes]:
-        """Return the result of `row_key` for each row, given the columns of the primary key."""
-        if self.normalized_key:
-            return list(map(self.row_key, zip(*columns, strict=True)))
-        return encode_keys(self.prefix, columns)
+    def key_encoder(self, index: Index, positions: Items[int]) -> KeyEncoder:
+        """Return a function from rows to the `key_prefix` of their values at `positions`."""
+        if index.normalized:
+            return lambda rows: [self.key_prefix(index, [row[each] for each in positions]) for row in rows]
+        return partial(encode_keys, self.index_prefix(index), tuple(positions))
+
+    @cached_property
+    def row_keys(self) -> KeyEncoder:
+        """The function that returns the keys of rows which start with the values of the primary key."""
+        return self.key_encoder(self.primary_index, range(len(self.primary_key)))
 
     def key_prefix(self, index: Index, values: Items[Value]) -> bytes:
         """Return the prefix of the full keys of the entries or rows whose first columns have these values."""
@@ -326,7 +339,7 @@ class Table:
         """The composite type of its rows, which has the visible columns."""
         return record_type(((each.name, each.full_type) for each in self.visible_columns), self.id, self.name)
 
-    @property
+    @cached_property
     def visible_columns(self) -> tuple[Column, ...]:
         """The columns that are not hidden. They have the same positions as in `columns`."""
         return tuple(each for each in self.columns if not each.hidden)
@@ -336,7 +349,7 @@ class Table:
         """The columns to which a statement can give a value: those that are neither hidden nor computed."""
         return tuple(each for each in self.columns if not (each.hidden or each.generated))
 
-    @property
+    @cached_property
     def has_hidden_key(self) -> bool:
         """Whether the table was declared without a primary key."""
         return self.columns[self.primary_key[0]].hidden
@@ -360,7 +373,7 @@ class Table:
         constraints: tuple[Index | Check | ForeignKey, ...] = (*self.indexes, *self.checks, *self.foreign_keys)
         return [self.primary_key_constraint, *(each.name for each in constraints)]
 
-    @property
+    @cached_property
     def primary_index(self) -> Index:
         """The primary key as an index."""
         return Index(PRIMARY_INDEX_ID, "", self.primary_key, (), unique=True, normalized=self.normalized_key)

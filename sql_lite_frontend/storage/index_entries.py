@@ -9,15 +9,15 @@ A key that would be too long is shortened (sql_lite_frontend/storage/long_keys.p
 """
 
 from collections.abc import Callable, Sequence
+from itertools import chain
 from operator import itemgetter
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.sql.base.datatypes.user_types import map_fields
-from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.key_encoding import encode_keys, encode_tuple
+from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
@@ -34,13 +34,8 @@ def tuple_getter(positions: Sequence[int]) -> Callable[[Row], Row]:
     """Return a function that extracts the values at `positions` from a row, always as a tuple."""
     if len(positions) == 1:
         (only,) = positions
-        return lambda row: (row[only],)
+        return itemgetter(slice(only, only + 1))
     return itemgetter(*positions)
-
-
-def columns_of(rows: Rows) -> list[list[Value]]:
-    """Return the columns of one or more rows."""
-    return [list(map(itemgetter(position), rows)) for position in range(len(rows[0]))]
 
 
 def entry_layout(table: Table, index: Index) -> RowLayout:
@@ -91,7 +86,10 @@ class IndexEncoder:
         self._normalizers = table.normalizers(index) if index.normalized else None
         self._layout = entry_layout(table, index)
         self._decode: RowDecoder | None = None
-        self._has_row_key = set(table.primary_key) <= set(index.columns)
+        self._indexed = tuple_getter(range(self._width))
+        self._encode_keys = table.key_encoder(index, range(len(index.key_columns)))
+        self._has_distinct_nulls = index.unique and not index.nulls_not_distinct
+        self._can_collide = index.unique and not set(table.primary_key) <= set(index.columns)
 
     def key(self, values: Row) -> bytes:
         """Return the key under which the entry is stored."""
@@ -99,25 +97,20 @@ class IndexEncoder:
 
     def keys(self, entries: Rows) -> list[bytes]:
         """Return the result of `key` for each entry."""
-        if len(entries) < COLUMN_ROWS_MIN or self._normalizers:
+        if self._has_distinct_nulls and None in chain.from_iterable(map(self._indexed, entries)):
             return list(map(self.key, entries))
-        columns = columns_of(entries)
-        indexed = columns[: self._width]
-        if self.index.unique and not self.index.nulls_not_distinct and any(None in each for each in indexed):
-            return list(map(self.key, entries))
-        keys = encode_keys(self.prefix, indexed if self.index.unique else columns)
-        return keys if max(map(len, keys)) < BUCKET_KEY_LENGTH_MIN else list(map(stored_key, keys))
+        keys = self._encode_keys(entries)
+        return keys if max(map(len, keys), default=0) < BUCKET_KEY_LENGTH_MIN else list(map(stored_key, keys))
 
     def values(self, entries: Rows) -> list[bytes]:
         """Return the result of `value` for each entry."""
-        if len(entries) < COLUMN_ROWS_MIN:
-            return list(map(self._layout.encode, entries))
-        return self._layout.encode_columns(columns_of(entries))
+        return self._layout.encode_rows(entries)
 
-    def can_collide(self, values: Row) -> bool:
-        """Return whether another row's entry can have the same key. A key that includes the primary key cannot."""
-        is_unique = self.index.unique and not self._has_row_key
-        return is_unique and (self.index.nulls_not_distinct or None not in values[: self._width])
+    def can_collide(self, entries: Rows) -> bool:
+        """Return whether another row's entry can have one of their keys. A key that includes the primary key cannot."""
+        if self._can_collide and self._has_distinct_nulls:
+            return any(None not in each for each in map(self._indexed, entries))
+        return self._can_collide
 
     def full_keys(self, entries: KeyValues) -> list[bytes]:
         """Return the keys that stored entries would have if keys had no size limit."""

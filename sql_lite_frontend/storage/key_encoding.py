@@ -40,6 +40,7 @@ leading columns form one span.
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 from itertools import repeat
+from operator import itemgetter
 
 from argosy.ranges.base.keys import NOTIFICATIONS, POSTGRES_DEFAULTS
 from argosy.sql.base.arrays import Array
@@ -54,11 +55,13 @@ from argosy.sql.base.datatypes.keys import (
     encode_integer,
     encode_integers,
     encode_real,
+    encode_strings,
 )
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
 from argosy.sql.base.floats import NotANumber
 from argosy.sql.base.infinity import Infinity
-from argosy.sql.base.rows import Value
+from argosy.sql.base.limits import COLUMN_ROWS_MIN
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type
 
 MAX_BYTE = b"\xff"  # greater than the first byte of every encoded value
@@ -98,13 +101,27 @@ def encode_tuple(values: Iterable[Value]) -> bytes:
     return b"".join([ENCODERS[type(value)](value) for value in values])
 
 
-def encode_keys(prefix: bytes, columns: Sequence[Sequence[Value]]) -> list[bytes]:
-    """Return `prefix` followed by the result of `encode_tuple`, for each row of these columns."""
-    encoded = [
-        encode_integers(each) if set(map(type, each)) == {int} else [ENCODERS[type(value)](value) for value in each]
-        for each in columns
-    ]
-    return list(map(b"".join, zip(repeat(prefix), *encoded)))
+def encode_keys(prefix: bytes, positions: Sequence[int], rows: Sequence[Row]) -> list[bytes]:
+    """Return for each row `prefix`, followed by the result of `encode_tuple` for its values at `positions`."""
+    if len(rows) >= COLUMN_ROWS_MIN:
+        columns = [_encode_column(list(map(itemgetter(each), rows))) for each in positions]
+        return list(map(b"".join, zip(repeat(prefix), *columns)))
+    keys = []
+    for row in rows:
+        key = prefix
+        for position in positions:
+            key += ENCODERS[type(row[position])](row[position])
+        keys.append(key)
+    return keys
+
+
+def _encode_column(values: list[Value]) -> list[bytes]:
+    classes = set(map(type, values))
+    if classes == {int}:
+        return encode_integers(values)
+    if classes == {str}:
+        return encode_strings(values)
+    return [ENCODERS[type(value)](value) for value in values]
 
 
 @lru_cache(4_096)
@@ -158,6 +175,7 @@ def new_version(rng: Callable[[], float]) -> bytes:
     return (int(rng() * 2**32) << 32 | int(rng() * 2**32)).to_bytes(VERSION_BYTES, "big")
 
 
+@lru_cache(4_096)
 def table_key(name: str) -> bytes:
     """Return the key of a table's descriptor."""
     return TABLES_PREFIX + encode_value(name)

@@ -15,14 +15,15 @@ the layout of its own version.
 from collections.abc import Sequence
 from functools import lru_cache
 from itertools import repeat
-from operator import add, is_
+from operator import add, is_, itemgetter
 from struct import Struct, calcsize
 from typing import NamedTuple
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.arrays import array_decoder, array_encoder
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
-from argosy.sql.base.rows import Value
+from argosy.sql.base.limits import COLUMN_ROWS_MIN
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
 
 FIRST_VERSION_BYTE = 1
@@ -94,21 +95,26 @@ class RowLayout:
             parts[position] = end
         return self._struct.pack(header, *parts) + b"".join(data)
 
-    def encode_columns(self, columns: Sequence[Sequence[Value]]) -> list[bytes]:
-        """Return the result of `encode` for each row of these columns. Only a NULL costs Python code of its own."""
-        parts, count = list(columns), len(columns[0])
+    def encode_rows(self, rows: Rows) -> list[bytes]:
+        """Return the result of `encode` for each row. Many rows are encoded by columns."""
+        count = len(rows)
+        if count < COLUMN_ROWS_MIN:
+            return list(map(self.encode, rows))
+        parts = [list(map(itemgetter(position), rows)) for position in range(len(self.types))]
         nulls: dict[int, int] = {}
-        for position, column in enumerate(columns):
+        for position, column in enumerate(parts):
             if any(map(is_, column, repeat(None))):
-                parts[position] = filled = list(column)
+                filler = NULL_PLACEHOLDERS[self.types[position]]
                 for row in [row for row, value in enumerate(column) if value is None]:
                     nulls[row] = nulls.get(row, 0) | 1 << position
-                    filled[row] = NULL_PLACEHOLDERS[self.types[position]]
+                    column[row] = filler
         headers = [self.no_nulls_header] * count
         for row, bits in nulls.items():
             headers[row] = self._version_byte + bits.to_bytes(self.header_size - 1, "little")
         for position, encoder in self._encoders:
-            parts[position] = list(map(encoder, parts[position]))
+            kind = _STORED.get(self.types[position])  # Arrays are not listed.
+            column = parts[position]
+            parts[position] = list(map(encoder, column) if kind is None else kind.encode_column(column))
         data = [parts[position] for position in self._variable_positions]
         ends: list[int] = []
         for position in self._variable_positions:

@@ -10,10 +10,12 @@ from datetime import date, datetime, tzinfo
 from decimal import Decimal
 from functools import partial
 from itertools import repeat
+from operator import methodcaller
 
+from argosy.sql.base.datatypes.builtin.boolean import BOOLEAN
 from argosy.sql.base.datatypes.builtin.fractions import REAL, Numeric
 from argosy.sql.base.datatypes.builtin.integers import INT4, INTEGER, SMALLINT
-from argosy.sql.base.datatypes.builtin.text import TEXT, Varchar
+from argosy.sql.base.datatypes.builtin.text import TEXT, Char, Varchar
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.rows import Value
@@ -33,6 +35,10 @@ def _plain_form(kind: DataType) -> tuple[str, Callable[[list[str]], Iterator[Val
         return r"[^\0\n]*+", iter
     if type(kind) is Varchar:
         return rf"[^\0\n]{{0,{kind.length or ''}}}+", iter
+    if type(kind) is Char:
+        return rf"[^\0\n]{{0,{kind.length or ''}}}+", partial(map, methodcaller("rstrip", kind.padding))
+    if kind is BOOLEAN:
+        return "[tf]", partial(map, "t".__eq__)
     if kind is REAL:
         return r"-?\d{1,30}+(?:\.\d{1,30}+)?+", partial(map, float)
     if type(kind) is Numeric and not kind.digits:

@@ -4,7 +4,7 @@ Callers ask a type for a function once, when they plan a statement, and call tha
 functions gets NULL. Where a class attribute is a function, a subclass can assign a `staticmethod` or define a method.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, tzinfo
 from enum import IntEnum
 from typing import Literal, NamedTuple
@@ -100,6 +100,10 @@ class DataType:
 
     def __str__(self) -> str:
         return self.catalog.name.upper()
+
+    def encode_column(self, values: list[Value]) -> Iterable[Value]:
+        """Return the stored form of each value. A common type does so without a Python call for each."""
+        return values if self.encode is None else map(self.encode, values)
 
     def with_sizes(self, name: str, sizes: Sequence[int], location: int) -> "DataType":
         """Return the type that Argosy's dialect means by one of its `names` and the numbers in parentheses."""

@@ -75,6 +75,14 @@ def encode_string(value: str) -> bytes:
     return TEXT + encode_bytes(value.encode())
 
 
+def encode_strings(values: Sequence[str]) -> list[bytes]:
+    """Return the result of `encode_string` for each value."""
+    joined = "".join(values)
+    if "\x00" in joined or "\x01" in joined:
+        return list(map(encode_string, values))
+    return [TEXT + each.encode() + END for each in values]
+
+
 def encode_blob(value: bytes) -> bytes:
     """Encode bytes."""
     return BLOB + encode_bytes(value)

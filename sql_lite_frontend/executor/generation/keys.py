@@ -1,7 +1,8 @@
 """Generation of the values that the rows of an INSERT leave NULL, for one batch at a time."""
 
 from collections.abc import Container
-from itertools import groupby
+from itertools import filterfalse, groupby
+from operator import itemgetter
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.keys import decode_integer, encode_integer
@@ -11,7 +12,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.planner.plan import GeneratedValue
 from argosy.sql.storage.catalog import Schema, Sequence, Table
 from argosy.sql.storage.counters import Counter, Position, row_counter, sequence_counter
-from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.key_encoding import prefix_end, row_counter_key
 from argosy.txn.client.transaction import KvTransaction
 
 # In a batch that alternates more often between given and omitted keys, all generated keys follow the highest given one.
@@ -57,7 +58,7 @@ class KeyGenerator:
     def fill(self, rows: Rows, written: Container[bytes]) -> Coro[Rows]:
         """Return the rows with a value for each NULL. `written` holds the keys of the statement's earlier rows."""
         position = self._generated.position
-        cells = [row[position] for row in rows]
+        cells = list(map(itemgetter(position), rows))
         if None not in cells:
             self._highest_given = max(self._highest_given, max(cells, default=0))
             return rows
@@ -94,7 +95,7 @@ class KeyGenerator:
         Once this engine's values are above the last stored id, they stay clear of those, and no scan is needed.
         """
         transaction, counters, prefix = self._state.transaction, self._state.session.counters, self._table.prefix
-        counter_key = row_counter(self._table, 0).key
+        counter_key = row_counter_key(self._table.storage_id)
         if counters.is_past_stored(counter_key):
             return (yield from self._free_keys(count, 0, set(), written))
         if self._highest_stored is None:
@@ -113,11 +114,11 @@ class KeyGenerator:
         if self._highest_stored is None:
             self._highest_stored = yield from last_key(self._table, self._state.transaction)
         given = {each for each in cells if each is not None}
-        runs = [list(run) for _, run in groupby(cells, lambda each: each is None)]
+        runs = [list(run) for _, run in groupby(cells, type)]
         runs = runs if len(runs) <= RUNS_MAX else [cells]
         filled: list[int | None] = []
         for run in runs:
-            self._highest_given = max([self._highest_given, *(each for each in run if each is not None)])
+            self._highest_given = max([self._highest_given, *filter(None, run)])
             floor = max(self._highest_given, self._highest_stored)
             keys = iter((yield from self._free_keys(run.count(None), floor, given, written)))
             filled += [next(keys) if each is None else each for each in run]
@@ -125,15 +126,18 @@ class KeyGenerator:
 
     def _free_keys(self, count: int, floor: int, given: set[int], written: Container[bytes]) -> Coro[list[int]]:
         """Return `count` keys that no row has. Only a key below `floor` can be in use."""
-        counter, transaction = (yield from self._counter()), self._state.transaction
+        counter = yield from self._counter()
         keys: list[int] = []
         while len(keys) < count:
             values = yield from self._take(counter, count - len(keys), floor)
-            suspects = {each: self._table.prefix + encode_integer(each) for each in values if each <= floor}
-            stored = (yield from transaction.get_many(suspects.values())) if suspects else []
-            taken = {each for (each, key), row in zip(suspects.items(), stored, strict=True) if row or key in written}
-            keys += [each for each in values if each not in taken and each not in given]
+            taken = given if min(values) > floor else given | (yield from self._in_use(values, floor, written))
+            keys += filterfalse(taken.__contains__, values)
         return keys
+
+    def _in_use(self, values: range, floor: int, written: Container[bytes]) -> Coro[set[int]]:
+        suspects = {each: self._table.prefix + encode_integer(each) for each in values if each <= floor}
+        stored = yield from self._state.transaction.get_many(suspects.values())
+        return {each for (each, key), row in zip(suspects.items(), stored, strict=True) if row or key in written}
 
     def _take(self, counter: Counter, count: int, floor: int) -> Coro[range]:
         state = self._state

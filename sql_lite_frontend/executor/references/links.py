@@ -27,7 +27,7 @@ from argosy.sql.planner.plan import table_fields
 from argosy.sql.storage.catalog import Column, ForeignKey, Index, Schema, Table
 from argosy.sql.storage.index_entries import entry_layout, format_key, is_key_too_long, tuple_getter
 from argosy.sql.storage.key_encoding import prefix_end
-from argosy.sql.storage.long_keys import prefix_span, stored_key
+from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.transaction import get_values
 from argosy.txn.client.locks.held import locks_of
@@ -35,7 +35,7 @@ from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.contention.modes import KEY_SHARE
 
 Value = tuple[Any, ...]
-KeyEncoder = Callable[[Value], bytes | None]
+ValueEncoder = Callable[[Iterable[Value]], dict[Value, bytes]]
 RowSink = Callable[[Rows], Coro[None]]
 NUMBER_CONVERTERS: dict[Type, Callable[[Any], Any]] = {Type.INTEGER: int, Type.NUMERIC: Decimal, Type.REAL: float}
 
@@ -80,20 +80,22 @@ def _type_mismatch(column: Column, target: Column) -> str:
     return ""
 
 
-def _key_encoder(table: Table, index: Index, positions: Sequence[int], is_mixed: bool) -> KeyEncoder:
-    """Return a function from a value to its key prefix in `index`, or to None if no row of `table` can have it.
+def _key_encoder(table: Table, index: Index, positions: Sequence[int], is_mixed: bool) -> ValueEncoder:
+    """Return a function that maps values to their key prefixes in `index`, except those that no row can have.
 
     `is_mixed` means that the two sides have different number types.
     """
-    order = tuple_getter([positions.index(each) for each in index.entry_columns[: len(positions)]])
+    encode_keys = table.key_encoder(index, [positions.index(each) for each in index.entry_columns[: len(positions)]])
     types = [table.columns[each].type for each in positions]
-    if not is_mixed:
-        return lambda value: table.key_prefix(index, order(value))
 
-    def encode(value: Value) -> bytes | None:
+    def convert_exactly(value: Value) -> Value | None:
         converted = tuple(map(convert, value, types))
         too_large = any(type(each) is int and each.bit_length() > 64 for each in converted)
-        return None if too_large or converted != value else table.key_prefix(index, order(converted))
+        return None if too_large or converted != value else converted
+
+    def encode(values: Iterable[Value]) -> dict[Value, bytes]:
+        possible = list(filter(None, map(convert_exactly, values)) if is_mixed else values)
+        return dict(zip(possible, encode_keys(possible), strict=True))
 
     return encode
 
@@ -124,7 +126,7 @@ class Link:
         self.value_of = tuple_getter(self.positions)
         self.parent_positions: tuple[int, ...] = ()
         self.problem: SqlError | None = None
-        self._parent_key: KeyEncoder | None = None
+        self._parent_key: ValueEncoder | None = None
         self._parent_index: Index | None = None  # It is set unless the link references the primary key.
         self._is_mixed = False
         self._normalizers: list[Converter | None] = []  # of the parent's key, by `positions`, if that is normalized
@@ -204,13 +206,12 @@ class Link:
         """Return the key of the parent's row or unique entry for each of `values` that can have a parent."""
         if self.problem is not None or self._parent_key is None:
             return {}
-        return {
-            value: key if self._parent_index is None else stored_key(key)
-            for value in values
-            if None not in value
-            and (key := self._parent_key(value)) is not None
-            and not (self._parent_index is None and is_key_too_long(key))
-        }
+        keys = self._parent_key([each for each in values if None not in each])
+        if max(map(len, keys.values()), default=0) < BUCKET_KEY_LENGTH_MIN:
+            return keys
+        if self._parent_index is None:
+            return {value: key for value, key in keys.items() if not is_key_too_long(key)}
+        return {value: stored_key(key) for value, key in keys.items()}
 
     def without_parent(
         self, values: Sequence[Value], transaction: KvTransaction, lock: bool = False, known: Mapping[bytes, bool] = {}
@@ -226,7 +227,7 @@ class Link:
         if unknown := [key for key in keys.values() if key not in exists]:
             with reading_after_locks(transaction):
                 stored = yield from get_values(transaction, unknown)
-            exists.update((key, row is not None) for key, row in zip(unknown, stored, strict=True))
+            exists.update(zip(unknown, map(bool, stored), strict=True))  # No row or entry is empty.
         return [each for each in values if each not in keys or not exists[keys[each]]]
 
     def lock_free_parents(self, values: Iterable[Value], transaction: KvTransaction) -> Coro[bool]:
@@ -247,7 +248,7 @@ class Link:
             return {}
         if self._parent_index is not None:  # FOR UPDATE locks only the row, and a writer locks that before its entries.
             entries = yield from read_rows(unwritten, transaction)
-            rows = [self.parent.row_key(each) for each in self._decode_parent_keys(entries, ())]
+            rows = self.parent.row_keys(self._decode_parent_keys(entries, ()))
             yield from lock_keys(transaction, self.parent, _unwritten(rows, transaction), KEY_SHARE)
         exists = (yield from lock_keys(transaction, self.parent, unwritten, KEY_SHARE)).exists
         return {key[1:]: each for key, each in exists.items()}
@@ -303,11 +304,11 @@ class Link:
                 yield from select(page.rows)
             return
         encode = _key_encoder(self.child, index, self.positions, self._is_mixed)
-        spans = sorted({prefix_span(prefix) for each in wanted if (prefix := encode(each)) is not None})
+        spans = sorted(set(map(prefix_span, encode(wanted).values())))
         while spans:
             pairs, spans = yield from (_scan_across if len(wanted) > KEYS_MAX else _scan_each)(spans, transaction)
             if not index.is_primary:
-                keys = [self.child.row_key(each) for each in self._decode_child_keys(pairs, ())]
+                keys = self.child.row_keys(self._decode_child_keys(pairs, ()))
                 pairs = yield from read_rows(keys, transaction)
             yield from select(pairs)
 

@@ -1,5 +1,7 @@
 """The compiled form of a change to rows: generated columns, checks and the encoder."""
 
+from operator import itemgetter
+
 from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
@@ -42,6 +44,9 @@ class RowChange:
         if not isinstance(change, plan.Delete):
             self._generate = compile_generated_columns(table)
             self._check = compile_checks(table, change.checks)
+            self._has_checks = change.checks is not None
+        start = len(self.old_positions)
+        self._new_row = itemgetter(slice(start, start + len(table.columns)))
         # The plan checks NOT NULL, unless a trigger can still replace the NULL or the row is to be skipped.
         checks_nulls = self._skips_invalid or table.has_row_trigger(self.event, only_before=True)
         self._required = [
@@ -50,17 +55,16 @@ class RowChange:
 
     def checked_rows(self, source_rows: Rows) -> Rows:
         """Return the new rows with their generated columns. Raises 23502 or 23514, unless it skips such rows."""
-        rows = source_rows
-        if start := len(self.old_positions):
-            end = start + len(self.table.columns)
-            rows = [row[start:end] for row in rows]
+        rows = list(map(self._new_row, source_rows)) if self.old_positions else source_rows
         for at in self._required:  # The expression of a generated column relies on NOT NULL.
             if self._skips_invalid:
                 rows = [row for row in rows if row[at] is not None]
-            elif any(row[at] is None for row in rows):
+            elif None in map(itemgetter(at), rows):
                 raise null_violation(self.table.columns[at])
         if self._generate is not None:
             rows = self._generate(rows)
+        if not self._has_checks:
+            return rows
         if self._skips_invalid:
             return list(filter(self._is_valid, rows))
         self._check(rows)

@@ -58,7 +58,8 @@ class Command:
         state = self.state
         innermost = state.commands.pop()
         assert innermost is self, "commands must end in the reverse order of their start"
-        self.stop_tracking()
+        if state.numbers.trackers:
+            self.stop_tracking()
         if error is not None:
             state.restore(self._savepoint)
         state.transaction.release_savepoint(self._savepoint.writes)

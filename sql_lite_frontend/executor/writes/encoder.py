@@ -6,12 +6,11 @@ from typing import NamedTuple
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import Infinity
-from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.index_entries import IndexEncoder, columns_of, tuple_getter
+from argosy.sql.storage.index_entries import IndexEncoder
 
 
 class _Entries(NamedTuple):
@@ -33,22 +32,14 @@ class RowEncoder:
         self, table: Table, indexes: Sequence[Index], old_positions: Sequence[int] = (), moves_rows: bool = False
     ) -> None:
         self._moves_rows = moves_rows
-        self._table = table
         self._layout = table.layout
-        self._key_width = len(table.primary_key)
-        self._key_values = tuple_getter(table.primary_key)
+        self.old_keys = table.row_keys
+        self._new_keys = table.key_encoder(table.primary_index, table.primary_key)
         self._indexes: list[_Entries] = []
         for index in indexes:
             of_new = compile_entries(table, index)
             of_old = compile_entries(table, index, old_positions) if old_positions else of_new
             self._indexes.append(_Entries(IndexEncoder(table, index), of_new, of_old))
-
-    def old_keys(self, old_rows: Rows) -> list[bytes]:
-        """Return the keys of old rows."""
-        values = [row[: self._key_width] for row in old_rows]
-        if len(values) < COLUMN_ROWS_MIN:
-            return list(map(self._table.row_key, values))
-        return self._table.row_keys(columns_of(values))
 
     def write(self, store: RowStore, old_rows: Rows, new_rows: Rows) -> list[bytes]:
         """Replace old rows with new ones, and return the new keys. An insert has no old rows, and a delete no new."""
@@ -60,7 +51,7 @@ class RowEncoder:
                 _delete_entries(store, encoder, of_old(old_rows))
             if new_rows:
                 entries = of_new(new_rows)
-                can_collide = encoder.index.unique and any(map(encoder.can_collide, entries))
+                can_collide = encoder.can_collide(entries)
                 store.put(encoder.keys(entries), encoder.values(entries), are_new=can_collide)
         return keys
 
@@ -72,13 +63,8 @@ class RowEncoder:
 
     def _put_rows(self, store: RowStore, old_rows: Rows, new_rows: Rows) -> list[bytes]:
         infinities = Infinity.times_stored
-        if len(new_rows) < COLUMN_ROWS_MIN:
-            keys = list(map(self._table.row_key, map(self._key_values, new_rows)))
-            values = list(map(self._layout.encode, new_rows))
-        else:
-            columns = columns_of(new_rows)
-            keys = self._table.row_keys(self._key_values(tuple(columns)))
-            values = self._layout.encode_columns(columns)
+        keys = self._new_keys(new_rows)
+        values = self._layout.encode_rows(new_rows)
         store.has_infinite_time |= infinities != Infinity.times_stored
         require_short_key(max(keys, key=len))
         is_in_place = bool(old_rows)

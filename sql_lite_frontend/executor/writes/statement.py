@@ -1,9 +1,10 @@
 """INSERT, UPDATE and DELETE, which pass the rows of their plan to the row operation."""
 
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.rows import Row, Rows
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import KeyGenerator, retire_keys
 from argosy.sql.executor.operators import ExecutionContext, Operator, all_rows
@@ -16,6 +17,9 @@ from argosy.sql.executor.writes.upsert import Conflicts
 from argosy.sql.expression.compiler import BatchFunction, compile_projection
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
+
+# Writes source rows, given the keys of the rows written so far and the parameters. Returns the input of RETURNING.
+BatchWriter = Callable[[RowOperation, Rows, KeyMap | None, Sequence[Value]], Coro[Rows]]
 
 
 class Outcome(NamedTuple):
@@ -30,7 +34,7 @@ class Outcome(NamedTuple):
 
 
 class WritePlan:
-    """The root node of a write plan, compiled once."""
+    """The root node of a write plan, compiled once. One that `draws_values` may take them from a counter."""
 
     def __init__(self, root: plan.Write) -> None:
         table = self._table = root.table
@@ -54,27 +58,20 @@ class WritePlan:
         self._shows_progress = isinstance(root, plan.Insert) and not isinstance(root.source, plan.Values)
         self._row_id = _row_id_position(table) if isinstance(root, plan.Insert) else None
         self._retires_keys = isinstance(root, plan.Delete) and any(each.autoincrement for each in table.columns)
-
-    @property
-    def draws_values(self) -> bool:
-        """Whether the statement may take values from a counter."""
-        return bool(self.generated) or self._retires_keys
+        self._replaces = self.conflicts is not None and self.conflicts.delete is not None
+        self.draws_values = bool(self.generated) or self._retires_keys
+        self._write_batch: BatchWriter = self._write_rows
+        if self.conflicts is not None:
+            self._write_batch = self.conflicts.insert
+        elif self._can_repeat:
+            self._write_batch = self._write_matches
 
     def execute(self, source: Operator, execution: ExecutionContext, command: Command) -> Coro[Outcome]:
         """Write all rows of `source`. Their events are left in the command's queue."""
         state = command.state
-        if self._retires_keys:
-            yield from retire_keys(self._table, command.schema, state)
-        generators = [KeyGenerator(self._table, each, command.schema, state) for each in self.generated]
-        write = self._replace if self.conflicts is not None and self.conflicts.delete else self._write
-        outcome = yield from write(source, generators, execution, command)
-        state.table_sizes.note_write(self._table, outcome.row_count)
-        return outcome
-
-    def _write(
-        self, source: Operator, generators: list[KeyGenerator], execution: ExecutionContext, command: Command
-    ) -> Coro[Outcome]:
-        state = command.state
+        generators = (yield from self._open_counters(command)) if self.draws_values else []
+        if self._replaces:
+            return (yield from self._replace(source, generators, execution, command))
         operation = RowOperation(command, self._changes, self._frees_keys)
         yield from operation.open()
         seen = KeyMap(state.transaction.database.limits) if self._can_repeat else None
@@ -93,7 +90,7 @@ class WritePlan:
                 for generator in generators:
                     if not generator.is_row_key:
                         batch = yield from generator.fill(batch, operation.keys)
-                written = yield from self._write_batch(operation, batch, seen, execution)
+                written = yield from self._write_batch(operation, batch, seen, execution.params)
                 count += len(written)
                 if self._returning is not None and memory is not None:
                     output: Rows = self._returning(written, execution.params)
@@ -101,27 +98,35 @@ class WritePlan:
                     returned += output
                 if state.workspace.clock is not None:
                     yield from state.workspace.pace(len(batch))
+            if source.exhausted:
+                break
         yield from operation.close()
-        return Outcome(count, returned, self._last_row_id(operation.last_inserted))
+        return self._outcome(command, count, returned, operation.last_inserted)
 
-    def _write_batch(
-        self, operation: RowOperation, rows: Rows, seen: KeyMap | None, execution: ExecutionContext
+    def _open_counters(self, command: Command) -> Coro[list[KeyGenerator]]:
+        if self._retires_keys:
+            yield from retire_keys(self._table, command.schema, command.state)
+        return [KeyGenerator(self._table, each, command.schema, command.state) for each in self.generated]
+
+    def _write_rows(self, operation: RowOperation, rows: Rows, seen: KeyMap | None, _: Sequence[Value]) -> Coro[Rows]:
+        """Write source rows that are distinct."""
+        batch = yield from operation.prepare(self._change, rows)
+        yield from operation.store(self._change, batch)
+        if seen is not None:
+            seen.update(dict.fromkeys(self._change.encoder.old_keys(batch.old_rows)))
+        if self._other_columns and batch.new_rows:
+            return [new + old[-self._other_columns :] for old, new in zip(*batch, strict=True)]
+        return batch.new_rows or batch.old_rows
+
+    def _write_matches(
+        self, operation: RowOperation, rows: Rows, seen: KeyMap | None, params: Sequence[Value]
     ) -> Coro[Rows]:
-        """Write source rows, and return the input of RETURNING. `seen` holds the keys of the rows written so far."""
-        change = self._change
-        if self.conflicts is not None:
-            return (yield from self.conflicts.insert(operation, rows, seen, execution.params))
+        """Write the source rows of a join. If a trigger skips the first match of a row, its next match gets a turn."""
+        assert seen is not None, "a join can produce a row twice"
         written = Rows()
-        while rows:  # If a trigger skips the first match of a row, its next match gets a turn.
-            first_matches, rows = (rows, []) if seen is None else self._split_matches(rows, seen)
-            batch = yield from operation.prepare(change, first_matches)
-            yield from operation.store(change, batch)
-            if seen is not None:
-                seen.update(dict.fromkeys(change.encoder.old_keys(batch.old_rows)))
-            if self._other_columns and batch.new_rows:
-                written += [new + old[-self._other_columns :] for old, new in zip(*batch, strict=True)]
-            else:
-                written += batch.new_rows or batch.old_rows
+        while rows:
+            first_matches, rows = self._split_matches(rows, seen)
+            written += yield from self._write_rows(operation, first_matches, seen, params)
         return written
 
     def _split_matches(self, rows: Rows, seen: KeyMap) -> tuple[Rows, Rows]:
@@ -156,10 +161,13 @@ class WritePlan:
                 yield from operation.close()
                 yield from EventRunner(command).run(is_last=False)
         output = [] if self._returning is None else self._returning(rows, execution.params)
-        return Outcome(len(rows), output, self._last_row_id(rows[-1] if rows else None))
+        return self._outcome(command, len(rows), output, rows[-1] if rows else None)
 
-    def _last_row_id(self, row: Row | None) -> int | None:
-        return None if row is None or self._row_id is None else row[self._row_id]
+    def _outcome(self, command: Command, count: int, returned: Rows, last_inserted: Row | None) -> Outcome:
+        """Count the written rows towards the table's size, and return the outcome."""
+        command.state.table_sizes.note_write(self._table, count)
+        row_id = None if last_inserted is None or self._row_id is None else last_inserted[self._row_id]
+        return Outcome(count, returned, row_id)
 
 
 def _row_id_position(table: Table) -> int | None:

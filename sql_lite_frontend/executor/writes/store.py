@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Mapping
 from itertools import islice
+from operator import methodcaller
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import VALUE_BYTES_MAX
@@ -42,9 +43,6 @@ class RowStore:
         self._handle = state.catalog.open(table)
         self._handle.removals += frees_keys
         self._has_removed = self._is_large = self._is_waiting = False
-        self._clear()
-
-    def _clear(self) -> None:
         self.known_absent: set[bytes] = set()
         self.conditional_deletes: dict[bytes, set[bytes]] = {}
         self._puts: dict[bytes, bytes] = {}
@@ -99,7 +97,21 @@ class RowStore:
             yield from self._state.reserve_writes(len(self._puts) + len(self._deletes), self._put_bytes)
 
     def flush(self) -> Coro[None]:
-        """Lock and check the keys of the batch, and pass it on. Raises 23505 or StaleSnapshot."""
+        """Pass the batch on, and begin the next one. Raises 23505 or StaleSnapshot."""
+        yield from self._pass_on()
+        self.known_absent = set()
+        self.conditional_deletes = {}
+        self._puts = {}
+        self._deletes = {}
+        self._new_keys = {}
+        self._measured_puts = self._put_bytes = 0
+
+    def finish(self, check_rows: Callable[[Collection[bytes]], None]) -> Coro[None]:
+        """Pass on all that is left. `check_rows` gets the keys whose changes have waited. Raises like `flush`."""
+        return self._finish_removals(check_rows) if self._frees_keys else self._pass_on()
+
+    def _pass_on(self) -> Coro[None]:
+        """Lock and check the keys of the batch, and write them or set them aside."""
         transaction = self._transaction
         if not (self._puts or self._deletes):
             return
@@ -112,28 +124,25 @@ class RowStore:
         if self.conditional_deletes:
             yield from self._resolve_conditional_deletes()
         self._has_removed = self._has_removed or not self._deletes.keys() <= self._puts.keys()
-        if self._new_keys and not self._is_waiting:
+        if not (self._is_waiting or self.known_absent.issuperset(self._new_keys)):
             yield from self._check_new_keys()
         if self._is_waiting:
             self._set_aside()
         else:
             self._handle.put_count += len(self._puts)
             yield from self._write(self._deletes | self._puts if self._deletes else self._puts)
-        self._clear()
 
-    def finish(self, check_rows: Callable[[Collection[bytes]], None] | None = None) -> Coro[None]:
-        """Pass on all that is left. `check_rows` gets the keys whose changes have waited. Raises like `flush`."""
+    def _finish_removals(self, check_rows: Callable[[Collection[bytes]], None]) -> Coro[None]:
         yield from self.flush()
-        if self._frees_keys and not self._has_removed:
+        if not self._has_removed:
             self._handle.removals -= 1
         if not self._is_waiting:
             return
         for page in self._waiting_deletes.pages():
-            if check_rows is not None:
-                check_rows(page)
+            check_rows(page)
             yield from self._write(page)
             yield from self._state.workspace.pace(len(page))
-        unique = self._unique_prefixes()
+        unique = self._table.unique_prefixes
         for page in self._waiting_puts.pages():
             if taken := (yield from self._first_taken([key for key in page if key.startswith(unique)])):
                 raise self._violation(taken, page[taken] or b"")
@@ -189,24 +198,21 @@ class RowStore:
         index = next(each for each in (table.primary_index, *table.indexes) if key.startswith(table.index_prefix(each)))
         return unique_violation(table, index, value)
 
-    def _unique_prefixes(self) -> tuple[bytes, ...]:
-        table = self._table
-        return (table.prefix, *[table.index_prefix(each) for each in table.indexes if each.unique])
-
     def _lock(self) -> Coro[None]:
         """Lock the rows that change, and the unique keys that appear or go. A row's lock covers its other entries."""
         transaction = self._transaction
-        unique = self._unique_prefixes()
-        removed = [key for key in self._deletes if key not in self._puts and key.startswith(unique)]
-        added = [key for key in self._new_keys if key not in self._deletes]
+        is_row = methodcaller("startswith", self._table.prefix)
+        is_unique = methodcaller("startswith", self._table.unique_prefixes)
+        removed = set(filter(is_unique, self._deletes.keys() - self._puts.keys()))
+        added = self._new_keys.keys() - self._deletes.keys()
         # As in PostgreSQL, a statement holds no new key while it waits for a row.
-        stored_rows = sorted({key for key in (*removed, *self._puts) if key.startswith(unique[0])}.difference(added))
-        keys = [*stored_rows, *sorted({*removed, *added, *self.conditional_deletes}.difference(stored_rows))]
+        stored_rows = set(filter(is_row, removed.union(self._puts))) - added
+        keys = sorted(stored_rows) + sorted(removed.union(added, self.conditional_deletes) - stored_rows)
         acquired = yield from lock_current(transaction, self._table, keys, UPDATE if removed else NO_KEY_UPDATE)
         if added:
             absent = {each: key for key in added if acquired.exists.get(each := transaction.range_key(key)) is False}
             written = transaction.state.find_writes(absent)
-            self.known_absent.update(key for each, key in absent.items() if each not in written)
+            self.known_absent.update(map(absent.__getitem__, absent.keys() - written.keys()))
 
     def _resolve_conditional_deletes(self) -> Coro[None]:
         """Cancel the conditional deletes whose stored entry belongs to another row."""

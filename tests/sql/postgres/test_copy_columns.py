@@ -16,7 +16,9 @@ from argosy.sql.copying.decoder import RowDecoder
 
 KINDS = [INTEGER, INT4, SMALLINT, REAL, Numeric(), Numeric(4, 2), Numeric(3, 0), Numeric(2, 2), TEXT, Varchar(3)]
 KINDS += [Varchar(), Char(3), PLAIN_TYPES[Type.DATE], PLAIN_TYPES[Type.TIMESTAMP], PLAIN_TYPES[Type.TIMESTAMPTZ]]
+KINDS += [Char(), PLAIN_TYPES[Type.BOOLEAN]]
 TEXTS = [
+    *("t", "f", "true", "abc  "),
     *("", " ", "0", "-0", "007", "-12", "+1", "1_0", "٣", "1\n2", "32768", "2147483648", "9" * 19, "9" * 40, "1e400"),
     *("1.5", "1.50", "-0.00", "-0.01", "0.00", "99.995", "100.00", ".5", "5.", "nan", "abc", "ab ", "abcd", "a\0"),
     *("2024-02-29", "2023-02-29", "0000-01-01", "2024-02-29 23:59:59.25", "2024-02-29T24:00:00", "2024-01-01 01:02:60"),

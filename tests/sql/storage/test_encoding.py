@@ -9,10 +9,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from argosy.ranges.base.config import LEGACY_KEY_BYTES_MAX
+from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.expression.nodes import Field
-from argosy.sql.storage.index_entries import columns_of
 from argosy.sql.storage.key_encoding import (
     PRIMARY_INDEX_ID,
     encode_keys,
@@ -136,10 +136,17 @@ def test_columns_are_encoded_like_their_rows(data):
     kinds = data.draw(st.lists(st.sampled_from(list(STRATEGIES)), min_size=1, max_size=10))
     rows = data.draw(st.lists(st.tuples(*(st.none() | STRATEGIES[kind] for kind in kinds)), min_size=1, max_size=4))
     layout = RowLayout(kinds)
-    assert layout.encode_columns(columns_of(rows)) == list(map(layout.encode, rows))
-    assert encode_keys(b"p", columns_of(rows)) == [b"p" + encode_tuple(row) for row in rows]
+    for batch in (rows, rows * COLUMN_ROWS_MIN):
+        assert layout.encode_rows(batch) == list(map(layout.encode, batch))
+        assert encode_keys(b"p", range(len(kinds)), batch) == [b"p" + encode_tuple(row) for row in batch]
+
+
+def test_a_column_of_text_has_the_keys_of_its_values():
+    for text in ("", "é", "a\x00", "\x01b"):
+        column = ["plain", text] * COLUMN_ROWS_MIN
+        assert encode_keys(b"", [0], list(zip(column))) == list(map(encode_value, column))
 
 
 def test_a_column_of_integers_has_the_keys_of_each_length():
     column = [(1 << bits) + step for bits in range(63) for step in (-1, 0)]
-    assert encode_keys(b"", [column]) == list(map(encode_value, column))
+    assert encode_keys(b"", [0], list(zip(column))) == list(map(encode_value, column))

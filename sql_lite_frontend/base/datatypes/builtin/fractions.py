@@ -4,7 +4,7 @@ Only PostgreSQL's dialect creates a REAL that is infinite or `NAN` (sql_lite_fro
 """
 
 import struct
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from decimal import ROUND_HALF_UP, Decimal
@@ -123,6 +123,9 @@ class Numeric(DataType):
 
     def __str__(self) -> str:
         return f"NUMERIC({self.digits}, {self.scale})" if self.digits else "NUMERIC"
+
+    def encode_column(self, values: list[Value]) -> Iterable[Value]:
+        return map(str.encode, map(str, values))
 
     def parse(self, text: str) -> Decimal:
         if "_" in text or len(text := text.strip()) > NUMERIC_CHARS_MAX:

@@ -4,7 +4,7 @@ Their values are `date`, a naive `time`, a naive `datetime`, a `datetime` in UTC
 timestamp can also be an `Infinity`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from functools import partial
@@ -38,6 +38,7 @@ from argosy.sql.base.interval import (
     total_micros,
     truncate,
 )
+from argosy.sql.base.rows import Value
 from argosy.sql.base.temporal import micros_to_time, time_to_micros
 from argosy.sql.base.text_formats import dates
 from argosy.sql.base.text_formats.encodings import Encoding
@@ -128,6 +129,11 @@ class _Date(DataType):
     show = write = staticmethod(methodcaller("isoformat"))
     send = staticmethod(_send_date)
     receive = staticmethod(lambda data: _decode_date(_EPOCH_ORDINAL, *_INT32.unpack(data)))
+
+    def encode_column(self, values: list[Value]) -> Iterable[Value]:
+        if Infinity in map(type, values):
+            return super().encode_column(values)
+        return [each.toordinal() - EPOCH_ORDINAL for each in values]
 
     def conversions(self) -> Conversions:
         return {
@@ -228,6 +234,11 @@ class _Timestamp(WithSeconds):
     write = staticmethod(dates.write_timestamp)
     send = staticmethod(partial(_send_timestamp, _EPOCH))
     receive = staticmethod(lambda data: _decode_timestamp(_EPOCH, *_INT64.unpack(data)))
+
+    def encode_column(self, values: list[Value]) -> Iterable[Value]:
+        if Infinity in map(type, values):
+            return super().encode_column(values)
+        return [(each - (EPOCH if each.tzinfo is None else EPOCH_UTC)) // MICROSECOND for each in values]
 
     def show(self, value: datetime) -> str:
         if value.tzinfo is None:

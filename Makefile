@@ -26,7 +26,7 @@ help:
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
 	@echo "make bench-full     Run the same benchmarks and the long ones (about an hour)."
 	@echo "make figures        Rewrite the tables and plots of the manual from the results of make bench-full."
-	@echo "make wheel          Build a faster, compiled Argosy as a wheel in dist/. Needs a C compiler."
+	@echo "make wheel          Build a faster, compiled Argosy as a wheel in dist/. Needs a C compiler. Option: OPTIMIZE=0 to 3."
 	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
@@ -134,7 +134,7 @@ figures: $(READY)
 wheel: $(READY)
 	rm -rf build dist
 	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --no-deps --no-build-isolation --wheel-dir dist \
-		--config-settings compile=yes .
+		--config-settings compile=yes $(if $(OPTIMIZE),--config-settings optimize=$(OPTIMIZE)) .
 	@ls dist/*.whl
 
 # `make bench` and `argosy bench` then measure this build.

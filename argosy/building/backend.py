@@ -2,12 +2,15 @@
 
     pip install --config-settings compile=yes .
 
+A further setting, such as `optimize=2`, chooses the C compiler's level of optimization.
+
 Compiling needs a C compiler and several minutes, so interpreted Python is the default. The build loads this file on its
 own, before Argosy's dependencies are installed. `compiled_modules.txt` lists the modules, and docs/contributing.md has
 the rules that make both builds behave alike.
 """
 
 import tomllib
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -18,6 +21,8 @@ from setuptools.build_meta import *  # noqa: F403 - re-exports the other build h
 
 MODULE_LIST = Path(__file__).with_name("compiled_modules.txt")
 TYPED_EXTRAS = ("compile", "sql", "etcd", "postgres")  # The compiled modules reach these libraries.
+OPTIMIZATION_LEVELS = ("0", "1", "2", "3")
+DEFAULT_OPTIMIZATION = "1"
 MYPYC_OPTIONS = ("--no-warn-unused-ignores",)
 # All modules become one C file of about a million lines. Link-time optimization divides it among the cores. Warnings
 # are off, because GCC takes minutes to check a file of that size.
@@ -26,6 +31,14 @@ C_FLAGS = ("-flto=auto", "-w", "-Wno-misleading-indentation")
 
 def _compile_requested(settings: dict[str, Any] | None) -> bool:
     return (settings or {}).get("compile") == "yes"
+
+
+def optimization_level(settings: Mapping[str, object] | None) -> str:
+    """Return the level that `optimize` sets, or the default. Raises ValueError."""
+    level = str((settings or {}).get("optimize") or DEFAULT_OPTIMIZATION)
+    if level not in OPTIMIZATION_LEVELS:
+        raise ValueError(f"optimize must be one of {', '.join(OPTIMIZATION_LEVELS)}, not {level!r}")
+    return level
 
 
 def compiled_modules() -> list[str]:
@@ -52,7 +65,8 @@ def build_wheel(
     if _compile_requested(config_settings):
         from mypyc.build import mypycify
 
-        compiled = mypycify([*MYPYC_OPTIONS, *compiled_modules()], opt_level="1", debug_level="0")
+        level = optimization_level(config_settings)
+        compiled = mypycify([*MYPYC_OPTIONS, *compiled_modules()], opt_level=level, debug_level="0")
         shared_library = next(each for each in compiled if each.name.endswith("__mypyc"))  # The others import it.
         shared_library.extra_compile_args = [*shared_library.extra_compile_args, *C_FLAGS]
         shared_library.extra_link_args = [*shared_library.extra_link_args, *C_FLAGS]

@@ -37,6 +37,12 @@ def test_mypyc_accepts_all_compiled_modules(tmp_path: Path) -> None:
     assert extensions == modules + 1 > 50, "expected one extension per module, plus the shared library"
 
 
+def test_the_level_of_optimization_can_be_chosen() -> None:
+    assert run_with_backend("print(backend.optimization_level({'optimize': '3'}))") == ["3"]
+    with pytest.raises(AssertionError, match="optimize must be one of 0, 1, 2, 3, not 'fast'"):
+        run_with_backend("backend.optimization_level({'optimize': 'fast'})")
+
+
 def test_no_interpreted_class_derives_from_a_compiled_one_that_forbids_it() -> None:
     """mypyc cannot see this mistake. The compiled build would raise TypeError when it creates an instance."""
     compiled = {path.removesuffix(".py").replace("/", ".") for path in run_with_backend("print(*modules)")}

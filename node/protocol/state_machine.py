@@ -7,17 +7,23 @@ that key. No prefix may be a proper prefix of another.
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol
+from struct import Struct
+from typing import Any, Final, Protocol
 
 from argosy.node.base.codec import Dispatchable, FastStruct
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.footprint import Footprint
 from argosy.node.raft.messages import Configuration
 
+HEAD_END: Final = Struct(">1sI")
+HEAD_SUFFIX: Final = slice(None, -HEAD_END.size)
+HEAD_FIRST_BYTE: Final = -HEAD_END.size
+HEAD_VALUE_SIZE: Final = slice(HEAD_FIRST_BYTE + 1, None)
+
 
 def row_head(row: tuple[bytes, bytes] | None) -> bytes:
-    """Return a row's suffix and the first byte of its value, or zero for an empty one. None gives empty bytes."""
-    return b"" if row is None else row[0] + (row[1][:1] or b"\0")
+    """Return a row's suffix, the first byte of its value (or zero), and the value's size. None gives empty bytes."""
+    return b"" if row is None else row[0] + HEAD_END.pack(row[1], len(row[1]))
 
 
 class StateView(Protocol):
@@ -25,6 +31,10 @@ class StateView(Protocol):
 
     def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
         """Return the value of one row, or None."""
+        ...
+
+    def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:
+        """Return the result of `get` for each prefix, at a lower cost if they are sorted."""
         ...
 
     def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
@@ -51,8 +61,8 @@ class StateView(Protocol):
         """Write one row. Only `StateMachine.apply` may call this."""
         ...
 
-    def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
-        """Write one row with the same suffix for each of the distinct prefixes, like as many calls of `put`."""
+    def put_many(self, prefixes: list[bytes], suffix: bytes, values: Sequence[bytes | None]) -> None:
+        """Write one row with the same suffix for each of the distinct prefixes. A value of None deletes it."""
         ...
 
     def delete(self, prefix: bytes, suffix: bytes) -> None:

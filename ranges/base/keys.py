@@ -72,6 +72,11 @@ def decode_key(prefix: bytes) -> bytes:
     return prefix[:-2].replace(ESCAPED_ZERO, b"\x00")
 
 
+def decode_keys(prefixes: Iterable[bytes]) -> list[bytes]:
+    """Return the result of `decode_key` for each prefix."""
+    return [prefix[:-2].replace(ESCAPED_ZERO, b"\x00") for prefix in prefixes]
+
+
 def encoded_key_end(prefix: bytes) -> bytes:
     """Return a bound that is above every row with this prefix, and at or below every later prefix."""
     return prefix[:-1] + b"\x02"

@@ -14,7 +14,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
-from argosy.node.protocol.state_machine import StateView
+from argosy.node.protocol.state_machine import HEAD_FIRST_BYTE, HEAD_VALUE_SIZE, StateView
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import (
     HEAVY_KEY_BYTES,
@@ -247,7 +247,7 @@ class MvccStorage:
     def settled_presence(self, keys: Sequence[bytes], ts: int) -> list[bool | None]:
         """Return for each key whether it has a value, or None if it is one of those of `touched_after`."""
         heads, bound = self.view.first_heads(encode_keys(keys)), version_suffix(ts)
-        return [(None if head < bound else not head[-1]) if head else False for head in heads]
+        return [(None if head < bound else not head[HEAD_FIRST_BYTE]) if head else False for head in heads]
 
     def writers_since(self, prefix: bytes, min_ts: int) -> dict[bytes, int]:
         """Map the id of each transaction that wrote the key at or above `min_ts` to its commit timestamp."""
@@ -389,10 +389,13 @@ class MvccStorage:
 
     def scan_changed(self, first: bytes, last: bytes, ts: int) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Scan like `scan_keys`, but possibly without keys whose last write is at or below `ts`."""
+        return chain.from_iterable(self._scan_changed_parts(first, last, ts))
+
+    def _scan_changed_parts(self, first: bytes, last: bytes, ts: int) -> Iterator[Iterator[tuple[bytes, bytes, bytes]]]:
         if self.statistics.is_unchanged_since(ts):
             return
         for low, high in ((first, last),) if self._unchanged is None else self._unchanged.gaps(first, last, ts, False):
-            yield from self.scan_undeleted(low, high, ts)
+            yield self.scan_undeleted(low, high, ts)
 
     def note_deleted(self, span: CachedSpan) -> None:
         """Let later scans skip a span in which no key has a value."""
@@ -446,6 +449,8 @@ class MvccStorage:
         self, start: bytes, end: bytes, start_ts: int, read_ts: int, txn_id: bytes, limit: int, is_query: bool = False
     ) -> RefreshResult:
         """Check up to `limit` keys of [start, end) for other transactions' writes in (start_ts, read_ts]."""
+        if self.statistics.is_unchanged_since(start_ts, except_by=txn_id):
+            return RefreshResult()
         changed_key, keys_scanned = None, 0
         start_suffix = version_suffix(start_ts)
         for prefix, suffix, row in self.scan_changed(encode_key(start), encode_key(end), start_ts):
@@ -591,14 +596,21 @@ class MvccStorage:
             self.statistics.add_garbage(len(prefix) + _VERSION_SUFFIX_BYTES + len(latest[1]), commit_ts)
 
     def _count_all_replaced(self, prefixes: list[bytes], commit_ts: int) -> None:
-        for prefix in compress(prefixes, self.view.first_heads(prefixes)):
-            self._count_replaced(prefix, commit_ts)
+        heads = self.view.first_heads(prefixes)
+        size = 0
+        for prefix, head in compress(zip(prefixes, heads, strict=True), heads):
+            if head[0] != VERSION_KIND:
+                self._count_replaced(prefix, commit_ts)
+            elif not head[HEAD_FIRST_BYTE]:
+                size += len(prefix) + _VERSION_SUFFIX_BYTES + int.from_bytes(head[HEAD_VALUE_SIZE], "big")
+        if size:
+            self.statistics.add_garbage(size, commit_ts)
 
     def put_intent(self, intent: Intent, value: bytes | None) -> None:
         """Write an intent. A value of None stands for a deletion."""
         prefix = encode_key(intent.key)
         self._count_replaced(prefix, intent.commit_ts)
-        self.statistics.add_intents(intent.start_ts, 1)
+        self.statistics.add_intents(intent.txn_id, intent.start_ts, 1)
         self._put(prefix, INTENT_SUFFIX, _encode_intent(intent, value))
         if self._caches:
             self._exclude(prefix)
@@ -610,7 +622,7 @@ class MvccStorage:
         live, deletion = _encode_intent(first, b""), _encode_intent(first, None)
         prefixes = encode_keys(keys)
         self._count_all_replaced(prefixes, first.commit_ts)
-        self.statistics.add_intents(first.start_ts, len(keys))
+        self.statistics.add_intents(first.txn_id, first.start_ts, len(keys))
         self._put_many(prefixes, INTENT_SUFFIX, [deletion if each is None else live + each for each in values])
         if self.observer is not None:
             for key in keys:
@@ -632,12 +644,11 @@ class MvccStorage:
 
     def commit_intents(self, keys: Sequence[bytes], txn_id: bytes, commit_ts: int) -> list[bytes]:
         """Commit the transaction's intents on ascending keys, like `resolve_intent`. Returns the keys that had one."""
-        view = self.view
+        size = 0
         committed: list[bytes] = []
         values: list[bytes | None] = []
         header, is_deletion = b"", False  # Most intents of a transaction differ only in their values.
-        for key, prefix in zip(keys, encode_keys(keys), strict=True):
-            row = view.get(prefix, INTENT_SUFFIX)
+        for key, row in zip(keys, self.view.get_many(encode_keys(keys), INTENT_SUFFIX), strict=True):
             if row is None or not row.startswith(txn_id):
                 continue
             if not header or not row.startswith(header):
@@ -645,12 +656,15 @@ class MvccStorage:
                 header, is_deletion = row[: len(row) - len(value or b"")], value is None
             committed.append(key)
             values.append(None if is_deletion else row[len(header) :])
-            self._delete(prefix, INTENT_SUFFIX, row)
+            size += len(INTENT_SUFFIX) + len(row)
             if self.observer is not None:
                 self.observer.on_intent_removed(key, txn_id)
         if committed:
+            prefixes = encode_keys(committed)
+            self.view.put_many(prefixes, INTENT_SUFFIX, [None] * len(prefixes))
+            self.statistics.added_bytes -= size + sum(map(len, prefixes))
             self.statistics.remove_intents(intent_start_ts(header), len(committed))
-            self._write_versions(encode_keys(committed), values, commit_ts, txn_id)
+            self._write_versions(prefixes, values, commit_ts, txn_id)
         return committed
 
     def get_txn_record(self, primary: bytes, txn_id: bytes) -> int | None:

@@ -499,14 +499,16 @@ class RangeStateMachine:
         range_version, ts = self.closed_state
         return ts if range_version == self.range_version else 0
 
-    def intent_wake_tokens(self, key: bytes, txn_id: bytes) -> Sequence[Hashable]:
-        """Return the tokens to wake when an intent is resolved.
+    def intent_wake_tokens(self, keys: Sequence[bytes], txn_id: bytes) -> Sequence[Hashable]:
+        """Return the tokens to wake when a transaction's intents on `keys` are resolved.
 
         They include the transaction's token, because resolving the primary's intent decides the outcome.
         """
-        token = ("intent", key, txn_id)
-        txn_tokens = self.txn_wake_tokens(txn_id)
-        return (token, *txn_tokens) if self.leader_state is not None and self.leader_state.wake(token) else txn_tokens
+        leader_state = self.leader_state
+        if leader_state is None or not keys:
+            return ()
+        tokens = [("intent", key, txn_id) for key in keys] if leader_state.parked else []
+        return (*filter(leader_state.wake, tokens), *self.txn_wake_tokens(txn_id))
 
     def txn_wake_tokens(self, txn_id: bytes) -> Sequence[Hashable]:
         """Return the tokens to wake when a transaction's outcome is decided."""

@@ -71,13 +71,14 @@ class RangeStatistics:
     - `_base` describes the rows at the start of the last survey, or at the creation of this object. The other fields
       describe the changes since then, so the result of a survey can replace `_base` although writes have continued.
     - `_intents` counts by start timestamp the intents that this object has seen written. `_base.oldest_intent` covers
-      all others.
+      all others. `_intent_owner` is the id of the transaction that has written all counted ones, if it is known.
     - `survey_id` is the survey that has begun and not ended, or 0.
     """
 
     __slots__ = (
         "_base",
         "_dead_bytes",
+        "_intent_owner",
         "_intents",
         "_is_estimate",
         "_oldest_garbage",
@@ -90,6 +91,7 @@ class RangeStatistics:
 
     def __init__(self, summary: RangeSummary = EMPTY_SUMMARY) -> None:
         self._intents: dict[int, int] = {}
+        self._intent_owner: bytes | None = None
         self.survey_id = 0
         self._start_from(summary)
 
@@ -129,9 +131,9 @@ class RangeStatistics:
         """Return the current figures."""
         return unpack_summary(self.pack())
 
-    def is_unchanged_since(self, ts: int) -> bool:
-        """Return whether it is certain that the range has no intent, and no version above `ts`."""
-        if self._intents or self._base.oldest_intent != NEVER:
+    def is_unchanged_since(self, ts: int, except_by: bytes = b"") -> bool:
+        """Return whether the range surely has no version above `ts`, and no intent of a transaction but `except_by`."""
+        if (self._intents and self._intent_owner != except_by) or self._base.oldest_intent != NEVER:
             return False
         return self.newest_write <= ts and self._base.newest_write <= ts
 
@@ -154,8 +156,9 @@ class RangeStatistics:
         self._is_estimate = True
         self.survey_id = 0
 
-    def add_intents(self, start_ts: int, count: int) -> None:
+    def add_intents(self, txn_id: bytes, start_ts: int, count: int) -> None:
         """Count new intents of one transaction."""
+        self._intent_owner = txn_id if not self._intents or self._intent_owner == txn_id else None
         self._intents[start_ts] = self._intents.get(start_ts, 0) + count
         if start_ts < self._oldest_new_intent:
             self._oldest_new_intent = start_ts

@@ -247,13 +247,11 @@ def resolve_intents(
     count, txn_id = len(keys), txn_ids[:TXN_ID_BYTES]
     is_large_commit = count >= SORTED_WRITES_MIN and min(key_commit_ts) == max(key_commit_ts) > 0
     if is_large_commit and txn_ids == txn_id * count and are_valid_keys(keys, ascending=True):
-        for key in machine.mvcc.commit_intents(keys, txn_id, key_commit_ts[0]):
-            wake_tokens += machine.intent_wake_tokens(key, txn_id)
-        return list(dict.fromkeys(wake_tokens))
+        return list(machine.intent_wake_tokens(machine.mvcc.commit_intents(keys, txn_id, key_commit_ts[0]), txn_id))
     offset = 0
     for key, commit_ts in zip(keys, key_commit_ts, strict=True):
         txn_id = txn_ids[offset : offset + TXN_ID_BYTES]
         offset += TXN_ID_BYTES
         if machine.mvcc.resolve_intent(key, txn_id, commit_ts):
-            wake_tokens += machine.intent_wake_tokens(key, txn_id)
+            wake_tokens += machine.intent_wake_tokens((key,), txn_id)
     return wake_tokens

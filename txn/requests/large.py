@@ -11,7 +11,7 @@ from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SIZES_VERSION
-from argosy.ranges.base.keys import ETCD_SPACE, INTENT_KIND, decode_key, encode_key, is_valid_key
+from argosy.ranges.base.keys import ETCD_SPACE, INTENT_KIND, decode_key, decode_keys, encode_key, is_valid_key
 from argosy.ranges.state.large_txns import REMEMBERED_TXNS_MAX, Liveness, push_key
 from argosy.ranges.state.mvcc import RefreshResult
 from argosy.ranges.state.requests import RangeCommand, RangeQuery
@@ -357,18 +357,18 @@ class FindIntents(RangeQuery, Message, frozen=True, tag=Tag.FIND_INTENTS):
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Look at the first row of each key, which is where an intent sorts."""
-        keys: list[bytes] = []
+        prefixes: list[bytes] = []
         resume_key, size, visited = min(self.end, machine.end), 0, 0
         machine.mvcc.forget_refreshes(self.txn_id)
         for prefix, suffix, row in machine.mvcc.scan_keys(encode_key(self.start), encode_key(resume_key)):
-            if visited >= SCAN_KEYS_VISITED_MAX or len(keys) >= RESOLVED_KEYS_MAX or size >= SCAN_BYTES_MAX:
+            if visited >= SCAN_KEYS_VISITED_MAX or len(prefixes) >= RESOLVED_KEYS_MAX or size >= SCAN_BYTES_MAX:
                 resume_key = decode_key(prefix)
                 break
             visited, size = visited + 1, size + len(prefix) + len(row)
             if suffix[0] == INTENT_KIND and row.startswith(self.txn_id):
-                keys.append(decode_key(prefix))
+                prefixes.append(prefix)
         request.keys_scanned = visited
-        return Answer(IntentKeys(tuple(keys), resume_key))
+        return Answer(IntentKeys(tuple(decode_keys(prefixes)), resume_key))
 
 
 class EndLargeTxn(AtPrimary, ResolutionCommand, Message, frozen=True, tag=Tag.END_LARGE_TXN):

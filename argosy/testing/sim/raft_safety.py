@@ -29,7 +29,7 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import CorruptBytes, DiskLatency, MemoryLogStore, ScheduleEvent, SimDisk
 from argosy.testing.sim.mvcc_model import MvccModel
 from argosy.testing.sim.state_store import MemoryStateStore, RowMutation
-from argosy.testing.sim.summaries import check_summary
+from argosy.testing.sim.summaries import check_intent_owner, check_summary
 
 
 class SubmittedLog:
@@ -198,7 +198,9 @@ class RaftSafetyChecker:
             self._check_min_start_ts(node, replica)
             if isinstance(machine := replica.machine, RangeStateMachine):
                 owner = f"group {replica.group_id} on node {node}"
-                check_summary(owner, machine.mvcc.statistics.summary(), state.scan(*machine.span()))
+                rows = list(state.scan(*machine.span()))
+                check_summary(owner, machine.mvcc.statistics.summary(), rows)
+                check_intent_owner(owner, machine.mvcc.statistics, rows)
             if replica.raft.configuration_at(replica.raft.applied) != replica.configuration:
                 raise Violation(
                     f"node {node} uses a configuration of group {replica.group_id} that differs from the applied one"

@@ -194,6 +194,13 @@ class RealStateStore(CheckedStateStore):
             )
         return actual
 
+    def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:
+        """Return the value of the row with this suffix for each prefix."""
+        values = self._real.get_many(prefixes, suffix)
+        if values != super().get_many(prefixes, suffix):
+            raise Violation(f"the state store of node {self._node} has other rows for {prefixes}")
+        return values
+
     def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
         """Return the head of each prefix's first row."""
         actual, expected = self._real.first_heads(prefixes), super().first_heads(prefixes)
@@ -230,7 +237,7 @@ class RealStateStore(CheckedStateStore):
         super().put(prefix, suffix, value)
         self._real.put(prefix, suffix, value)
 
-    def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
+    def put_many(self, prefixes: list[bytes], suffix: bytes, values: Sequence[bytes | None]) -> None:
         """Write one row with the same suffix for each prefix."""
         super().put_many(prefixes, suffix, values)
         self._real.put_many(prefixes, suffix, values)

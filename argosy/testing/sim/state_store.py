@@ -152,6 +152,10 @@ class MemoryStateStore:
         rows = self._rows.get(prefix)
         return None if rows is None else rows[0][1:]
 
+    def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:
+        """Return the value of the row with this suffix for each prefix."""
+        return [MemoryStateStore.get(self, each, suffix) for each in prefixes]
+
     def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
         """Return the head of each prefix's first row."""
         return [row_head(MemoryStateStore.first_row(self, each)) for each in prefixes]
@@ -187,10 +191,13 @@ class MemoryStateStore:
             self._prefixes.add(prefix)
         self._unsealed_rows.append(row)
 
-    def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
+    def put_many(self, prefixes: list[bytes], suffix: bytes, values: Sequence[bytes | None]) -> None:
         """Write one row with the same suffix for each prefix."""
         for prefix, value in zip(prefixes, values, strict=True):
-            MemoryStateStore.put(self, prefix, suffix, value)  # A subclass adds its own bulk write.
+            if value is None:
+                MemoryStateStore.delete(self, prefix, suffix)
+            else:
+                MemoryStateStore.put(self, prefix, suffix, value)  # A subclass adds its own bulk write.
 
     def delete(self, prefix: bytes, suffix: bytes) -> None:
         """Remove one row, as part of the batch that the next `commit_batch` ends."""

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable
 
+from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import INTENT_KIND, VERSION_KIND, version_commit_ts
 from argosy.ranges.state.mvcc import intent_start_ts, record_start_ts
-from argosy.ranges.state.statistics import NEVER, RangeSummary
+from argosy.ranges.state.statistics import NEVER, RangeStatistics, RangeSummary
 from argosy.testing.checkers.history import Violation
 
 
@@ -48,3 +49,10 @@ def check_summary(owner: str, claimed: RangeSummary, rows: Iterable[tuple[bytes,
         or (is_known and claimed.dead_bytes < exact.dead_bytes)
     ):
         raise Violation(f"{owner} has the summary {claimed}, but its rows amount to {exact}")
+
+
+def check_intent_owner(owner: str, statistics: RangeStatistics, rows: Iterable[tuple[bytes, bytes, bytes]]) -> None:
+    """Raise a Violation if the refresh of one transaction would miss an intent of another."""
+    txn_ids = {row[:TXN_ID_BYTES] for _, suffix, row in rows if suffix[0] == INTENT_KIND}
+    if len(txn_ids) > 1 and any(statistics.is_unchanged_since(NEVER, except_by=each) for each in txn_ids):
+        raise Violation(f"{owner} takes the intents of {len(txn_ids)} transactions for those of one")

@@ -7,8 +7,8 @@ memory is freed in small slices.
 
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Iterator
-from itertools import pairwise
+from collections.abc import Iterator, Sequence
+from itertools import chain, filterfalse, pairwise
 from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
@@ -61,6 +61,17 @@ class Memtable:
             run.sort()
         if run:
             runs.append(run)
+
+    def add_suffix(self, prefixes: list[bytes], suffix: bytes) -> None:
+        """List a suffix for those prefixes that have other rows, but not this one yet."""
+        for prefix in prefixes:
+            existing = self.suffixes.get(prefix)
+            if existing is None or prefix + suffix in self.rows:
+                continue
+            if isinstance(existing, bytes):
+                self.suffixes[prefix] = [existing, suffix] if suffix < existing else [suffix, existing]
+            else:
+                existing.insert(_bisect_descending(existing, suffix), suffix)
 
     def prefix_rows(self, prefix: bytes, start: bytes) -> Iterator[MemtableRow]:
         """Yield a prefix's rows from the suffix `start` on, in ascending order, including deletions."""
@@ -139,18 +150,18 @@ class MemtableStack:
             existing.insert(_bisect_descending(existing, suffix), suffix)
         return key
 
-    def write_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> list[bytes]:
-        """Set one row for each of the distinct prefixes, and return the full keys.
-
-        If the active memtable has none of the prefixes, each of its containers is extended in one operation.
-        """
+    def write_many(self, prefixes: list[bytes], suffix: bytes, values: Sequence[bytes | None]) -> list[bytes]:
+        """Set or delete one row for each of the distinct prefixes, and return the full keys."""
         active = self._active
-        if self._empty_spans is not None or not active.suffixes.keys().isdisjoint(prefixes):
-            return [self.write(prefix, suffix, value) for prefix, value in zip(prefixes, values, strict=True)]
+        if self._empty_spans is not None and any(map(self._empty_spans.containing, prefixes)):
+            self._empty_spans = None
         keys = [prefix + suffix for prefix in prefixes]
+        new_prefixes = list(filterfalse(active.suffixes.__contains__, prefixes))
+        if len(new_prefixes) < len(prefixes):
+            active.add_suffix(prefixes, suffix)
         active.rows.update(zip(keys, values, strict=True))
-        active.suffixes.update(dict.fromkeys(prefixes, suffix))
-        active.unsorted += prefixes
+        active.suffixes.update(dict.fromkeys(new_prefixes, suffix))
+        active.unsorted += new_prefixes
         if len(active.unsorted) >= UNSORTED_PREFIXES_MAX:
             active.sort_prefixes()
         return keys
@@ -248,7 +259,10 @@ class MemtableStack:
                 yield suffix, value
 
     def prefixes(self, first: bytes, last: bytes) -> Iterator[bytes]:
-        """Yield the distinct prefixes in [first, last) of all memtables, in ascending order."""
+        """Return the distinct prefixes in [first, last) of all memtables, in ascending order."""
+        return chain.from_iterable(self._prefix_windows(first, last))
+
+    def _prefix_windows(self, first: bytes, last: bytes) -> Iterator[list[bytes]]:
         size = SCAN_WINDOW_INITIAL
         while first < last:
             runs = self._sorted_runs()
@@ -257,7 +271,7 @@ class MemtableStack:
                 position = bisect_left(run, first) + size
                 if position < len(run) and run[position] < bound:
                     bound = run[position]
-            yield from _prefixes_between(runs, first, bound)
+            yield _prefixes_between(runs, first, bound)
             first = bound
             size = min(size * 4, SCAN_WINDOW_MAX)
 

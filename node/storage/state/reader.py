@@ -14,7 +14,7 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.base.spans import Span, SpanSet
-from argosy.node.protocol.state_machine import row_head
+from argosy.node.protocol.state_machine import HEAD_END, HEAD_SUFFIX, row_head
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS
 from argosy.node.storage.disk.page_cache import CachedFile
@@ -33,7 +33,7 @@ from argosy.node.storage.state.format import (
     decode_row,
 )
 from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeyCursor
-from argosy.node.storage.state.memtable import FEW_ROWS, SUFFIX_END, MemtableStack
+from argosy.node.storage.state.memtable import FEW_ROWS, SUFFIX_END, Memtable, MemtableStack
 from argosy.node.storage.state.verify import StateVerifier
 
 _ABSENT: Any = object()
@@ -257,6 +257,21 @@ class StateReader(MemtableStack):
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
 
+    def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:
+        """Return the result of `get` for each prefix. Sorted prefixes cost least."""
+        keys = [prefix + suffix for prefix in prefixes]
+        found: dict[bytes, bytes | None] = {}
+        for memtable in self._memtables[::-1]:
+            found.update({key: memtable.rows[key] for key in keys if key in memtable.rows})
+        on_disk = [prefix for prefix in prefixes if prefix + suffix not in found]
+        for group, stored_keys, rows in self._dense_groups(on_disk):
+            page = dict(zip(stored_keys, rows, strict=True))
+            for prefix in group:
+                stored = page.get(prefix + suffix)
+                found[prefix + suffix] = None if stored is None else stored[1:-CHECKSUM_BYTES]
+        pairs = zip(prefixes, keys, strict=True)
+        return [found[key] if key in found else self.get(prefix, suffix) for prefix, key in pairs]
+
     def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         """Return the (suffix, value) of a prefix's rows from the suffix `start` on, in ascending order."""
         active = self._active
@@ -295,19 +310,41 @@ class StateReader(MemtableStack):
     def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
         """Return the head of each prefix's first row, or empty bytes if it has none. Sorted prefixes cost least."""
         heads = self._disk_heads(prefixes)
-        for memtable in self._memtables:
+        for memtable in self._memtables[::-1]:
             if not memtable.suffixes.keys().isdisjoint(prefixes):
-                for position, prefix in enumerate(prefixes):
-                    if prefix in memtable.suffixes:
-                        heads[position] = self._buffered_head(prefix, heads[position])
+                self._overlay_heads(memtable, prefixes, heads)
         return heads
 
-    def _buffered_head(self, prefix: bytes, below: bytes) -> bytes:
-        """Return the head of a prefix that a memtable has. `below` is its head on disk, or already the result."""
-        only = self.only_row(prefix)
-        if only is not None and (not below or only[1] <= below[:-1]):
-            return row_head((only[1], only[2]))
-        return row_head(self.first_row(prefix))
+    def _overlay_heads(self, memtable: Memtable, prefixes: list[bytes], heads: list[bytes]) -> None:
+        """Update the heads of the older layers with the rows of a memtable."""
+        for position, prefix in enumerate(prefixes):
+            suffixes = memtable.suffixes.get(prefix)
+            if suffixes is None:
+                continue
+            below = heads[position][HEAD_SUFFIX] if heads[position] else SUFFIX_END
+            for suffix in (suffixes,) if isinstance(suffixes, bytes) else reversed(suffixes):
+                if suffix > below:
+                    break
+                value = memtable.rows[prefix + suffix]
+                if value is not None:
+                    heads[position] = suffix + HEAD_END.pack(value, len(value))
+                    break
+                if suffix == below:  # The row is deleted, and any layer may have the next one.
+                    heads[position] = row_head(self.first_row(prefix))
+                    break
+
+    def _dense_groups(self, prefixes: list[bytes]) -> Iterator[tuple[list[bytes], list[bytes], list[bytes]]]:
+        """Yield groups of the first prefixes with the stored keys and rows of their span, until seeks are cheaper."""
+        start = 0
+        size = DENSE_PREFIXES_INITIAL
+        while group := prefixes[start : start + size]:
+            limit = DENSE_ROWS_PER_PREFIX * len(group)
+            keys, rows, is_full, _ = self._read_chunks(min(group), max(group) + SUFFIX_END, limit, DENSE_BYTES_MAX)
+            if is_full:
+                return
+            yield group, keys, rows
+            start += size
+            size *= 8
 
     def _disk_heads(self, prefixes: list[bytes]) -> list[bytes]:
         """Return the heads on disk. They are cached, because a leader looks up the keys of a write at least twice."""
@@ -315,15 +352,13 @@ class StateReader(MemtableStack):
         if all(map(cache.__contains__, prefixes)):
             return list(map(cache.__getitem__, prefixes))
         heads: list[bytes] = []
-        size, is_empty = DENSE_PREFIXES_INITIAL, True
-        while group := prefixes[len(heads) : len(heads) + size]:
-            first, last, limit = min(group), max(group) + SUFFIX_END, DENSE_ROWS_PER_PREFIX * len(group)
-            keys, rows, is_full, _ = self._read_chunks(first, last, limit, DENSE_BYTES_MAX)
-            size, is_empty = 8 * size, is_empty and not keys
-            if is_full:
-                heads += [row_head(self._first_disk_row(each, b"")) for each in prefixes[len(heads) :]]
-            else:
-                heads += _heads_among(group, keys, rows)
+        is_empty = True
+        for group, keys, rows in self._dense_groups(prefixes):
+            heads += _heads_among(group, keys, rows)
+            is_empty = is_empty and not keys
+        if sparse := prefixes[len(heads) :]:
+            heads += [row_head(self._first_disk_row(each, b"")) for each in sparse]
+            is_empty = False
         if len(cache) > HEAD_CACHE_MAX:
             cache.clear()
         if not is_empty and (len(cache) < LONG_KEYS_CACHED_MAX or max(map(len, prefixes)) < MARKER_BYTES):
@@ -679,6 +714,6 @@ def _heads_among(prefixes: list[bytes], keys: list[bytes], rows: list[bytes]) ->
     for position, prefix in enumerate(prefixes if keys else ()):
         found = bisect_left(keys, prefix)
         if found < len(keys) and keys[found].startswith(prefix):
-            stored = rows[found]
-            heads[position] = keys[found][len(prefix) :] + (stored[1:2] if len(stored) > 1 + CHECKSUM_BYTES else b"\0")
+            value = rows[found][1:-CHECKSUM_BYTES]
+            heads[position] = keys[found][len(prefix) :] + HEAD_END.pack(value, len(value))
     return heads

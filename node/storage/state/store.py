@@ -172,12 +172,12 @@ class StateStore(StateReader):
         self._values.append(value)
         self._value_bytes += len(value)
 
-    def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
-        """Write one row with the same suffix for each of the distinct prefixes, like as many calls of `put`."""
+    def put_many(self, prefixes: list[bytes], suffix: bytes, values: Sequence[bytes | None]) -> None:
+        """Write one row with the same suffix for each of the distinct prefixes. A value of None deletes it."""
         self._suffix_lengths += bytes((len(suffix),)) * len(prefixes)
         self._keys += self.write_many(prefixes, suffix, values)
         self._values += values
-        self._value_bytes += sum(map(len, values))
+        self._value_bytes += sum(map(len, filter(None, values)))
 
     def delete(self, prefix: bytes, suffix: bytes) -> None:
         """Delete one row if it exists, from inside `StateMachine.apply`."""

@@ -6,7 +6,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.mvcc import MvccStorage, decode_intent, intent_commit_ts, intent_start_ts
+from argosy.ranges.state.mvcc import MvccStorage, RefreshResult, decode_intent, intent_commit_ts, intent_start_ts
 from tests.ranges.support.fakes import FakeView
 
 KEYS = [b"\x10a", b"\x10a\0", b"\x10a\0b", b"\x10b"]
@@ -231,3 +231,18 @@ def test_many_txn_and_rollback_records_do_not_slow_lookups() -> None:
         assert view.rows_iterated <= 8
         mvcc.put_intent(Intent(KEYS[0], TXN_IDS[2], 7, 8, 9, KEYS[0], (), False), None)
     assert intent is not None
+
+
+def test_a_refresh_scans_only_if_another_transaction_has_written() -> None:
+    mvcc = MvccStorage(FakeView())
+    own, other = TXN_IDS[:2]
+
+    def prewrite(key: bytes, txn_id: bytes) -> RefreshResult:
+        mvcc.put_intent(Intent(key, txn_id, 5, 5, 6, key, (), False), b"v")
+        return mvcc.refresh_span(b"\x10", b"\x11", start_ts=5, read_ts=9, txn_id=own, limit=100)
+
+    assert prewrite(KEYS[0], own) == RefreshResult(keys_scanned=0)
+    assert prewrite(KEYS[1], other).intent.txn_id == other
+    assert prewrite(KEYS[2], own).intent.txn_id == other
+    mvcc.resolve_intent(KEYS[1], other, 7)
+    assert prewrite(KEYS[3], own).changed_key == KEYS[1]

@@ -261,18 +261,18 @@ def test_intent_token_is_woken_only_if_a_request_is_parked() -> None:
     fixture = RangeFixture().as_leader()
     machine = fixture.machine
     machine.mvcc.put_intent(Intent(key("b"), TXN_ID, 1, 1, 1, key("b"), (), True), b"")
-    assert machine.intent_wake_tokens(key("b"), TXN_ID) == machine.txn_wake_tokens(TXN_ID), (
+    assert machine.intent_wake_tokens([key("b")], TXN_ID) == machine.txn_wake_tokens(TXN_ID), (
         "the transaction's token is always woken, because its waiters are not tracked in `parked`"
     )
     wait = machine.read(fixture.request(PointRead(key("b"))), 0.0)
     assert type(wait) is Wait and wait.coroutine is not None
     txn_token = machine.wait_for_txn(TXN_ID, 1.0).token
-    assert machine.intent_wake_tokens(key("b"), TXN_ID) == (wait.token, txn_token), (
+    assert machine.intent_wake_tokens([key("b")], TXN_ID) == (wait.token, txn_token), (
         "the intent may be the primary's, whose resolution decides the transaction"
     )
-    assert machine.intent_wake_tokens(key("b"), TXN_ID) == (txn_token,)
+    assert machine.intent_wake_tokens([key("b")], TXN_ID) == (txn_token,)
     machine.on_step_down()
-    assert machine.intent_wake_tokens(key("b"), TXN_ID) == machine.txn_wake_tokens(TXN_ID) == ()
+    assert machine.intent_wake_tokens([key("b")], TXN_ID) == machine.txn_wake_tokens(TXN_ID) == ()
 
 
 # -- splits --------------------------------------------------------------------------------------------------------

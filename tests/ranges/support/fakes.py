@@ -1,7 +1,7 @@
 """An in-memory view of the state store, and a standalone range on top of it."""
 
 from bisect import bisect_left, insort
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.state_machine import row_head
@@ -36,6 +36,9 @@ class FakeView:
     def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
         return next(self.rows(prefix), None)
 
+    def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:
+        return [self.get(each, suffix) for each in prefixes]
+
     def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
         return [row_head(self.first_row(each)) for each in prefixes]
 
@@ -56,9 +59,12 @@ class FakeView:
             insort(self.suffixes.setdefault(prefix, []), suffix)
         self.values[prefix, suffix] = value
 
-    def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
+    def put_many(self, prefixes: list[bytes], suffix: bytes, values: Sequence[bytes | None]) -> None:
         for prefix, value in zip(prefixes, values, strict=True):
-            self.put(prefix, suffix, value)
+            if value is None:
+                self.delete(prefix, suffix)
+            else:
+                self.put(prefix, suffix, value)
 
     def note_empty(self, start: bytes, end: bytes) -> None:
         assert not any(start <= prefix < end for prefix in self.suffixes)

@@ -153,6 +153,7 @@ class StateStoreMachine(RuleBasedStateMachine):
         )
         for prefixes in (GROUPS[group], [prefix], sorted(GROUPS[group] * 5)):
             assert self.state.first_heads(list(prefixes)) == [row_head(self.state.first_row(each)) for each in prefixes]
+            assert self.state.get_many(list(prefixes), start) == [rows.get((each, start)) for each in prefixes]
         assert self.state.get(prefix, start) == rows.get((prefix, start))
 
 

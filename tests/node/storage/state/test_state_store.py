@@ -57,6 +57,22 @@ def test_rows_are_readable_before_and_after_a_flush(state: StateStore) -> None:
             assert state.load() == 0
 
 
+def test_many_rows_are_written_and_deleted_among_others(state: StateStore) -> None:
+    prefixes = [b"k%02d" % number for number in range(60)]
+    expected: dict[tuple[bytes, bytes], bytes | None] = {}
+    writes = [(2, b"\3b", b"old"), (3, b"\1", b"intent"), (1, b"\3c", b""), (2, b"\1", None), (5, b"\3a", b"new")]
+    for index, (step, suffix, value) in enumerate(writes * 2, 1):
+        written = prefixes[::step]
+        state.put_many(written, suffix, [value] * len(written))
+        state.commit_batch(1, index, b"state")
+        state.check_invariants()
+        expected |= {(each, suffix): value for each in written}
+        assert list(state.scan(b"k", b"l")) == sorted((*key, row) for key, row in expected.items() if row is not None)
+        assert state.first_heads(prefixes) == [row_head(state.first_row(each)) for each in prefixes]
+        if index == 7:
+            state.wait_flushed()
+
+
 @pytest.mark.parametrize("step", [1, 2, 50])
 def test_heads_are_those_of_the_first_rows(state: StateStore, step: int) -> None:
     prefixes = [b"k%04d" % number for number in range(1_000)]
@@ -68,6 +84,7 @@ def test_heads_are_those_of_the_first_rows(state: StateStore, step: int) -> None
         for _ in range(2):  # The second lookup is cached.
             wanted = prefixes[::step]
             assert state.first_heads(wanted) == [row_head(state.first_row(each)) for each in wanted]
+            assert state.get_many(wanted, b"\3b") == [state.get(each, b"\3b") for each in wanted]
         state.wait_flushed()
 
 

@@ -10,6 +10,7 @@ import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from math import inf
 from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -103,6 +104,7 @@ class ClusterConnection:
         self._seed_check: SeedCheck | None = None
         self._needs_seed_check = len(seeds) > 1
         self._waits = waits
+        self._poll_at = inf  # A subclass that expects input sets this, so that its driver polls instead of waiting.
         self._all_refused = self._was_rejected = False
         self._ever_connected = False
         self.stop_reason: str | None = None
@@ -157,13 +159,8 @@ class ClusterConnection:
     @property
     def wake_at(self) -> float:
         """The time at which the next step is due even if no event arrives."""
-        wake_at = min(self.client.wake_at, self.transport.wake_at)
+        wake_at = min(self.client.wake_at, self.transport.wake_at, self._poll_at)
         return wake_at if self._seed_check is None else min(wake_at, self._seed_check.wake_at)
-
-    @property
-    def poll_timeout(self) -> float:
-        """The seconds until the next step is due, or 0 if it is already due."""
-        return max(0.0, self.wake_at - self.clock.now())
 
     # -- The Drivable protocol ---------------------------------------------------------------------------------------
 
@@ -177,23 +174,24 @@ class ClusterConnection:
 
     def run_once(self, timeout: float = 0.0) -> bool:
         """Wait up to `timeout` seconds for events, then step. Raises `AddressError` if no node can be reached."""
-        wait_seconds = min(timeout, self.poll_timeout)
-        if wait_seconds > 0.0 and self.stop_reason is None:
-            self.transport.prefetch(wait_seconds)  # An interrupt during this wait loses no state.
-        events = self._guarded_step(lambda: self.transport.poll(self.clock.now()))
-        if self.connect_failed:
+        if timeout > 0.0 and self.stop_reason is None:
+            wait_seconds = min(timeout, self.wake_at - self.clock.now())
+            if wait_seconds > 0.0:
+                self.transport.prefetch(wait_seconds)  # An interrupt during this wait loses no state.
+        events = self._guarded_step(polls=True)
+        if not self._ever_connected and self.connect_failed:
             raise self.no_response_error()
         return bool(events)
 
     def run_without_poll(self) -> bool:
         """Step without polling, to send the requests of newly started coroutines."""
-        return bool(self._guarded_step(list))
+        return bool(self._guarded_step(polls=False))
 
-    def _guarded_step(self, get_events: Callable[[], list[Any]]) -> list[Any]:
+    def _guarded_step(self, polls: bool) -> list[Any]:
         if self.stop_reason is not None:
             raise NodeError(self.stop_reason)
         try:
-            events = get_events()
+            events = self.transport.poll(self.clock.now()) if polls else []
             self.step(events)
         except BaseException as error:  # A partly executed step cannot be resumed.
             self.stop_reason = f"the connection was interrupted by {error!r} and cannot be used; connect again"

@@ -142,6 +142,7 @@ def build_store(
     services[PollWatches] = WatchEndpoint(lambda: store, resolver.resolve, watch_limits or limits_for(retention, scale))
     hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
+    hooks.try_timestamps = partial(_local_timestamps, store, router)
     _start_tasks(store, sources, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
     return store
 
@@ -174,9 +175,7 @@ def _store_hooks(
         **MonitoringEndpoint(store, sources).services(),
         **GatewayRelay(store, router.range_cache).services(),
     }
-    hooks = StoreHooks(
-        make_machine, services, router.get_timestamps, lambda: _local_timestamp(store(), router), router.range_cache
-    )
+    hooks = StoreHooks(make_machine, services, router.get_timestamps, lambda count: None, router.range_cache)
     hooks.create_authority = lambda: _start_authority(store(), router)
     hooks.versions = versions
     versions.sizes_version, versions.oversized_part = SIZES_VERSION, oversized_in_request
@@ -268,10 +267,10 @@ def _placement_leader_task(controller: OperatorController, safe_point_tracker: S
     return run_as_leader
 
 
-def _local_timestamp(store: Store, router: Router) -> int | None:
-    """Allocate a timestamp locally if this node holds the placement driver's lease, otherwise return None."""
+def _local_timestamps(store: Store, router: Router, count: int) -> int | None:
+    """Allocate timestamps locally if this node holds the placement driver's lease, otherwise return None."""
     catalog = store.local_reader.leased_machine(PD_GROUP_ID)
-    timestamp = catalog.allocate_timestamp(store.now) if isinstance(catalog, ClusterCatalog) else None
+    timestamp = catalog.allocate_timestamps(count, store.now) if isinstance(catalog, ClusterCatalog) else None
     if timestamp is not None:
         router.observe_timestamp(timestamp)
     return timestamp

@@ -7,6 +7,7 @@ certificates and the retention of old versions (txn/gc/safe_point.py).
 
 import time
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Protocol
 
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
@@ -25,9 +26,8 @@ class Clock:
 
     __slots__ = ()
 
-    def now(self) -> float:
-        """Return the seconds since the machine booted, including suspended time."""
-        return time.clock_gettime(_CLOCK)
+    # Returns the seconds since the machine booted, including suspended time.
+    now = staticmethod(partial(time.clock_gettime, _CLOCK))
 
 
 def wall_time() -> float:

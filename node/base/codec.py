@@ -85,8 +85,11 @@ class Message(msgspec.Struct, Dispatchable, array_like=True, frozen=True, gc=Fal
     field types and then calls `check`.
     """
 
+    has_check: ClassVar[bool] = False  # Most replies have no constraints beyond their types.
+
     def __init_subclass__(cls, **settings: Any) -> None:
         super().__init_subclass__(**settings)
+        cls.has_check = cls.check is not Message.check
         _message_classes.append(cls)
 
     def check(self) -> None:
@@ -142,7 +145,8 @@ def decode(body: bytes | memoryview, is_reply: bool = False) -> Any:
     except msgspec.DecodeError:
         message = _decode_with_new_classes(body, is_reply)
     try:
-        message.check()
+        if message.has_check:
+            message.check()
     except ValueError as error:
         raise InvalidMessage(f"invalid {type(message).__name__} message: {error}") from error
     return message

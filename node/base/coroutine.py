@@ -50,13 +50,11 @@ class Send:
     timeout: float
 
     def __init__(self, node: int, group_id: int, range_version: int, message: Dispatchable, timeout: float) -> None:
-        self.node, self.group_id, self.range_version, self.message, self.timeout = (
-            node,
-            group_id,
-            range_version,
-            message,
-            timeout,
-        )
+        self.node = node
+        self.group_id = group_id
+        self.range_version = range_version
+        self.message = message
+        self.timeout = timeout
 
 
 @dataclass(slots=True)
@@ -186,9 +184,7 @@ class CoroutineRunner:
        Otherwise its replies would keep arriving just after their callers have given up.
     """
 
-    def __init__(
-        self, send: Callable[[int, Send], None], answer_locally: Callable[[Send], Any] = lambda instruction: None
-    ) -> None:
+    def __init__(self, send: Callable[[int, Send], None], answer_locally: Callable[[Send], Any] | None = None) -> None:
         self._send = send
         self._answer_locally = answer_locally
         # Each value holds a coroutine and its `done` callback (or a `_GatherState` and the part's index), the node, the
@@ -357,7 +353,9 @@ class CoroutineRunner:
             remaining -= 1
             error = None
             if type(instruction) is Send:
-                value = self._answer_locally(instruction) if remaining > 0 else None
+                value = (
+                    self._answer_locally(instruction) if self._answer_locally is not None and remaining > 0 else None
+                )
                 if value is None and (error := self._send_request(coroutine, done, instruction)) is None:
                     return
                 continue
@@ -424,7 +422,7 @@ class CoroutineRunner:
         for index, part in enumerate(parts):
             if not isinstance(part, Send):
                 self.start(part, partial(self._on_part_done, gather, index))
-            elif (reply := self._answer_locally(part)) is not None:
+            elif self._answer_locally is not None and (reply := self._answer_locally(part)) is not None:
                 self._on_part_done(gather, index, reply, None)
             elif (error := self._send_request(gather, index, part)) is not None:
                 self._on_part_done(gather, index, None, error)

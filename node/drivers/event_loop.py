@@ -19,17 +19,20 @@ from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import CorruptionError, NodeError, UnknownMessage
 from argosy.node.protocol.events import DiskFailed, Effects, LogRecord, LogSynced
 from argosy.node.protocol.ports import LocalStorePort, LogStorePort, StateStorePort
-from argosy.node.transport.sockets import READ, WRITE
+from argosy.node.transport.readiness import READ, WRITE
 from argosy.node.transport.transport import Transport
 
 POLLS_MAX = 8  # The limit of polls before a step. Polling stops earlier when a poll returns nothing.
 # The interval for registering the writer's pipes again, since a restarted writer may reuse their descriptor numbers.
 REWATCH_SECONDS = 0.5
+PUMP_SECONDS = 0.025  # A busy loop pumps the state store this often even if it has no work, for its periodic checks.
 CLOSED_MESSAGE = "the database was closed"  # The `stop_reason` of a normal shutdown.
 
 
 class PollableStateStore(StateStorePort, Protocol):
     """A state store whose pipes the event loop must watch."""
+
+    needs_pump: bool  # The store has work for `pump` even if no descriptor is ready.
 
     def pump(self) -> Sequence[Any]:
         """Do the pipe I/O that is possible without blocking, and return the resulting events."""
@@ -87,6 +90,7 @@ class EventLoop:
         self._events: deque[Any] = deque()
         self._watched: tuple[int, ...] = ()
         self._rewatch_at = 0.0
+        self._pump_at = 0.0
         # The sequences of the last record that was submitted to the log store's thread, and of the last that it synced.
         self._submitted = self._synced = 0
 
@@ -206,9 +210,8 @@ class EventLoop:
     def _step(self, events: list[Any], now: float) -> bool:
         store, log_store, state_store = self._store, self._log_store, self._state_store
         assert store is not None and log_store is not None and state_store is not None, "event loop is not attached"
-        if self.transport.watched_ready() or now >= self._rewatch_at:
-            events += state_store.pump()
-            self._watch_state_store(state_store, now, force=True)
+        if now >= self._rewatch_at:
+            events += self._pump(state_store, now)
         queue = self._events
         while queue:
             events.append(queue.popleft())
@@ -223,8 +226,8 @@ class EventLoop:
                 self._submitted = effects.record.sequence
                 log_store.submit(effects.record)
                 self._has_staged = False
-        queue.extend(state_store.pump())
-        self._watch_state_store(state_store, now)
+        if state_store.needs_pump or now >= self._pump_at:
+            queue.extend(self._pump(state_store, now))
         if effects.stop_reason is not None:
             self.stop_reason = effects.stop_reason
         return True
@@ -239,21 +242,30 @@ class EventLoop:
             transport.disconnect(conn_id)
         transport.flush(now)
 
-    def _watch_state_store(self, state_store: PollableStateStore, now: float, force: bool = False) -> None:
-        """Watch the state store's current descriptors. With `force`, register them even if they are unchanged."""
+    def _on_pipe_ready(self) -> None:
+        self._rewatch_at = 0.0
+
+    def _pump(self, state_store: PollableStateStore, now: float) -> Sequence[object]:
+        """Let the state store use its pipes, and return its events."""
+        events = state_store.pump()
+        self._pump_at = now + PUMP_SECONDS
+        self._watch_state_store(state_store, now)
+        return events
+
+    def _watch_state_store(self, state_store: PollableStateStore, now: float) -> None:
+        """Watch the state store's current descriptors. At `_rewatch_at`, register them even if they are unchanged."""
         read_fds = state_store.filenos()
         write_fd = state_store.write_fileno() if state_store.wants_write() else -1
         current = (*read_fds, write_fd)
-        if current == self._watched and not force:
+        if current == self._watched and now < self._rewatch_at:
             return
         transport = self.transport
         for descriptor in self._watched:
-            if descriptor >= 0:
-                transport.watch(descriptor, 0)
+            transport.unwatch(descriptor)
         for descriptor in read_fds:
-            transport.watch(descriptor, READ)
+            transport.watch(descriptor, READ, self._on_pipe_ready)
         if write_fd >= 0:
-            transport.watch(write_fd, WRITE)
+            transport.watch(write_fd, WRITE, self._on_pipe_ready)
         self._watched = current
         self._rewatch_at = now + REWATCH_SECONDS
 

@@ -207,14 +207,15 @@ class NodeIdentity:
 class StoreHooks:
     """The state machines, services, timestamps and routes that the higher layers supply to a store.
 
-    `try_timestamp` returns a fresh timestamp if one is available within the current step (rule O3). If it returns None,
-    the store requests one with `fetch_timestamps`. Without `create_authority`, access control is off.
+    `try_timestamps(count)` returns the first of `count` fresh timestamps if they are available within the current step
+    (rule O3). If it returns None, the store requests them with `fetch_timestamps`. Without `create_authority`, access
+    control is off.
     """
 
     create_machine: Callable[[int, bytes, StateStorePort], StateMachine]
     services: Mapping[type, Callable[[Request], Coro[Any]]]
     fetch_timestamps: Callable[[int], Coro[int | None]]
-    try_timestamp: Callable[[], int | None]
+    try_timestamps: Callable[[int], int | None]
     routes: AddressBook
     create_authority: Callable[[], Authority] | None = None
     versions: VersionGate = field(default_factory=VersionGate)

@@ -355,7 +355,13 @@ class Raft:
     @property
     def lease_until(self) -> float:
         """The end of the lease on the node's clock, or -inf if there is no lease (rule P4)."""
-        return lease.lease_until(self)
+        state = self.leader_state
+        if state is None or self.commit < state.term_start_index or state.lease_revoked:
+            return -inf
+        if state.lease_version != self.support.version:
+            state.lease_version = self.support.version
+            state.lease_until = lease.compute_lease(self)
+        return state.lease_until
 
     def status(self) -> RaftStatus:
         """Return an immutable copy of the replica's state for inspection."""

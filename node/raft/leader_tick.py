@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from argosy.node.raft.candidate import campaign
 from argosy.node.raft.leader import broadcast_heartbeat, step_down
-from argosy.node.raft.lease import has_quorum_support, lease_until
+from argosy.node.raft.lease import has_quorum_support
 from argosy.node.raft.progress import LeaderState
 from argosy.node.raft.quiescence import maybe_quiesce
 from argosy.node.raft.quorum import quorum_value
@@ -72,7 +72,7 @@ def _lost_support(raft: "Raft", leader: LeaderState) -> bool:
     A valid lease implies that support. A quiesced leader stays quiesced meanwhile, because it only needs a grant, which
     the node requests for all its groups.
     """
-    if lease_until(raft) > raft.now or has_quorum_support(raft):
+    if raft.lease_until > raft.now or has_quorum_support(raft):
         leader.unsupported_since = None
         return False
     if leader.unsupported_since is None:

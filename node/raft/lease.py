@@ -170,22 +170,16 @@ def _support_predicate(raft: "Raft") -> Callable[[Member], bool]:
     return is_supporting
 
 
-def lease_until(raft: "Raft") -> float:
+def compute_lease(raft: "Raft") -> float:
     """Return the time until which a quorum of voters is known to fortify this leader, or -inf (rule P4)."""
     leader = raft.leader_state
-    if leader is None or raft.commit < leader.term_start_index or leader.lease_revoked:
+    assert leader is not None, "only leaders have leases"
+    if not (raft.settings.leases or leader.is_sole_voter()):
         return -inf
-    if leader.lease_version != raft.support.version:
-        leader.lease_version = raft.support.version
-        if raft.settings.leases or leader.is_sole_voter():
-            leader.lease_until = inf
-            for half in leader.voter_sets:
-                leader.lease_until = min(
-                    leader.lease_until, quorum_value([voter_support_until(raft, each) for each in half])
-                )
-        else:
-            leader.lease_until = -inf
-    return leader.lease_until
+    until = inf
+    for half in leader.voter_sets:
+        until = min(until, quorum_value([voter_support_until(raft, each) for each in half]))
+    return until
 
 
 def voter_support_until(raft: "Raft", progress: "Progress") -> float:

@@ -13,7 +13,6 @@ from argosy.node.raft.lease import (
     forget_leader,
     has_quorum_support,
     is_fortifying,
-    lease_until,
     schedule_campaign,
 )
 from argosy.node.raft.messages import (
@@ -40,7 +39,7 @@ def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:
     ):
         return False
     live = [each for each in leader.followers if raft.support.is_live(each.member.node, raft.now)]
-    if lease_until(raft) <= raft.now or any(not _is_caught_up(raft, each) for each in live):
+    if raft.lease_until <= raft.now or any(not _is_caught_up(raft, each) for each in live):
         return False
     for progress in live:
         raft.send(progress.member.replica_id, Quiesce(raft.term, raft.commit))

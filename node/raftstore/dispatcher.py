@@ -18,7 +18,6 @@ from argosy.node.protocol.disk_messages import DiskReport
 from argosy.node.protocol.messages import OVERLOADED, Busy, GroupNotFound, NotLeader, Refused
 from argosy.node.protocol.requests import QueryRequest, ServiceRequest
 from argosy.node.protocol.state_machine import Request
-from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.node.raftstore.proxy import ProxyRequest, serve_proxy_request
 from argosy.node.replica.admin import handle_admin_request
 from argosy.node.replica.follower_reads import FollowerReads
@@ -161,7 +160,7 @@ class Dispatcher(DispatchQueues):
         """
         message = request.message
         kind, versions = message.kind, self._store.hooks.versions
-        is_gated = message.since != FIRST_VERSION or versions.version < versions.sizes_version
+        is_gated = message.since > versions.version or versions.version < versions.sizes_version
         if is_gated and (refusal := versions.refusal(message)) is not None:
             self._store.reply(request, refusal)
         elif is_gated and versions.version < versions.sizes_version and len(request.body) > LEGACY_ENTRY_BYTES_MAX:
@@ -232,7 +231,8 @@ class Dispatcher(DispatchQueues):
             store.reply(request, Refused(f"node {store.identity.node} has no handler for {name} requests"))
             return
         key = request.conn_id, request.request_id
-        interruptible = cast(ServiceRequest, request.message).reply_if_cut_off is not None
+        message: ServiceRequest = request.message  # type: ignore[assignment]
+        interruptible = message.reply_if_cut_off is not None
         if interruptible:
             if self.is_partitioned():
                 store.reply(request, NotLeader(request.group_id, 0))
@@ -293,8 +293,8 @@ class Dispatcher(DispatchQueues):
                 else:
                     replica.handle_request(request)
 
-        # A single client of the oracle's own node, such as an embedded one, needs no coroutine and no request.
-        local_ts = store.hooks.try_timestamp() if len(waiting) == 1 else None
+        # The oracle's own node needs no coroutine and no request.
+        local_ts = store.hooks.try_timestamps(len(waiting))
         if local_ts is None:
             store.start_task(self._fetch_timestamps(len(waiting)), on_timestamps)
         else:

@@ -48,7 +48,7 @@ class LocalReader:
         if store.keys_scanned >= KEYS_SCANNED_PER_STEP and cast(QueryRequest, message).is_long:
             return None
         machine = self.leased_machine(instruction.group_id)
-        timestamp = store.hooks.try_timestamp() if machine is not None and message.needs_timestamp else 0
+        timestamp = store.hooks.try_timestamps(1) if machine is not None and message.needs_timestamp else 0
         if machine is None or timestamp is None:
             return None
         now = store.now

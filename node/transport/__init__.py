@@ -8,6 +8,7 @@ input_budget.py       the budget for the incomplete messages of clients
 heartbeat.py          detection of failed connections
 redial.py             the delays between dials to a node that does not answer
 sockets.py            sockets, their options and the selector
+readiness.py          epoll, and a stand-in for systems without it
 local_socket.py       the Unix socket of a data directory, for clients on the same machine
 address.py            parsing of `host:port` addresses
 resolver.py           DNS lookups in a background thread

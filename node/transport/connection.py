@@ -136,7 +136,7 @@ class Connection:
             self.last_sent_at = now
         if sent == len(backlog):
             self.backlog = b""
-            return bool(self.outbox) or (self.large is not None and len(self.large) > 0)
+            return bool(self.outbox) or (self.large is not None and bool(self.large.messages))
         self.backlog = memoryview(backlog)[sent:]
         return True
 
@@ -145,7 +145,7 @@ class Connection:
         outbox, tls = self.outbox, self.tls
         if tls is not None and not tls.established:
             return tls.outgoing()
-        if self.large is not None and len(self.large):
+        if self.large is not None and self.large.messages:
             self._enqueue_fragments(self.large)
         plain = outbox[0] if len(outbox) == 1 else b"".join(outbox)
         outbox.clear()
@@ -161,7 +161,7 @@ class Connection:
     def _enqueue_fragments(self, large: LargeMessageQueue) -> None:
         """Move about one fragment's bytes of the large messages into the outbox."""
         limit = self.outbox_bytes + FRAGMENT_BYTES
-        while len(large) and self.outbox_bytes < limit:
+        while large.messages and self.outbox_bytes < limit:
             kind, payload = large.first()
             frame, rest = encode_fragment(kind, self._large_rest or memoryview(encode_payload(kind, payload)))
             self.enqueue(frame)

@@ -69,16 +69,16 @@ class FailureDetector:
             if self.wake_at > now + HEARTBEAT_INTERVAL_SECONDS:
                 self.wake_at = now + HEARTBEAT_INTERVAL_SECONDS
 
-    def clear(self, conn_id: int) -> None:
-        """Stop watching a connection, because a frame has arrived on it or it is closed."""
-        if self._missed.pop(conn_id, 0) >= SUSPECT_AFTER and not self._is_one_way(conn_id):
+    def clear(self, conn_id: int) -> float:
+        """Stop watching a connection, because a frame has arrived on it or it is closed.
+
+        Returns for how long its probes have had no answer, not counting the pauses of this process.
+        """
+        missed = self._missed.pop(conn_id, 0)
+        if missed >= SUSPECT_AFTER and not self._is_one_way(conn_id):
             self.suspects.discard(conn_id)
         if self._receiving:
             self._receiving.discard(conn_id)
-
-    def unanswered_seconds(self, conn_id: int) -> float:
-        """Return for how long a connection's probes have had no answer, not counting the pauses of this process."""
-        missed = self._missed.get(conn_id, 0)
         return (missed - PROBE_AFTER) * HEARTBEAT_INTERVAL_SECONDS if missed > PROBE_AFTER else 0.0
 
     def on_probe(self, conn_id: int, missed: int, now: float) -> None:

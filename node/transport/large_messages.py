@@ -25,12 +25,9 @@ class LargeMessageQueue:
 
     def __init__(self, threshold: int = LARGE_MESSAGE_BYTES) -> None:
         self._threshold = threshold
-        self._messages: deque[tuple[int, object, int, int]] = deque()  # the frame kind, payload, group and size
+        self.messages: deque[tuple[int, object, int, int]] = deque()  # the frame kind, payload, group and size
         self._count_by_group: dict[int, int] = {}
         self.size = 0
-
-    def __len__(self) -> int:
-        return len(self._messages)
 
     def divert(self, kind: int, payload: Any) -> Any:
         """Queue the large messages of a frame and those that must follow them. Returns the rest, or None."""
@@ -55,18 +52,18 @@ class LargeMessageQueue:
         return tuple(rest) or None
 
     def _append(self, kind: int, payload: object, group_id: int, size: int) -> None:
-        self._messages.append((kind, payload, group_id, size))
+        self.messages.append((kind, payload, group_id, size))
         self.size += size
         if group_id != NO_GROUP:
             self._count_by_group[group_id] = self._count_by_group.get(group_id, 0) + 1
 
     def first(self) -> tuple[int, object]:
         """Return the frame kind and the payload of the message that is sent next."""
-        return self._messages[0][:2]
+        return self.messages[0][:2]
 
     def remove_first(self) -> None:
         """Remove the first message, whose last byte precedes every frame that is sent from now on."""
-        _, _, group_id, size = self._messages.popleft()
+        _, _, group_id, size = self.messages.popleft()
         self.size -= size
         if group_id != NO_GROUP:
             self._count_by_group[group_id] -= 1

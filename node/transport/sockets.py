@@ -1,20 +1,19 @@
 """The operating system's network interface: name lookup, sockets and their options, and the selector."""
 
 import os
-import selectors
 import socket
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from mypy_extensions import mypyc_attr
 
 from argosy.node.base.errors import AddressError
 from argosy.node.base.fork import fork_registry
 from argosy.node.transport.address import format_address, is_loopback, parse_address
+from argosy.node.transport.readiness import FAILED, READ, new_readiness
 
-READ, WRITE = selectors.EVENT_READ, selectors.EVENT_WRITE
 BACKLOG: Final = 1024
 REMOTE_ADVICE = "configure TLS, or allow insecure connections explicitly"
 ACCEPTS_PER_POLL_MAX: Final = 64
@@ -99,6 +98,14 @@ def tune_loopback(sock: Socket) -> None:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"reno")
 
 
+class _Registration(NamedTuple):
+    """A descriptor in a poller. `sock` is None if it belongs to another component."""
+
+    events: int
+    target: object
+    sock: Socket | None
+
+
 @mypyc_attr(weakrefs=True)
 class Poller:
     """A selector that any thread can wake, and that can also watch descriptors of other components.
@@ -108,32 +115,48 @@ class Poller:
     """
 
     def __init__(self) -> None:
-        self._selector = selectors.DefaultSelector()
-        descriptor = self._selector.fileno()
-        assert isinstance(descriptor, int), "this platform's selector has no descriptor"
-        self.descriptor = descriptor
-        self._waiter = selectors.DefaultSelector()
-        self._waiter.register(descriptor, READ)
-        self._watched: dict[int, int] = {}
+        self._selector = new_readiness()
+        self.descriptor = self._selector.fileno()
+        self._waiter = new_readiness()
+        self._waiter.register(self.descriptor, READ)
+        self._registered: dict[int, _Registration] = {}
         self._woken = False
-        # The result of `prefetch`, for the next `select`.
-        self._prefetched: list[tuple[selectors.SelectorKey, int]] = []
-        self.watched_ready = False  # A watched descriptor was ready. The code that serves it resets this flag.
+        self._prefetched: list[tuple[Any, int]] = []  # The result of `prefetch`, for the next `select`.
         self._wake_read_fd, self._wake_write_fd = os.pipe()
         for each in (self._wake_read_fd, self._wake_write_fd):
             os.set_blocking(each, False)
-        self._selector.register(self._wake_read_fd, READ, self._on_wake)
-        self.register, self.modify, self.unregister = (
-            self._selector.register,
-            self._selector.modify,
-            self._selector.unregister,
-        )
+        self.watch(self._wake_read_fd, READ, self._on_wake)
         fork_registry.add(self)
 
-    def select(self, timeout: float) -> list[tuple[selectors.SelectorKey, int]]:
-        """Return the ready descriptors, waiting up to `timeout`. `key.data` is the registered object."""
-        events, self._prefetched = self._prefetched, []
-        return events or self._selector.select(timeout if timeout < FOREVER_SECONDS else None)
+    def register(self, sock: Socket, events: int, target: object) -> None:
+        """Have `select` report `target` whenever a socket is ready for one of these events."""
+        self._selector.register(sock.fileno(), events)
+        self._registered[sock.fileno()] = _Registration(events, target, sock)
+
+    def modify(self, sock: Socket, events: int, target: object) -> None:
+        """Change the registration of a socket."""
+        self._selector.modify(sock.fileno(), events)
+        self._registered[sock.fileno()] = _Registration(events, target, sock)
+
+    def unregister(self, sock: Socket) -> None:
+        """Stop watching a socket, before it is closed."""
+        self.unwatch(sock.fileno())
+
+    def select(self, timeout: float) -> list[tuple[Any, int]]:
+        """Return the target and the events of each ready descriptor, waiting up to `timeout`.
+
+        A failed descriptor is ready for all its events, so that the next read or write finds the error.
+        """
+        ready = self._prefetched
+        self._prefetched = []
+        if ready:
+            return ready
+        seconds = max(timeout, 0.0) if timeout < FOREVER_SECONDS else None
+        for descriptor, events in self._selector.poll(seconds, len(self._registered)):
+            registration = self._registered.get(descriptor)
+            if registration is not None:
+                ready.append((registration.target, registration.events if events & FAILED else events))
+        return ready
 
     def prefetch(self, timeout: float) -> None:
         """Wait until a descriptor is ready, and keep the result so that the next `select` needs no system call."""
@@ -141,7 +164,7 @@ class Poller:
 
     def wait(self, timeout: float) -> None:
         """Wait until a descriptor is ready without consuming events, for a thread that does not poll."""
-        self._waiter.select(timeout if timeout < FOREVER_SECONDS else None)
+        self._waiter.poll(max(timeout, 0.0) if timeout < FOREVER_SECONDS else None, 1)
 
     def wake(self) -> None:
         """Make the current or next `select` or `wait` return. Any thread may call this."""
@@ -149,17 +172,17 @@ class Poller:
             self._woken = True
             os.write(self._wake_write_fd, b"!")
 
-    def watch(self, descriptor: int, events: int, on_ready: Callable[[], None] | None = None) -> None:
-        """Watch another component's descriptor for READ or WRITE events, or stop watching it if `events` is 0.
+    def watch(self, descriptor: int, events: int, on_ready: Callable[[], None]) -> None:
+        """Watch another component's descriptor. A poll that finds it ready calls `on_ready`, which must not raise."""
+        self.unwatch(descriptor)
+        self._selector.register(descriptor, events)
+        self._registered[descriptor] = _Registration(events, on_ready, None)
 
-        A poll that finds it ready calls `on_ready`, which must not raise, or else sets `watched_ready`.
-        """
-        if descriptor in self._watched:
-            self._selector.unregister(descriptor)
-            del self._watched[descriptor]
-        if events:
-            self._watched[descriptor] = events
-            self._selector.register(descriptor, events, on_ready or self._on_watched)
+    def unwatch(self, descriptor: int) -> None:
+        """Stop watching a descriptor, if it is watched."""
+        if self._registered.pop(descriptor, None) is not None:
+            with suppress(OSError):  # Closing the descriptor has already removed it.
+                self._selector.unregister(descriptor)
 
     def release_after_fork(self) -> None:
         """Close the sockets in a forked child without modifying the selector, which the parent shares.
@@ -167,22 +190,20 @@ class Poller:
         As long as any process holds a socket, its connection stays open and its port stays taken.
         """
         self._woken = True  # This disables `wake`, since the parent reads the pipe.
-        self.unregister = self._selector.get_key
-        for key in list(self._selector.get_map().values()):
-            if isinstance(key.fileobj, Socket):
-                key.fileobj.close()
+        for registration in self._registered.values():
+            if registration.sock is not None:
+                registration.sock.close()
+        self._registered.clear()
 
     def close(self) -> None:
         """Close the selector. The sockets are closed by their owners."""
         fork_registry.discard(self)
         self._woken = True  # This disables `wake`, since another file may soon get the pipe's descriptor number.
+        self._registered.clear()
         self._waiter.close()
         self._selector.close()
         os.close(self._wake_read_fd)
         os.close(self._wake_write_fd)
-
-    def _on_watched(self) -> None:
-        self.watched_ready = True
 
     def _on_wake(self) -> None:
         os.read(self._wake_read_fd, 64)

@@ -52,9 +52,8 @@ from argosy.node.transport.heartbeat import reason_to_close
 from argosy.node.transport.input_budget import InputBudget
 from argosy.node.transport.large_messages import LargeMessageQueue
 from argosy.node.transport.local_socket import LocalListener, connect_local
+from argosy.node.transport.readiness import READ, WRITE
 from argosy.node.transport.sockets import (
-    READ,
-    WRITE,
     Endpoint,
     Listener,
     Poller,
@@ -107,6 +106,7 @@ class Transport:
         self._log = log
         self._poller = Poller()
         self.wake, self.wait, self.watch = self._poller.wake, self._poller.wait, self._poller.watch
+        self.unwatch = self._poller.unwatch
         self.prefetch = self._poller.prefetch
         self._connections: dict[int, Connection] = {}
         self._handshaking: dict[int, Connection] = {}
@@ -150,8 +150,7 @@ class Transport:
     def poll(self, now: float, timeout: float = 0.0) -> list[Any]:
         """Return the pending events, waiting up to `timeout` if there are none. `now` is the node's clock."""
         self._now = now
-        for key, mask in self._poller.select(0.0 if self._events or self._resolved else timeout):
-            conn = key.data
+        for conn, mask in self._poller.select(0.0 if self._events or self._resolved else timeout):
             if type(conn) is not Connection:
                 conn()
             elif conn.socket is None:
@@ -184,11 +183,6 @@ class Transport:
     def has_clients(self) -> bool:
         """Whether a client is connected, or a handshake is in progress."""
         return bool(self._clients or self._handshaking)
-
-    def watched_ready(self) -> bool:
-        """Return whether a poll since the last call found a descriptor from `watch` ready."""
-        ready, self._poller.watched_ready = self._poller.watched_ready, False
-        return ready
 
     def disconnect_all(self) -> None:
         """Close all connections and stop listening, so that peers learn at once that no reply will come."""

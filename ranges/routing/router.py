@@ -147,15 +147,16 @@ class Router:
         return self.now() - self._latest_ts_at > TIMESTAMP_STALE_SECONDS
 
     def _new_retry_state(self, timeout: float = RPC_TIMEOUT_SECONDS) -> RetryState:
-        return RetryState(
-            self.rng, timeout, {node for node, deadline in self._unresponsive_until.items() if deadline > self.now()}
-        )
+        unresponsive: set[int] = set()
+        if self._unresponsive_until:
+            unresponsive = {node for node, deadline in self._unresponsive_until.items() if deadline > self.now()}
+        return RetryState(self.rng, timeout, unresponsive)
 
     def _record_success(self, group_id: int, node: int) -> None:
         self._unresponsive_until.pop(node, None)
         self._backoff.end_outage(group_id)
         if node != LOCAL_NODE:
-            self.range_cache.set_leader(group_id, node)
+            self.range_cache.leaders[group_id] = node
 
     def _record_timeout(self, group_id: int, node: int) -> None:
         self._unresponsive_until[node] = self.now() + UNRESPONSIVE_SECONDS
@@ -217,13 +218,13 @@ class Router:
             result.ambiguous += 1
             wait = min(retry.timeout, remaining)
             reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, wait)
-            deadline += self._stall_seconds(deadline - remaining + wait)
             if reply is not None:
                 result.ambiguous -= 1
                 if type(reply) not in ROUTING_ERRORS:
                     self._record_success(descriptor.group_id, node)
                     result.reply = reply
                     return result
+            deadline += self._stall_seconds(deadline - remaining + wait)
             if (yield from self._handle_routing_error(result, retry, key, descriptor, node, reply)):
                 yield self._backoff.sleep(retry, deadline, _leaderless_group(descriptor.group_id, reply))
             if not follow_range_change and type(reply) is EpochNotMatch:

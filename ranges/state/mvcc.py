@@ -276,7 +276,11 @@ class MvccStorage:
 
     def has_changed(self, key: bytes, start_ts: int, read_ts: int, txn_id: bytes = b"") -> bool:
         """Return whether a transaction other than `txn_id` committed a version in (start_ts, read_ts]."""
-        for suffix, row in self.view.rows(encode_key(key), version_suffix(read_ts)):
+        prefix = encode_key(key)
+        first = self.view.first_row(prefix)
+        if first is None or (first[0][0] == VERSION_KIND and version_commit_ts(first[0]) <= start_ts):
+            return False  # The newest version usually decides, without a merge of the key's rows.
+        for suffix, row in self.view.rows(prefix, version_suffix(read_ts)):
             if version_commit_ts(suffix) <= start_ts:
                 break
             if row[VERSION_TXN_ID] != txn_id:

@@ -85,8 +85,12 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/api/coordination/recipes/checks.py",
         "bench/*",
     ),
-    "select": ("node/storage/state/writer_client.py", "bench/harness/wire/load_generator.py"),
-    "selectors": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
+    "select": (
+        "node/transport/readiness.py",
+        "node/storage/state/writer_client.py",
+        "bench/harness/wire/load_generator.py",
+    ),
+    "selectors": ("node/transport/readiness.py", "bench/*"),
     "http": ("argosy/api/coordination/recipes/checks.py", "argosy/gateway/rpc/*", "bench/*"),
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes

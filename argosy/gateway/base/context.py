@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from math import inf
 from typing import Any, Final, TypeVar
 
 import trio
@@ -12,7 +13,7 @@ from argosy.gateway.base.containment import log_internal_error
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
-from argosy.node.transport.sockets import READ
+from argosy.node.transport.readiness import READ
 from argosy.runtime.aio.runner import TaskRunner
 from argosy.runtime.aio.trio import TrioHost
 from argosy.runtime.remote import ClusterConnection
@@ -21,7 +22,8 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import OPERATION_ERRORS, PermissionDenied
 
 T = TypeVar("T")
-BURST_SECONDS: Final = 0.002  # The tasks of other protocols are delayed by this long.
+BURST_SECONDS: Final = 0.008  # While clients are active, trio's tasks, such as logins, get a turn this often.
+BURST_IDLE_SECONDS: Final = 0.002  # A burst ends when nothing has arrived for this long.
 
 
 class NodeConnection(ClusterConnection):
@@ -29,12 +31,15 @@ class NodeConnection(ClusterConnection):
 
     It can also poll the sockets of the gateway's clients. Their input, the coroutines that it starts and the nodes'
     replies then share one iteration, and need no pass of trio's scheduler, which costs as much as a simple statement.
+    An iteration reads all ready sockets, runs their coroutines, and then sends one frame of requests to each node.
     """
 
     def __init__(self, config: GatewayConfig) -> None:
         super().__init__(config.node_address, config.tls_dir, cert_name="node")
         self._config = config
-        self._has_input = self._is_reading = False
+        self.is_iterating = False  # A coroutine that is started meanwhile needs no wakeup of the driver.
+        self.has_input = False  # A client has just started a coroutine, so more input is likely to come.
+        self._may_burst = False
         self.client.range_cache.update_addresses([(config.node, config.node_address)])
 
     def _dial(self, node: int, address: str, now: float) -> None:
@@ -45,31 +50,39 @@ class NodeConnection(ClusterConnection):
 
         A protocol that needs trio's tasks to answer must turn `burst` off, because a burst keeps them waiting.
         """
-
-        def on_ready() -> None:
-            self._has_input, self._is_reading = self._has_input or burst, True
-            read()
-            self._is_reading = False
-
-        self.transport.watch(descriptor, READ, on_ready)
+        self._may_burst = self._may_burst or burst
+        self.transport.watch(descriptor, READ, read)
 
     def unwatch(self, descriptor: int) -> None:
         """Stop watching a socket, if it is watched."""
-        self.transport.watch(descriptor, 0)
+        self.transport.unwatch(descriptor)
 
     def spawn(self, coroutine: Coro[Any], done: DoneCallback) -> bool:
-        """Start a coroutine in the next step. Returns False during a poll, because that step is about to follow."""
-        return super().spawn(coroutine, done) and not self._is_reading
+        """Start a coroutine in the next step. Returns whether the driver must be woken for that."""
+        self.client.start_task(coroutine, done)
+        return not self.is_iterating
 
     def run_once(self, timeout: float = 0.0) -> bool:
-        """Run one iteration. If a watched socket had input, go on for BURST_SECONDS, because more is likely to come."""
-        self._has_input = False
-        has_events = super().run_once(timeout)
-        if self._has_input:
-            end = self.clock.now() + BURST_SECONDS
-            while (seconds := end - self.clock.now()) > 0.0:
-                has_events = super().run_once(seconds)
-        return has_events
+        """Run one iteration, and a burst of further ones if clients are active."""
+        self.is_iterating = True
+        self._poll_at = inf
+        try:
+            has_events = super().run_once(timeout)
+            if self.has_input and self._may_burst:
+                self._run_burst()
+            return has_events
+        finally:
+            self.is_iterating = False
+
+    def _run_burst(self) -> None:
+        """Iterate while input or replies keep coming. After BURST_SECONDS, pause for one pass of trio's scheduler."""
+        end = self.clock.now() + BURST_SECONDS
+        while self.clock.now() < end:
+            self.has_input = False
+            if not (super().run_once(BURST_IDLE_SECONDS) or self.has_input):
+                return
+        self.has_input = True
+        self._poll_at = end
 
     @property
     def connect_failed(self) -> bool:
@@ -97,7 +110,12 @@ class Gateway:
 
     def spawn(self, coroutine: Coro[Any]) -> None:
         """Start a coroutine that no task waits for. An unexpected error of it is logged."""
-        self.runner.start(coroutine, self.on_background_done)
+        connection = self.connection
+        if connection.is_iterating:
+            connection.has_input = True
+            connection.client.start_task(coroutine, self.on_background_done)
+        else:
+            self.runner.start(coroutine, self.on_background_done)
 
     def on_background_done(self, _: object, error: BaseException | None) -> None:
         """Log the error of a coroutine in the background, unless it is an ordinary failure of an operation."""

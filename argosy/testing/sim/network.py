@@ -310,9 +310,9 @@ class SimNetwork:
 
     def _divert_large(self, end: ConnectionEnd, kind: int, payload: object) -> object:
         """Queue a frame's large messages as the transport does, and return the rest of the frame, or None."""
-        was_idle = not end.large
+        was_idle = not end.large.messages
         rest = end.large.divert(kind, payload)
-        if was_idle and end.large:
+        if was_idle and end.large.messages:
             self._transmit_large(end)
         return rest
 
@@ -326,7 +326,7 @@ class SimNetwork:
             if end.up:
                 end.large.remove_first()
                 self._send(end, kind, payload)
-                if end.large:
+                if end.large.messages:
                     self._transmit_large(end)
 
         self._after(size / self.large_bytes_per_second, on_transmitted)

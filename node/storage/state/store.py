@@ -9,6 +9,7 @@ import os
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from itertools import filterfalse
 from pathlib import Path
 from typing import Any
 
@@ -68,6 +69,7 @@ CONTAINERS_PER_ROW = 4  # A row has an entry in at most this many containers of 
 FIRST_PASS_BYTES_MIN = 32 << 20  # Reads verify a smaller file in less time than a process needs to start.
 FIRST_PASS_STARTS_MAX = 3
 PROBED_KEYS_MAX = 4096  # per footprint
+COUNTED_KEYS_MAX = 64  # A footprint counts as at most this many probes, because the keys of a batch share pages.
 CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # The files that node/storage/integrity/repair.py has replaced.
 
 
@@ -79,6 +81,7 @@ class StateStore(StateReader):
        time, so the next read finds those rows on disk.
     2. A memtable becomes immutable only when `commit_batch` has covered all of its rows.
     3. While the writer's disk is full, all rows stay in memory, and the writer is asked to retry at `_retry_at`.
+    4. Every method that leaves work for `pump` sets `needs_pump`, so steps that only read never reach the pipes.
     """
 
     def __init__(
@@ -107,7 +110,7 @@ class StateStore(StateReader):
         self._replica_states: dict[int, bytes] = {}
         self._batched_rows = self._value_bytes = 0  # The rows of finished batches in `_keys`; the size of `_values`.
         self._load = 0.0
-        self._poll_count = 0
+        self.needs_pump = False
         # Whether the writer has rows of the active memtable. If so, its timer will request their commit.
         self._writer_has_rows = False
         # The sequence of each outstanding commit and the event to report for it. None stands for a memtable flush.
@@ -119,6 +122,7 @@ class StateStore(StateReader):
         self._fetcher: PageFetcher | None = None
         self._miss_rate = MissRate(0)
         self._fetched_extents = 0
+        self._probed_keys = 0
         self.is_cold = False
         self._start_writer(writer_class, meanwhile)
 
@@ -195,6 +199,8 @@ class StateStore(StateReader):
             self._replica_states[group_id] = replica_state
         self._batched_rows = len(self._keys)
         self._active.applied_indexes[group_id] = index
+        if self._is_frame_due():
+            self.needs_pump = True
 
     def load(self) -> float:
         """Return how full the memtables are, where 1 is the limit. Rows not yet put into a frame may be missing."""
@@ -218,6 +224,7 @@ class StateStore(StateReader):
     def commit_soon(self) -> None:
         """Flush the finished batches as soon as the writer has completed its previous commit."""
         self._commit_requested = True
+        self.needs_pump = True
 
     def replica_states(self) -> dict[int, tuple[int, bytes]]:
         """Return each group's durable applied index and replica state, as of when the store was opened."""
@@ -243,28 +250,17 @@ class StateStore(StateReader):
     def pump(self) -> list[Any]:
         """Exchange data with the child processes without blocking, and return the resulting events.
 
-        Call this after each step, and whenever a descriptor is ready.
+        Call this after a step if `needs_pump` is set, and whenever a descriptor is ready.
         """
-        if self.is_cold and self._fetcher is not None:
-            self._fetcher.submit()
-        if self._failure or self._can_skip_poll():
+        if self._failure:
             return []
-        return self._poll_children(wait=False)
+        events = self._poll_children(wait=False)
+        self.needs_pump = bool(self._exports or self._retired or self._writer.wants_write() or self.space.write_error)
+        return events
 
-    def _can_skip_poll(self) -> bool:
-        """Return whether this `pump` can be skipped. With nothing to send or free, only every eighth one polls."""
-        self._poll_count += 1
-        return bool(
-            self._poll_count & 7
-            and not self._is_frame_due()
-            and not (
-                self._commit_requested
-                or self._exports
-                or self._retired
-                or self._writer.wants_write()
-                or self.space.write_error
-            )
-        )
+    def _push(self, sequence: int, frame: bytes | memoryview) -> None:
+        self._writer.push(sequence, frame)
+        self.needs_pump = True
 
     def _poll_children(self, wait: bool) -> list[Any]:
         events: list[Any] = []
@@ -316,7 +312,7 @@ class StateStore(StateReader):
         """Queue the finished batches for the writer as one frame."""
         assert self._batched_rows == len(self._keys), "a batch must end in the step that wrote its rows"
         sequence = self._next_sequence()
-        self._writer.push(
+        self._push(
             sequence,
             encode_pipe_frame(
                 (
@@ -353,7 +349,7 @@ class StateStore(StateReader):
         if not self._active.applied_indexes:
             return
         sequence = self._next_sequence()
-        self._writer.push(sequence, encode_pipe_frame((WriterCommand.COMMIT, sequence)))
+        self._push(sequence, encode_pipe_frame((WriterCommand.COMMIT, sequence)))
         self._pending_commits.append((sequence, None))
         self.rotate()
         self._writer_has_rows = False
@@ -433,12 +429,12 @@ class StateStore(StateReader):
             tuple(tombstones),
             len(chunks),
         )
-        self._writer.push(sequence, encode_pipe_frame(command))
+        self._push(sequence, encode_pipe_frame(command))
         frames = self.new_chunk_list()
         for chunk in chunks:
             frames.append(encode_pipe_frame((WriterCommand.CHUNK, chunk)))
         for frame in frames.views() if isinstance(frames, ChunkFile) else frames:
-            self._writer.push(sequence, frame)
+            self._push(sequence, frame)
         self._pending_commits.append((sequence, SnapshotRestored(group_id)))
 
     def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
@@ -448,7 +444,7 @@ class StateStore(StateReader):
         """
         self._flush_active()
         sequence = self._next_sequence()
-        self._writer.push(sequence, encode_pipe_frame((WriterCommand.DESTROY, sequence, group_id, tombstone, span)))
+        self._push(sequence, encode_pipe_frame((WriterCommand.DESTROY, sequence, group_id, tombstone, span)))
         self._pending_commits.append((sequence, StateFlushed(((group_id, TOMBSTONE_INDEX),))))
 
     def export_snapshot(self, export_id: int, group_id: int, start: bytes, end: bytes) -> None:
@@ -467,6 +463,7 @@ class StateStore(StateReader):
             self._notify(SnapshotExported(export_id, *result))
             return
         self._exports.append(SnapshotExport(self._export_client, self._path, export_id, group_id, start, end))
+        self.needs_pump = True
         if len(self._exports) == 1:
             self._start_export()
 
@@ -506,7 +503,7 @@ class StateStore(StateReader):
             if self.is_cold:
                 self._fetcher.submit()
             misses = major_faults() + self._file.waits + self._fetched_extents
-            self.is_cold = self._miss_rate.is_high(misses, self.space.now())
+            self.is_cold = self._miss_rate.is_high(misses, self.space.now(), self._probed_keys)
 
     def is_cached(self, footprint: Footprint) -> bool:
         """Return whether the rows of a footprint can be read without waiting for the disk."""
@@ -519,17 +516,23 @@ class StateStore(StateReader):
         fetch_id = self._fetcher.add(missing)
         if self.is_cold:
             self._fetched_extents += len(missing)
+            self.needs_pump = True  # The requests of one step share a job.
         else:
             self._fetcher.submit()
         return fetch_id
 
     def _missing_extents(self, footprint: Footprint) -> list[Extent]:
         """Return the pages that are known to be missing. Damage is left to the read that follows."""
+        self._probed_keys += min(len(footprint.keys), COUNTED_KEYS_MAX) + len(footprint.windows)
+        # The keys that were looked up a moment ago are answered from memory.
+        unread = filterfalse(self._recent_rows.__contains__, footprint.keys[:PROBED_KEYS_MAX])
+        keys = list(filterfalse(self._active.first_suffix_below.__contains__, unread))
+        if not (keys or footprint.windows):
+            return []
         missing: list[Extent] = []
         self._file.may_wait = False
         try:
             search = self._tree_search()
-            keys = list(footprint.keys[:PROBED_KEYS_MAX])
             for window in footprint.windows:
                 keys.append(window.end if window.reverse else window.start)
                 try:
@@ -557,7 +560,7 @@ class StateStore(StateReader):
     def digest(self, group_id: int, index: int, start: bytes, end: bytes) -> None:
         """Have the writer compute the digest of a span, right after it has committed all finished batches."""
         self._flush_active()
-        self._writer.push(
+        self._push(
             self._sequence, encode_pipe_frame((WriterCommand.DIGEST, self._sequence, group_id, index, start, end))
         )
 
@@ -662,6 +665,7 @@ class StateStore(StateReader):
         self._failure = f"this process is a fork of the node that owns {self._path}, and must not access it"
         self._transaction = self._cursor = self._trees = None
         self._memtables = ()
+        self._recent_rows.clear()
         self._first_pass = None
         self._fetcher = None
         self._writer.close_in_child()

@@ -419,14 +419,16 @@ class ClusterCatalog:
         first = self.leader_state.allocate_timestamps(message.count, self.now)
         return Wait(WINDOW_TOKEN) if first is None else Answer(TimestampsResponse(first, self.gc_bounds.min_start_ts))
 
-    def allocate_timestamp(self, now: float) -> int | None:
-        """Allocate one timestamp for this node. The caller must check the lease in the same step (rule O2).
+    def allocate_timestamps(self, count: int, now: float) -> int | None:
+        """Allocate timestamps for this node. The caller must check the lease in the same step (rule O2).
 
-        Returns None if this replica does not lead or the window is low. The caller then sends `GetTimestamps`, which
-        causes the window to be extended.
+        Returns the first, or None if this replica does not lead or the window is low. The caller then sends
+        `GetTimestamps`, which causes the window to be extended.
         """
         leader_state = self.leader_state
-        return None if leader_state is None or leader_state.window.is_low else leader_state.allocate_timestamps(1, now)
+        if leader_state is None or leader_state.window.is_low:
+            return None
+        return leader_state.allocate_timestamps(count, now)
 
     def _get_stale_timestamp(self, message: GetStaleTimestamp) -> Answer:
         assert self.leader_state is not None, "only the leader serves queries"

@@ -77,8 +77,11 @@ class DispatcherStore(FakeStore):
             self, {FakeServiceRequest: lambda _: self._wait(self.service_signal)}, self._get_timestamps
         )  # type: ignore[arg-type]
 
-    def try_timestamp(self) -> int | None:
-        return self.local_ts
+    def try_timestamps(self, count: int) -> int | None:
+        first = self.local_ts
+        if first is not None:
+            self.local_ts = first + count * TS_STEP
+        return first
 
     def contains(self, replica: Any) -> bool:
         return self.by_group.get(replica.group_id) is replica
@@ -267,7 +270,7 @@ def test_l4_batched_command_is_checked_only_on_release():
     assert store.delivered == [("handle_request", 9, 3, 0)]
 
 
-def test_single_request_takes_a_local_timestamp_and_several_share_a_request():
+def test_requests_take_distinct_local_timestamps_without_a_request():
     store = DispatcherStore()
     store.local_ts = 7 * TS_STEP
     store.submit(command(1, needs_timestamp=True))
@@ -275,7 +278,9 @@ def test_single_request_takes_a_local_timestamp_and_several_share_a_request():
     assert (store.delivered, store.timestamp_requests) == ([("handle_request", 5, 1, 7 * TS_STEP)], [])
     store.submit(command(2, needs_timestamp=True), command(3, needs_timestamp=True))
     store.dispatcher.assign_timestamps()
-    assert [count for count, _ in store.timestamp_requests] == [2], "one local timestamp cannot serve two requests"
+    assert [each[3] for each in store.delivered] == [7 * TS_STEP, 8 * TS_STEP, 9 * TS_STEP]
+    assert store.local_ts == 10 * TS_STEP, "one local timestamp cannot serve two requests"
+    assert not store.timestamp_requests
 
 
 def test_batched_command_gets_its_timestamp_on_release():

@@ -79,7 +79,7 @@ class FakeLeaseholder:
         self.identity = SimpleNamespace(node=NODE_ID)
         self.now, self.keys_scanned = 9.0, 0
         self.timestamp: int | None = 12 << 16
-        self.hooks = SimpleNamespace(try_timestamp=lambda: self.timestamp)
+        self.hooks = SimpleNamespace(try_timestamps=lambda count: self.timestamp)
         self.reader = LocalReader(self)  # type: ignore[arg-type]
         self.coroutines = CoroutineRunner(lambda request_id, instruction: None, self.reader.try_read)
         self.started: list[Coro[Any]] = []
@@ -152,7 +152,7 @@ class SingleNode:
         )
         routes = SimpleNamespace(address=lambda node: None, pd_addresses=lambda: (), update_pd_nodes=lambda nodes: None)
         hooks = StoreHooks(
-            lambda group_id, machine_state, view: self.machine, {}, _get_timestamps, lambda: 12 << 16, routes
+            lambda group_id, machine_state, view: self.machine, {}, _get_timestamps, lambda count: 12 << 16, routes
         )  # type: ignore[arg-type]
         self.now = 100.0
         self.store = Store(

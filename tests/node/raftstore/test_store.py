@@ -124,7 +124,7 @@ class Node:
         )
         schedule_io = lambda seconds, operation: None  # noqa: E731  (The test reports disk completions itself.)
         self.state = MemoryStateStore(disk, schedule_io, lambda: 0.0)
-        hooks = StoreHooks(EchoMachine, {}, lambda count: iter(()), lambda: None, FakeRoutes())  # type: ignore[arg-type]
+        hooks = StoreHooks(EchoMachine, {}, lambda count: iter(()), lambda count: None, FakeRoutes())  # type: ignore[arg-type]
         log_store = MemoryLogStore(disk, schedule_io, lambda: 0.0)
         identity = NodeIdentity(b"c" * 16, 2, 1, "n2:1")
         self.store = Store(

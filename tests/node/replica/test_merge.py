@@ -87,7 +87,7 @@ class MergeNode:
         schedule_io = lambda seconds, operation: self.pending_io.append(operation)  # noqa: E731
         self.state = MemoryStateStore(self.disk, schedule_io, lambda: 0.0)
         log_store = MemoryLogStore(self.disk, schedule_io, lambda: 0.0)
-        hooks = StoreHooks(SpanMachine, {}, lambda count: iter(()), lambda: None, FakeRoutes())  # type: ignore[arg-type]
+        hooks = StoreHooks(SpanMachine, {}, lambda count: iter(()), lambda count: None, FakeRoutes())  # type: ignore[arg-type]
         identity = NodeIdentity(b"c" * 16, 2, 1, "n2:1")
         self.store = Store(identity, log_store, self.state, hooks, lambda: 0.5, NodeSettings(leases=False), 0.0)
         self.log_store = log_store

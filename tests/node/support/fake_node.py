@@ -69,6 +69,7 @@ class PipeStateStore:
         self._source, self.target = os.pipe()
         os.set_blocking(self._source, False)
         self.writes = False
+        self.needs_pump = True
 
     def pump(self) -> Sequence[Any]:
         try:

@@ -23,7 +23,7 @@ def append(group_id, body):
 
 def drain(queue):
     messages = []
-    while queue:
+    while queue.messages:
         messages.append(queue.first())
         queue.remove_first()
     return messages

@@ -1,10 +1,13 @@
 """Tests of the events that wake a transport from `wait` and `poll`."""
 
 import socket
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 
-from argosy.node.transport.sockets import READ
+import pytest
+
+from argosy.node.transport import sockets
+from argosy.node.transport.readiness import READ, WRITE, PortableReadiness, new_readiness
 from tests.node.support.loopback import LoopbackEndpoint, LoopbackNetwork, node_hello
 
 
@@ -32,13 +35,29 @@ def test_watched_descriptor_ends_a_wait(network: LoopbackNetwork) -> None:
     endpoint = network.add_endpoint(node_hello(1))
     ours, theirs = socket.socketpair()
     with ours, theirs:
-        endpoint.transport.watch(ours.fileno(), READ)
+        endpoint.transport.watch(ours.fileno(), READ, lambda: None)
         theirs.send(b"x")
         assert endpoint.transport.poll(network.now, 60) == []
         ours.recv(1)
-        endpoint.transport.watch(ours.fileno(), READ)
-        endpoint.transport.watch(ours.fileno(), 0)
+        endpoint.transport.watch(ours.fileno(), READ, lambda: None)
+        endpoint.transport.unwatch(ours.fileno())
         theirs.send(b"x")
         endpoint.transport.wait(0)
         assert endpoint.transport.poll(network.now) == []
-        endpoint.transport.watch(ours.fileno(), 0)
+        endpoint.transport.unwatch(ours.fileno())
+
+
+@pytest.mark.parametrize("readiness", [new_readiness, PortableReadiness])
+def test_poller_reports_only_the_events_that_a_socket_waits_for(readiness, monkeypatch) -> None:
+    monkeypatch.setattr(sockets, "new_readiness", readiness)
+    ours, theirs = socket.socketpair()
+    with ours, theirs, closing(sockets.Poller()) as poller:
+        poller.register(ours, READ, "target")
+        assert poller.select(-1.0) == []
+        poller.modify(ours, READ | WRITE, "target")
+        assert poller.select(60) == [("target", WRITE)]
+        poller.modify(ours, READ, "target")
+        theirs.close()
+        assert poller.select(60) == [("target", READ)]
+        poller.unregister(ours)
+        assert poller.select(0) == []

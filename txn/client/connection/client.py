@@ -5,6 +5,7 @@
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from argosy.node.base.codec import encode
@@ -91,7 +92,7 @@ class Client:
         self._redial_at: dict[int, float] = {}  # the end of the delay after each node's last failed dial
         self.coroutines = CoroutineRunner(self._send)
         self.range_cache = RangeCache()
-        self.router = Router(self.range_cache, rng, lambda: self.coroutines.now)
+        self.router = Router(self.range_cache, rng, partial(getattr, self.coroutines, "now"))
         self.router.cluster = cluster
         self.router.nearest_node = self._nearest_node
         self._seeds = tuple(seeds)
@@ -198,7 +199,12 @@ class Client:
                 assert kind is Disconnected, f"unexpected event for a client: {event!r}"
                 self._on_disconnected(event)
         self._run_timers(now, effects)
-        while self._starting or self._unsent or self._timestamp_waiters or self._refuse_oversized():
+        while (
+            self._starting
+            or self._unsent
+            or self._timestamp_waiters
+            or (self._old_connections and self._refuse_oversized())
+        ):
             starting, self._starting = self._starting, []
             for coroutine, done in starting:
                 coroutines.start(coroutine, done)
@@ -232,8 +238,6 @@ class Client:
 
     def _refuse_oversized(self) -> bool:
         """Answer the outgoing requests that their nodes are too old for. Returns whether there were any."""
-        if not self._old_connections:
-            return False
         refused: dict[int, str] = {}
         for conn_id in self._old_connections.intersection(self._outgoing):
             rows = self._outgoing.pop(conn_id)
@@ -255,9 +259,8 @@ class Client:
 
     def _on_frame(self, frame: Frame, effects: Effects) -> None:
         conn_id, kind, payload = frame.conn_id, frame.kind, frame.payload
-        if pause := self._detector.unanswered_seconds(conn_id):
+        if pause := self._detector.clear(conn_id):
             self._pauses.setdefault(conn_id, PauseMeter()).record(self.coroutines.now, pause)
-        self._detector.clear(conn_id)
         if kind != HEARTBEAT:
             self._on_replies(conn_id, kind, payload, effects)
         elif payload == RECEIVING:

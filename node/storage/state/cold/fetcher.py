@@ -21,24 +21,35 @@ THREADS_MAX: Final = 16
 JOB_EXTENTS: Final = 16  # Requests of one step share a job up to this size, because each job costs thread switches.
 COLD_MISSES: Final = 16
 COLD_SECONDS: Final = 5.0
+# A probe looks whether a key's pages are in memory. This many take a few milliseconds, as one read of a slow disk does.
+PROBES_PER_MISS: Final = 128
+PROBES_SAVED_MAX: Final = 4 * COLD_MISSES * PROBES_PER_MISS
 
 
 class MissRate:
-    """Tells whether reads miss the page cache often: COLD_MISSES times in the current or the previous period."""
+    """The judge of whether reads miss the page cache so often that probing for their pages pays.
+
+    That needs COLD_MISSES misses in the current or the previous period. Each of them pays for PROBES_PER_MISS probes,
+    so a few misses cannot slow down a great many reads of cached pages.
+    """
 
     def __init__(self, misses: int) -> None:
         self._earlier_misses = misses
         self._period_end = self._cold_until = -inf
+        self._paid_probes = 0
 
-    def is_high(self, misses: int, now: float) -> bool:
-        """Judge the rate, given the total number of misses so far."""
-        is_exceeded = misses - self._earlier_misses >= COLD_MISSES
+    def is_high(self, misses: int, now: float, probes: int = 0) -> bool:
+        """Judge the rate, given the total numbers of misses and of probes so far."""
+        new_misses = misses - self._earlier_misses
+        is_exceeded = new_misses >= COLD_MISSES
         if is_exceeded:
             self._cold_until = now + 2 * COLD_SECONDS
+            saved = max(0, self._paid_probes - probes) + new_misses * PROBES_PER_MISS
+            self._paid_probes = probes + min(saved, PROBES_SAVED_MAX)
         if is_exceeded or now >= self._period_end:
             self._earlier_misses = misses
             self._period_end = now + COLD_SECONDS
-        return now < self._cold_until
+        return now < self._cold_until and probes < self._paid_probes
 
 
 class _Job(NamedTuple):

@@ -21,7 +21,7 @@ from argosy.node.storage.disk.page_cache import CachedFile
 from argosy.node.storage.integrity.inspection import open_data_file
 from argosy.node.storage.state import store
 from argosy.node.storage.state.cold import clean_stop, first_pass
-from argosy.node.storage.state.cold.fetcher import COLD_MISSES, COLD_SECONDS, MissRate
+from argosy.node.storage.state.cold.fetcher import COLD_MISSES, COLD_SECONDS, PROBES_PER_MISS, MissRate
 from argosy.node.storage.state.cold.quick_verify import QuickVerifier
 from argosy.node.storage.state.store import StateStore
 from argosy.node.storage.state.verify import StateVerifier
@@ -222,3 +222,34 @@ def test_only_frequent_misses_make_a_store_cold():
     assert rate.is_high(100 + COLD_MISSES, 100)
     assert rate.is_high(100 + COLD_MISSES, 100 + COLD_SECONDS)
     assert not rate.is_high(100 + COLD_MISSES, 100 + 2 * COLD_SECONDS)
+
+
+@pytest.mark.parametrize(("reads_per_miss", "cold_share"), [(PROBES_PER_MISS // 2, 1.0), (10 * PROBES_PER_MISS, 0.1)])
+def test_probes_are_in_proportion_to_misses(reads_per_miss, cold_share):
+    rate = MissRate(0)
+    probes = 0
+    for reads in range(0, 1_000_000, 32):
+        probes += 32 * rate.is_high(reads // reads_per_miss, reads / 20_000, probes)
+    assert probes / reads == pytest.approx(cold_share, abs=0.01)
+
+
+def test_key_that_was_just_read_needs_no_pages(state, monkeypatch):
+    row = state.first_row(prefix(500))
+    monkeypatch.setattr(CachedFile, "_read_cached", lambda *_: b"")
+    monkeypatch.setattr(state, "_seek", None)
+    assert state.is_cached(Footprint([prefix(500)]))
+    assert state.first_row(prefix(500)) == row
+    assert not state.is_cached(Footprint([prefix(501)]))
+
+
+def test_only_work_for_the_writer_needs_a_pump(state):
+    state.pump()
+    state.first_row(prefix(1))
+    assert not state.needs_pump
+    state.put(prefix(1), b"\2", b"new")
+    state.commit_batch(1, 2, None)
+    assert state.needs_pump
+    state.pump()
+    assert not state.needs_pump
+    state.flush()
+    assert state.needs_pump

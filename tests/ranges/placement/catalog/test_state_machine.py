@@ -60,14 +60,14 @@ def test_timestamps_wait_until_the_first_window_is_applied() -> None:
 
 def test_local_allocation_succeeds_until_the_window_is_low() -> None:
     harness = CatalogHarness()
-    assert harness.catalog.allocate_timestamp(0.0) is None, "the node is not the leader"
+    assert harness.catalog.allocate_timestamps(1, 0.0) is None, "the node is not the leader"
     harness.become_leader(1)
     first = harness.call(GetTimestamps(1)).first
-    assert harness.catalog.allocate_timestamp(0.0) == first + TIMESTAMP_STEP
+    assert harness.catalog.allocate_timestamps(1, 0.0) == first + TIMESTAMP_STEP
     assert harness.call(GetTimestamps(1)).first == first + 2 * TIMESTAMP_STEP
     window = harness.catalog.leader_state.window
     window.next = window.upper_bound - 1
-    assert harness.catalog.allocate_timestamp(0.0) is None, "a low window needs a regular request, which extends it"
+    assert harness.catalog.allocate_timestamps(1, 0.0) is None, "a low window needs a regular request, which extends it"
 
 
 def test_a_new_leader_starts_above_every_window() -> None:

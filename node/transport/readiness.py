@@ -1,0 +1,79 @@
+"""The system call that reports ready descriptors, with the interface of Linux's epoll on every system."""
+
+import select
+import selectors
+import sys
+from typing import Final, Protocol
+
+READ: Final[int] = select.POLLIN
+WRITE: Final[int] = select.POLLOUT
+FAILED: Final[int] = select.POLLERR | select.POLLHUP  # These are reported without being asked for.
+
+_TO_SELECTOR: Final = {
+    READ: selectors.EVENT_READ,
+    WRITE: selectors.EVENT_WRITE,
+    READ | WRITE: selectors.EVENT_READ | selectors.EVENT_WRITE,
+}
+_FROM_SELECTOR: Final = {theirs: ours for ours, theirs in _TO_SELECTOR.items()}
+
+
+class Readiness(Protocol):
+    """A set of descriptors, each with the events that it waits for."""
+
+    def register(self, descriptor: int, events: int, /) -> None:
+        """Add a descriptor."""
+
+    def modify(self, descriptor: int, events: int, /) -> None:
+        """Change the events of a descriptor."""
+
+    def unregister(self, descriptor: int, /) -> None:
+        """Remove a descriptor. This may raise `OSError` if it has been closed."""
+
+    def poll(self, timeout: float | None, count_max: int, /) -> list[tuple[int, int]]:
+        """Return the ready descriptors with their events. `count_max` is the size of the set."""
+
+    def fileno(self) -> int:
+        """Return a descriptor that is readable while a member is ready."""
+
+    def close(self) -> None:
+        """Close the set, but not its members."""
+
+
+class PortableReadiness(Readiness):
+    """The implementation for systems without epoll, over the standard library's selector."""
+
+    def __init__(self) -> None:
+        self._selector = selectors.DefaultSelector()
+
+    def register(self, descriptor: int, events: int, /) -> None:
+        """Add a descriptor."""
+        self._selector.register(descriptor, _TO_SELECTOR[events])
+
+    def modify(self, descriptor: int, events: int, /) -> None:
+        """Change the events of a descriptor."""
+        self._selector.modify(descriptor, _TO_SELECTOR[events])
+
+    def unregister(self, descriptor: int, /) -> None:
+        """Remove a descriptor."""
+        self._selector.unregister(descriptor)
+
+    def poll(self, timeout: float | None, count_max: int, /) -> list[tuple[int, int]]:
+        """Return the ready descriptors with their events."""
+        return [(key.fd, _FROM_SELECTOR[events]) for key, events in self._selector.select(timeout) if events]
+
+    def fileno(self) -> int:
+        """Return the selector's descriptor."""
+        descriptor = self._selector.fileno()
+        assert isinstance(descriptor, int), "this platform's selector has no descriptor"
+        return descriptor
+
+    def close(self) -> None:
+        """Close the selector."""
+        self._selector.close()
+
+
+def new_readiness() -> Readiness:
+    """Return an empty set of descriptors."""
+    if sys.platform == "linux":
+        return select.epoll()
+    return PortableReadiness()

@@ -1,4 +1,6 @@
-"""Commands that measure the simulator and the scheduler, without node processes."""
+"""Commands that measure the simulator, the scheduler and the cost of operations, without node processes."""
+
+from importlib.util import find_spec
 
 import click
 
@@ -19,6 +21,20 @@ def simulator(seconds: float, runs: int, profile: bool, as_json: bool) -> None:
     from argosy.bench.scenarios.local.simulator import run
 
     run_and_print(as_json, lambda progress: run(seconds, runs, profile, progress))
+
+
+@click.command(short_help="Count the calls, requests and syncs of operations.")
+@json_option
+def cost(as_json: bool) -> None:
+    """Count the Python calls, requests, log entries and syncs of common operations, on a simulated node.
+
+    The counts do not depend on the machine or its load. The compiled build cannot count calls.
+    """
+    if find_spec("pgparse") is None:
+        raise click.ClickException("this needs the `postgres` extra; run pip install '.[bench]' in a clone of Argosy")
+    from argosy.bench.scenarios.cost.run import run
+
+    run_and_print(as_json, run)
 
 
 @click.command(short_help="Measure replica scheduling for a large cluster.")

@@ -13,6 +13,7 @@ from typing import Any
 
 import argosy.node.raftstore.store
 
+IS_COMPILED = not str(argosy.node.raftstore.store.__file__).endswith(".py")
 PACKAGES = ("argosy", "trio", "cbor2", "lmdb")
 COMMAND_TIMEOUT_SECONDS = 10.0
 
@@ -38,10 +39,8 @@ def software_versions() -> dict[str, str]:
             versions[name] = version(name)
         except PackageNotFoundError:
             continue
-    build = versions["build"] = (
-        "interpreted" if str(argosy.node.raftstore.store.__file__).endswith(".py") else "compiled"
-    )
-    if build == "compiled":
+    versions["build"] = "compiled" if IS_COMPILED else "interpreted"
+    if IS_COMPILED:
         versions["argosy"] = f"{versions.get('argosy', '')} compiled".strip()
     versions["sqlite3"] = sqlite3.sqlite_version
     commit = _first_output_line("git", "-C", str(Path(__file__).parent), "rev-parse", "--short", "HEAD")

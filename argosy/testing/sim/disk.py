@@ -172,6 +172,7 @@ class MemoryLogStore:
         self._syncing: list[LogRecord] = []
         self._pending_compactions: dict[int, int] = {}
         self._next_sequence = 0
+        self.sync_count = 0
         self.failed = False
 
     def recover(self) -> dict[int, RecoveredLog]:
@@ -202,6 +203,7 @@ class MemoryLogStore:
         self._queued.clear()
 
     def _start_sync(self) -> None:
+        self.sync_count += 1
         self._syncing, self._queued = self._queued, []
         self._schedule(self._latency(), self._finish_sync)
 

@@ -1,0 +1,8 @@
+"""`argosy bench cost`: the work of single operations, which the simulator makes exact.
+
+- `run`: the result rows.
+- `operations`: the operations, and the data that they need.
+- `sql_client`: a PostgreSQL client that is joined to the gateway's protocol code without a socket.
+- `meter`: a simulated node and client, and the counts of their work.
+- `calls`: the count of Python calls.
+"""

@@ -1,0 +1,36 @@
+"""The count of the Python calls that a simulated client and node make in their steps."""
+
+import sys
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from types import FrameType
+
+# The functions through which the simulator enters each side.
+SIDES = {"Client.step": "client", "Store.step": "node"}
+# Python 3.12 and later run these without a call. Leaving them out makes the versions agree.
+COMPREHENSIONS = frozenset(("<listcomp>", "<setcomp>", "<dictcomp>"))
+
+
+@contextmanager
+def count_calls() -> Iterator[Counter[str]]:
+    """Count the calls within the context, by side. The simulator's code, and all that it calls, is left out."""
+    counts: Counter[str] = Counter()
+    sides: dict[FrameType | None, str] = {}  # of the running frames that belong to a side
+
+    def on_event(frame: FrameType, event: str, _: object) -> None:
+        if event == "return":
+            sides.pop(frame, None)
+        elif event == "call" and (side := sides.get(frame.f_back) or SIDES.get(frame.f_code.co_qualname)):
+            module = frame.f_globals.get("__name__", "")
+            if not module.startswith("argosy.testing."):
+                sides[frame] = side
+                if not module.startswith("argosy.bench.") and frame.f_code.co_name not in COMPREHENSIONS:
+                    counts[side] += 1
+
+    previous = sys.getprofile()
+    sys.setprofile(on_event)
+    try:
+        yield counts
+    finally:
+        sys.setprofile(previous)

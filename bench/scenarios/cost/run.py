@@ -1,0 +1,33 @@
+"""The result rows of `argosy bench cost`."""
+
+from collections.abc import Iterator
+from statistics import median_low
+
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.environment import IS_COMPILED
+from argosy.bench.results.statistics import ResultRow
+from argosy.bench.scenarios.cost.meter import Cost, CostMeter
+from argosy.bench.scenarios.cost.operations import Operations
+from argosy.bench.scenarios.cost.sql_client import SqlClient
+from argosy.gateway.base.log import node_log
+
+WARM_UP_RUNS = range(1, 3)
+MEASURED_RUNS = range(3, 8)  # Their median leaves out the node's periodic work, which falls into only some of them.
+
+
+def run(progress: ProgressFn) -> Iterator[ResultRow]:
+    """Yield the counts of each operation."""
+    progress("loading the tables")
+    meter = CostMeter()
+    with node_log(as_json=False) as log:
+        yield from _measure(meter, Operations(meter.database, SqlClient(meter.database, log)))
+
+
+def _measure(meter: CostMeter, operations: Operations) -> Iterator[ResultRow]:
+    meter.run(operations.load())
+    fields = [each for each in Cost._fields if not (IS_COMPILED and each.endswith("_calls"))]
+    for name, operation in operations.by_name.items():
+        for number in WARM_UP_RUNS:
+            meter.run(operation(number))
+        costs = [meter.measure(operation(number)) for number in MEASURED_RUNS]
+        yield {"operation": name} | {field: median_low(getattr(each, field) for each in costs) for field in fields}

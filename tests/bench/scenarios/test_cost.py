@@ -1,0 +1,37 @@
+"""The budgets of `argosy bench cost`, so that no change lengthens the path of an operation unnoticed.
+
+Lower a budget when a count has fallen. Raise one only for work that the operation itself needs: a feature that it does
+not use must cost nothing. The calls have a few percent of room, because Python's versions differ slightly.
+"""
+
+import pytest
+
+from argosy.bench.results.environment import IS_COMPILED
+from argosy.bench.scenarios.cost.meter import Cost
+from argosy.bench.scenarios.cost.run import run
+
+BUDGETS = {
+    "put": Cost(client_calls=37, node_calls=148, requests=1, log_entries=1, syncs=1),
+    "get": Cost(client_calls=33, node_calls=55, requests=1, log_entries=0, syncs=0),
+    "transfer": Cost(client_calls=168, node_calls=268, requests=3, log_entries=1, syncs=1),
+    "select-only": Cost(client_calls=200, node_calls=55, requests=1, log_entries=0, syncs=0),
+    "simple-update": Cost(client_calls=1_979, node_calls=735, requests=9, log_entries=2, syncs=2),
+    "tpcb-like": Cost(client_calls=2_811, node_calls=971, requests=11, log_entries=2, syncs=2),
+    "new-order": Cost(client_calls=14_059, node_calls=3_394, requests=38, log_entries=1, syncs=1),
+    "orm-select": Cost(client_calls=388, node_calls=93, requests=2, log_entries=0, syncs=0),
+    "orm-insert": Cost(client_calls=1_333, node_calls=658, requests=8, log_entries=2, syncs=2),
+}
+
+
+def test_operations_stay_within_their_budgets():
+    rows = {row.pop("operation"): row for row in run(lambda _: None)}
+    assert rows.keys() == BUDGETS.keys()
+    assert all(len(row) == (3 if IS_COMPILED else 5) for row in rows.values())
+    # A count far below its budget means that the budget is stale, or that the counting is broken.
+    misses = [
+        f"{operation} has {count} {name}, and a budget of {budget}"
+        for operation, row in rows.items()
+        for name, count in row.items()
+        if not (budget := getattr(BUDGETS[operation], name)) / 3 <= count <= budget
+    ]
+    assert not misses, "\n".join(misses)

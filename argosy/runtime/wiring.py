@@ -10,9 +10,9 @@ from functools import partial
 from typing import Any
 
 import argosy.ranges.state.unsafe_recovery
-import argosy.txn.requests.check
 import argosy.txn.requests.etcd
 import argosy.txn.requests.export
+import argosy.txn.requests.locked_commit
 import argosy.txn.requests.pin  # noqa: F401  (these register the requests for locks, etcd's API, backups and SQL)
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Spawn

@@ -108,6 +108,9 @@ class FastStruct(msgspec.Struct, array_like=True):
     """A slotted record whose constructor runs in C, for objects that every request or step creates."""
 
 
+field = msgspec.field  # declares a field of a `FastStruct` with a `default_factory`
+
+
 class _Decoder:
     """The decoder for all message classes. It is built on first use, and rebuilt when more classes are defined.
 

@@ -125,11 +125,14 @@ class Proposal(FastStruct):
 
     A command that `can_wait` has registered nothing. The leader may admit it again a little later, so that it shares
     the replication of another command.
+
+    A `body` is logged in place of the request's bytes. Applying either must give the same rows and the same reply.
     """
 
     header: bytes
     combine: Callable[[Sequence[Any]], tuple[bytes, BatchedCommand]] | None = None
     can_wait: bool = False
+    body: bytes = b""
 
 
 @dataclass(slots=True)

@@ -380,6 +380,9 @@ class Tag:
     CLEAR_SPAN: Final = 750
     PUSH_WRITERS: Final = 751
 
+    # txn/requests/locked_commit.py
+    LOCKED_COMMIT: Final = 590
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

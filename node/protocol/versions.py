@@ -41,7 +41,7 @@ class VersionRange(NamedTuple):
 
 # Each range must include the highest version of the previous release.
 WIRE_VERSIONS: Final = VersionRange(1, 2)
-CLUSTER_VERSIONS: Final = VersionRange(1, 10)
+CLUSTER_VERSIONS: Final = VersionRange(1, 11)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

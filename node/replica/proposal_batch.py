@@ -38,7 +38,7 @@ def build_entries(admitted: Sequence[AdmittedRequest]) -> list[tuple[bytes, Requ
             entries.append(_build_entry(batch))
             batch, size = [], 0
         if proposal.combine is None:
-            entries.append((proposal.header + request.body, request))
+            entries.append((proposal.header + (proposal.body or request.body), request))
         else:
             batch.append(item)
             size += len(request.body)
@@ -50,7 +50,7 @@ def build_entries(admitted: Sequence[AdmittedRequest]) -> list[tuple[bytes, Requ
 def _build_entry(batch: Sequence[AdmittedRequest]) -> tuple[bytes, Request]:
     proposal, first = batch[0]
     if len(batch) == 1:
-        return proposal.header + first.body, first
+        return proposal.header + (proposal.body or first.body), first
     combine = proposal.combine
     assert combine is not None, "a batch of several requests must have a combine function"
     body, command = combine(batch)

@@ -21,6 +21,14 @@ class WriteGate:
         """Note that a transaction's versions or intents were applied. This must not change any row."""
         raise NotImplementedError
 
+    def has_all_locks(self) -> bool:
+        """Return whether this node has taken over the locks that earlier leaders had in the range (rule N5)."""
+        raise NotImplementedError
+
+    def release_locks(self, owner_id: bytes) -> None:
+        """End the locks of a transaction that has committed. This must not change any row."""
+        raise NotImplementedError
+
 
 class WriteObserver:
     """A listener that `MvccStorage.observer` may hold. It is called during an apply, and must not change any row."""

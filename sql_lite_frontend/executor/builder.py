@@ -10,7 +10,7 @@ from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.executable import CompiledInitPlan, Executable
 from argosy.sql.executor.join import build_join
-from argosy.sql.executor.locks import ROW_MODES
+from argosy.sql.executor.locks import ROW_MODES, FirstRow
 from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
 from argosy.sql.executor.operators import (
     OperatorFactory,
@@ -126,10 +126,10 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
             column_types=_type_infos(root.fields),
             point_span=point_span,
             point_plan=point_plan,
-            first_lock=_first_lock(root),
+            first_lock=_first_row(prepared),
         )
     column_types = () if root.returning is None else _type_infos(root.returning.expressions)
-    lock = _first_lock(root)
+    lock = _first_row(prepared)
     return Executable(
         prepared, factory, init_plans, writer, column_types=column_types, point_span=point_span, first_lock=lock
     )
@@ -152,10 +152,13 @@ def _point_span(node: plan.Root) -> SpanEvaluator | None:
     return SpanEvaluator(node) if isinstance(node, plan.Scan) and node.is_point and node.span.is_single else None
 
 
-def _first_lock(node: plan.Root) -> tuple[Table, int] | None:
-    """Return the table and the mode if the plan locks every row that it reads from a table, and waits for it."""
+def _first_row(prepared: plan.PreparedPlan) -> FirstRow | None:
+    """Describe a plan that only reads rows of a table, or that locks every row that it reads, and waits for it."""
+    node = prepared.root
     while isinstance(node, plan.Project):
         node = node.source
+    if isinstance(node, plan.Scan) and node.index.is_primary:
+        return FirstRow(node.table, mode=None, is_only_read=not prepared.runs_code)
     if isinstance(node, plan.Update | plan.Delete):
         mode = ROW_MODES["update" if isinstance(node, plan.Delete) else "no key update"]
     elif isinstance(node, plan.Lock) and node.limit is None and [each.policy for each in node.targets] == ["wait"]:
@@ -166,7 +169,21 @@ def _first_lock(node: plan.Root) -> tuple[Table, int] | None:
     while isinstance(scan, plan.Project):
         scan = scan.source
     is_plain = isinstance(scan, plan.Scan) and scan.index.is_primary and scan.condition is None
-    return (scan.table, mode) if isinstance(scan, plan.Scan) and is_plain and mode != ROW_MODES["key share"] else None
+    if not isinstance(scan, plan.Scan) or not is_plain or mode == ROW_MODES["key share"]:
+        return None
+    checks_other_rows = isinstance(node, plan.Delete) or (isinstance(node, plan.Update) and _changes_a_key(node))
+    return FirstRow(scan.table, mode, is_only_read=not (checks_other_rows or prepared.runs_code))
+
+
+def _changes_a_key(update: plan.Update) -> bool:
+    """Return whether an UPDATE may change a primary, unique or foreign key."""
+    table = update.table
+    key_ids = {table.columns[position].id for position in table.primary_key}
+    key_ids.update(*[each.column_ids for each in table.foreign_keys])
+    changed = [
+        each for position, each in enumerate(table.columns) if position in update.set_positions or each.generated
+    ]
+    return any(each.id in key_ids for each in changed) or any(each.unique or each.deferral for each in update.indexes)
 
 
 def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:

@@ -7,6 +7,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.locks import FirstRow
 from argosy.sql.executor.operators import (
     ExecutionContext,
     Operator,
@@ -26,7 +27,6 @@ from argosy.sql.executor.writes.statement import Outcome, WritePlan
 from argosy.sql.expression.compiler import ParamRows
 from argosy.sql.functions.environment import Environment
 from argosy.sql.planner import plan
-from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.transaction import SqlTransaction
 
 
@@ -53,7 +53,7 @@ class Executable:
     - `column_types` describes the result columns.
     - `point_span` computes the key that is read first, if the plan starts with a single key of a table or index.
     - `point_plan` is set if the whole query is a read of one row by key.
-    - `first_lock` holds the table and the mode if the statement locks the row at `point_span` whenever that exists.
+    - `first_lock` is set if the statement locks the row at `point_span`, or reads nothing else.
     """
 
     prepared: plan.PreparedPlan
@@ -65,12 +65,13 @@ class Executable:
     column_types: tuple[TypeInfo, ...] = ()
     point_span: SpanEvaluator | None = None
     point_plan: PointPlan | None = None
-    first_lock: tuple[Table, int] | None = None
+    first_lock: FirstRow | None = None
 
     @property
     def reads_before_effects(self) -> bool:
         """Whether a run that its first read ends has done nothing. A value of a sequence would be lost, for example."""
-        writers = (self.writer is not None and self.writer.draws_values) or any(each.writer for each in self.init_plans)
+        draws = self.writer is not None and self.writer.draws_values and not self.writer.draws_only_hidden_keys
+        writers = draws or any(each.writer for each in self.init_plans)
         return not (writers or self.prepared.uses_session)
 
     def first_key(self, params: Row) -> bytes | None:

@@ -2,7 +2,8 @@
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.system.qualified import is_temporary
@@ -22,11 +23,11 @@ from argosy.sql.storage.key_encoding import (
     writers_key,
 )
 from argosy.sql.storage.transaction import loading_of
-from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.locks.held import Acquired, locks_of
+from argosy.txn.client.locks.held import locks_of
+from argosy.txn.client.locks.records import Acquired
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention import modes
-from argosy.txn.protocol.config import PINS_VERSION
+from argosy.txn.contention.modes import Mode, Modes
 
 if TYPE_CHECKING:
     from argosy.sql.executor.transaction_state import TransactionState
@@ -39,7 +40,7 @@ ROW_MODES: Final = {
 }
 # A snapshot makes ACCESS SHARE needless, and no lock holds up a plain read.
 TABLE_MODES: Final = {
-    "access share": 0,
+    "access share": None,
     "row share": modes.PREFIX_ROW_SHARE,
     "row exclusive": modes.PREFIX_ROW_EXCLUSIVE,
     "share update exclusive": modes.PREFIX_SHARE_UPDATE_EXCLUSIVE,
@@ -61,8 +62,17 @@ DESCRIPTOR_PREFIXES: Final = (
 class StaleSnapshot(Exception):
     """The signal that a statement must start again on a newer snapshot, after it has locked `table` if that is set."""
 
-    def __init__(self, table: Table | None = None, mode: int = modes.PREFIX_EXCLUSIVE) -> None:
-        self.table, self.mode = table, mode
+    def __init__(self, table: Table | None = None, mode: Mode = modes.PREFIX_EXCLUSIVE) -> None:
+        self.table = table
+        self.mode = mode
+
+
+class FirstRow(NamedTuple):
+    """The use that a statement makes of the row that it reads first, by primary key."""
+
+    table: Table
+    mode: Mode | None  # the mode in which it locks the row whenever that exists, or None if it takes no lock
+    is_only_read: bool  # whether the statement reads no other key
 
 
 def locks_writes(transaction: KvTransaction, table: Table) -> bool:
@@ -81,45 +91,66 @@ def keep_open(transaction: KvTransaction, table: Table) -> None:
     dependency_of(transaction).open(table).is_kept = True
 
 
-def escalate(transaction: KvTransaction, table: Table, mode: int = modes.PREFIX_EXCLUSIVE) -> None:
+def escalate(transaction: KvTransaction, table: Table, mode: Mode = modes.PREFIX_EXCLUSIVE) -> None:
     """Let a lock on the table stand in for those of its keys (rule N10). Raises StaleSnapshot to have it taken.
 
     A session whose locks are not firm asks only once, because it may not get the lock.
     """
-    held, prefix = locks_of(transaction), transaction.range_key(table.prefix)
+    held = locks_of(transaction)
+    prefix = transaction.range_key(table.prefix)
     asks = prefix not in held.escalated or (transaction.state.locker is not None and transaction.state.locker.is_firm)
     held.escalated[prefix] = transaction.range_key(table_prefix(table.storage_id))
     if asks and not is_escalated(transaction, table, mode):
         raise StaleSnapshot(table, mode)
 
 
-def is_escalated(transaction: KvTransaction, table: Table, mode: int = modes.PREFIX_EXCLUSIVE) -> bool:
+def is_escalated(transaction: KvTransaction, table: Table, mode: Mode = modes.PREFIX_EXCLUSIVE) -> bool:
     """Return whether a lock on the table, in at least this mode, stands in for those of its keys."""
     held = transaction.state.locks
     if held is None or not held.escalated or (prefix := transaction.range_key(table.prefix)) not in held.escalated:
         return False
-    return bool(held.wanted.get(prefix, 0) & (mode | modes.PREFIX_EXCLUSIVE))
+    return prefix in held.wanted and bool(held.wanted[prefix].wanted & (mode | modes.PREFIX_EXCLUSIVE))
 
 
-def lock_keys(transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: int) -> Coro[Acquired]:
+def lock_keys(
+    transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: Mode, were_read: bool = False
+) -> Coro[Acquired]:
     """Lock rows or index entries that a write depends on, or else their table if they are too many.
 
-    The result has range keys. Raises StaleSnapshot, and like `HeldLocks.acquire`.
+    The result has range keys. Raises like `HeldLocks.acquire`, and StaleSnapshot if the table has changed, or if keys
+    that `were_read` by the statement may have.
     """
-    keep_open(transaction, table)
-    held, scope, limit = locks_of(transaction), transaction.range_key(table.prefix), transaction.state.keys_max
-    if held.escalated or len(held.wanted) + len(keys) > limit:
-        table_mode = modes.PREFIX_SHARE if mode == modes.KEY_SHARE else modes.PREFIX_EXCLUSIVE
-        total, own = len(held.wanted) + len(keys), held.key_counts.get(scope, 0) + len(keys)
-        # A table with few locks keeps them for as long as the transaction's limit allows.
-        if total > limit and (4 * own > limit or 4 * total > 7 * limit) and not held.is_committing:
-            escalate(transaction, table, table_mode)
-        if is_escalated(transaction, table, table_mode):
-            return Acquired()
-    acquired = yield from held.acquire(map(transaction.range_key, keys), mode, scope)
-    if transaction.state.is_read_committed and not held.is_committing:
+    state = transaction.state
+    catalog = dependency_of(transaction)
+    catalog.open(table).is_kept = True
+    held = locks_of(transaction)
+    may_escalate = held.escalated or len(held.wanted) + len(keys) > state.keys_max
+    if may_escalate and _locks_table_instead(transaction, table, len(keys), mode):
+        return Acquired()
+    scope, *range_keys = transaction.keyspace.range_keys([table.prefix, *keys])
+    acquired = yield from held.acquire(range_keys, mode, scope)
+    is_after_snapshot = held.latest_ts > min(state.start_ts, catalog.version_ts)
+    if is_after_snapshot and state.is_read_committed and not held.is_committing:
         yield from _require_unchanged(transaction, table, held.latest_ts)
+    if were_read and acquired.is_stale:
+        raise StaleSnapshot
     return acquired
+
+
+lock_current: Final = partial(lock_keys, were_read=True)
+
+
+def _locks_table_instead(transaction: KvTransaction, table: Table, key_count: int, mode: Mode) -> bool:
+    """Return whether a lock on the table stands in for so many more locks of keys. Raises like `escalate`."""
+    held = locks_of(transaction)
+    limit = transaction.state.keys_max
+    table_mode = modes.PREFIX_SHARE if mode == modes.KEY_SHARE else modes.PREFIX_EXCLUSIVE
+    total = len(held.wanted) + key_count
+    own = held.scopes[transaction.range_key(table.prefix)].key_count + key_count
+    # A table with few locks keeps them for as long as the transaction's limit allows.
+    if total > limit and (4 * own > limit or 4 * total > 7 * limit) and not held.is_committing:
+        escalate(transaction, table, table_mode)
+    return is_escalated(transaction, table, table_mode)
 
 
 def _require_unchanged(transaction: KvTransaction, table: Table, locked_ts: int) -> Coro[None]:
@@ -152,16 +183,8 @@ def announce_write(
     handle.is_written = True
 
 
-def lock_current(transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: int) -> Coro[Acquired]:
-    """Lock like `lock_keys` what the statement has read. Raises StaleSnapshot if it may have changed since."""
-    acquired = yield from lock_keys(transaction, table, keys, mode)
-    if acquired.is_stale:
-        raise StaleSnapshot
-    return acquired
-
-
 def lock_for_user(
-    transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: int, wait: bool
+    transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: Mode, wait: bool
 ) -> Coro[None]:
     """Lock like `lock_current`, but always the keys themselves, because the commit must mark them (rule N8)."""
     keep_open(transaction, table)
@@ -170,20 +193,32 @@ def lock_for_user(
         raise StaleSnapshot
 
 
-def lock_and_read(transaction: KvTransaction, key: bytes, table: Table, mode: int) -> Coro[None]:
-    """Lock a row before the statement has a snapshot, so that it need not read the row or start again."""
-    if (yield from has_cluster_version(transaction.database, PINS_VERSION)) and not is_key_too_long(key):
-        yield from locks_of(transaction).acquire_early(
-            transaction.range_key(key), mode, transaction.range_key(table.prefix)
-        )
+def lock_and_read(
+    transaction: KvTransaction, key: bytes, table: Table, mode: Mode | None, is_only_read: bool
+) -> Coro[None]:
+    """Give a READ COMMITTED statement its snapshot together with its first row, as `FirstRow` describes that.
+
+    A row that the transaction has locked needs no request (rule N14). Otherwise one request locks and reads it, so that
+    the statement need not start again.
+    """
+    held = transaction.state.locks
+    if (held is None and mode is None) or is_key_too_long(key):
+        return
+    scope, range_key = transaction.keyspace.range_keys((table.prefix, key))
+    if is_only_read and held is not None and range_key in held.wanted:
+        earlier_ts = dependency_of(transaction).reusable_snapshot(table)
+        if earlier_ts and held.reread(range_key, mode or modes.SHARE, earlier_ts):
+            return
+    if mode is not None:  # The statement runs under a pin, which came with the same cluster version as this request.
+        yield from locks_of(transaction).acquire_early(range_key, mode, scope)
 
 
-def lock_storage(transaction: KvTransaction, table: Table, mode: int, wait: bool = True) -> Coro[Acquired]:
+def lock_storage(transaction: KvTransaction, table: Table, mode: Modes, wait: bool = True) -> Coro[Acquired]:
     """Lock all rows of a table, including those that do not exist yet."""
     return locks_of(transaction).acquire_prefix(transaction.range_key(table.prefix), mode, wait)
 
 
-def lock_table(transaction: KvTransaction, table: Table, mode: int, wait: bool, may_write: bool = True) -> Coro[None]:
+def lock_table(transaction: KvTransaction, table: Table, mode: Mode, wait: bool, may_write: bool = True) -> Coro[None]:
     """Lock a table for its user. Raises StaleSnapshot if the lock is new, because the snapshot must follow it.
 
     A mode that conflicts with itself also locks one key, whose mark keeps two holders from both committing.
@@ -201,7 +236,8 @@ def lock_written_descriptors(transaction: KvTransaction) -> Coro[None]:
 
     Two schema changes then follow each other if they create the same name, or rewrite a view over both of their tables.
     """
-    savepoint, prefixes = transaction.state.savepoint, tuple(map(transaction.range_key, DESCRIPTOR_PREFIXES))
+    savepoint = transaction.state.savepoint
+    prefixes = tuple(map(transaction.range_key, DESCRIPTOR_PREFIXES))
     assert savepoint is not None, "a schema change runs inside a savepoint"
     keys = sorted(key for key in savepoint.changed_keys() if key.startswith(prefixes))
     if keys and (yield from locks_of(transaction).acquire(keys, modes.UPDATE)).is_stale:

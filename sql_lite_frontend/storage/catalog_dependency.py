@@ -6,10 +6,10 @@ version if they are compatible. docs/internals/schema-changes.md gives the argum
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
+from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.storage.catalog import Schema, SchemaCache, Table, decode_table
@@ -33,8 +33,7 @@ T = TypeVar("T")
 CatalogQuery = Callable[[KvTransaction], Coro[object]]
 
 
-@dataclass(slots=True)
-class TableHandle:
+class TableHandle(FastStruct):
     """A transaction's dependency on the descriptor of a table.
 
     At READ COMMITTED, it ends with its statement unless it `is_kept`, which a write or a lock sets. A transaction with
@@ -73,7 +72,7 @@ class TableChanged(Aborted):
 class CatalogDependency(Revalidation):
     """The dependency of one attempt on the catalog.
 
-    1. `_version` is the committed catalog version at the snapshot `_ts`. The attempt has used no descriptor that
+    1. `_version` is the committed catalog version at the snapshot `version_ts`. The attempt has used no descriptor that
        differs from those of that version, except for its own changes.
     2. `searches` and `queries` hold reads of the catalog whose results must not change. The first are those of
        `find_in_catalog`. The others follow from the schemas in `_used`, are added only when the version has changed,
@@ -84,7 +83,8 @@ class CatalogDependency(Revalidation):
     """
 
     def __init__(self, schemas: SchemaCache, pinned: PinnedKey) -> None:
-        self.key, self._pinned = pinned.key, pinned
+        self.key = pinned.key
+        self._pinned = pinned
         self.newest: Schema | None = None  # the last result of `current`
         self.handles: dict[str, TableHandle] = {}
         self.searches: list[CatalogQuery] = []
@@ -92,7 +92,7 @@ class CatalogDependency(Revalidation):
         self.recheck_constraints: Callable[[], Coro[None]] | None = None
         self._schemas = schemas
         self._version: bytes | None = None
-        self._ts = 0
+        self.version_ts = 0
         self._used: dict[Schema, None] = {}
         self._outdated: tuple[bytes | None, ...] = ()
 
@@ -101,7 +101,7 @@ class CatalogDependency(Revalidation):
         state = transaction.state
         if state.on_snapshot is not None:
             yield from state.ensure_start_ts()
-        if state.start_ts != self._ts or not self._ts:
+        if state.start_ts != self.version_ts or not self.version_ts:
             yield from self.read(transaction)
         if self._outdated:
             self.replace_outdated_version(transaction)
@@ -133,30 +133,49 @@ class CatalogDependency(Revalidation):
         pin, schema = self._pinned.current, self._schemas.latest
         if pin is None or state.start_ts or state.before_snapshot is not None or self.key in state.writes:
             return None
-        is_same = pin.value == schema.version and (not self._ts or pin.value == self._version)
+        is_same = pin.value == schema.version and (not self.version_ts or pin.value == self._version)
         return (schema, pin.until_ts) if is_same and len(pin.value or b"") == VERSION_BYTES else None
 
     def confirm(self, schema: Schema, state: TxnState) -> None:
         """Record that the attempt's snapshot has the `pinned_schema`."""
-        self._version, self._ts, self._used[schema] = schema.version, state.start_ts, None
+        self._version = schema.version
+        self.version_ts = state.start_ts
+        self._used[schema] = None
         state.reads[self.key] = None
+
+    def reusable_snapshot(self, table: Table) -> int:
+        """Return a snapshot that has had the `pinned_schema`, for a statement on a locked row of `table` (rule N14).
+
+        Returns 0 if the statement may go through a view, whose definition the row's lock does not protect.
+        """
+        for view in filter(None, self._schemas.latest.views.values()):
+            if not view.dependencies or table.name in view.dependencies:
+                return 0
+        return self.version_ts
+
+    def valid_until(self, state: TxnState) -> int:
+        """Return the end of the pin on the attempt's catalog version, or 0 if its commit has more to check."""
+        pin = self._pinned.current
+        if pin is None or self.recheck_constraints is not None or self.key in state.writes:
+            return 0
+        return pin.until_ts if pin.since_ts <= self.version_ts <= pin.until_ts else 0
 
     def read(self, transaction: KvTransaction) -> Coro[None]:
         """Read the committed version. Raises Aborted if a schema change since the last read concerns the attempt."""
         state = transaction.state
         version = yield from self._pinned.read(state)
-        if self._ts and version != self._version:
+        if self.version_ts and version != self._version:
             yield from self._require_unconcerned(transaction)
             if version is None and state.writes:  # The database was dropped, but its catalog is not purged yet.
                 raise conflict_error(self.key)
             self._outdated += tuple(each.version for each in self._used)
             self._used = {}
             self.replace_outdated_version(transaction)
-        self._version, self._ts = version, state.start_ts
+        self._version, self.version_ts = version, state.start_ts
 
     def has_changed(self, transaction: KvTransaction, key: bytes, ts: int) -> Coro[bool]:
         """Return whether a descriptor at `ts` differs from the statement's. This rarely needs a request."""
-        since_ts = min(self._ts, transaction.start_ts)  # A nested statement may have had a later snapshot.
+        since_ts = min(self.version_ts, transaction.start_ts)  # A nested statement may have had a later snapshot.
         pin = self._pinned.current
         if not 0 < since_ts < ts or (pin is not None and pin.since_ts <= since_ts and ts <= pin.until_ts):
             return False
@@ -177,8 +196,8 @@ class CatalogDependency(Revalidation):
             yield from self.recheck_constraints()
 
     def _require_unconcerned(self, transaction: KvTransaction) -> Coro[None]:
-        """Raise Aborted unless all that the attempt has used is the same at `_ts` and at its snapshot."""
-        snapshots = [transaction.database.read_at(each) for each in (self._ts, transaction.start_ts)]
+        """Raise Aborted unless all that the attempt has used is the same at `version_ts` and at its snapshot."""
+        snapshots = [transaction.database.read_at(each) for each in (self.version_ts, transaction.start_ts)]
         if not transaction.state.is_read_committed:
             self._add_view_queries()
         for query in (*self.searches, *self.queries.values()):

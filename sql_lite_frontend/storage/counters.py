@@ -167,6 +167,11 @@ class Counters:
         """Whether `give_back` has anything to do."""
         return any(each.values for each in list(self._blocks.values()))
 
+    def has_reserved(self, counter: Counter) -> bool:
+        """Return whether this engine has unused values of a counter."""
+        block = self._blocks.get(counter.key)
+        return block is not None and bool(block.values)
+
     def is_past_stored(self, key: bytes) -> bool:
         """Return whether `note_past_stored` was called for a counter's key."""
         return key in self._past_stored

@@ -17,17 +17,15 @@ class SqlTransaction(KvTransaction):
     """
 
     def __init__(self, published: KvTransaction) -> None:
-        super().__init__(published._state, published._committer, published._keyspace, published.database)
+        super().__init__(published.state, published.committer, published.keyspace, published.database)
         self.published = published
         self.loading: UnpublishedStorage | None = None
-        self._read_savepoint: Savepoint | None = None
 
     def as_of(self, savepoint: Savepoint) -> "SqlTransaction":
         """Return a view for reading that hides the writes since a savepoint, which must stay open meanwhile."""
         view = SqlTransaction(self.published)
         view.loading = self.loading
-        view._read_savepoint = savepoint
-        view.hide_writes_since(savepoint)
+        view.read_savepoint = savepoint
         return view
 
     def is_unpublished(self, key: bytes) -> bool:
@@ -94,10 +92,10 @@ class SqlTransaction(KvTransaction):
         """Return the value of `key`, or None."""
         if self.loading is not None and self.loading.is_unpublished(key):
             return self._get_unpublished(self.loading, key)
-        return super().get(key, prefetch)
+        return self.state.get(self.keyspace, key, prefetch, self._earlier_writes())
 
     def _get_unpublished(self, loading: UnpublishedStorage, key: bytes) -> Coro[bytes | None]:
-        return (yield from loading.find([key], self._read_savepoint)).get(key)
+        return (yield from loading.find([key], self.read_savepoint)).get(key)
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order."""
@@ -108,7 +106,7 @@ class SqlTransaction(KvTransaction):
         if published := loading.published_keys(keys):
             found.update(zip(published, (yield from KvTransaction.get_many(self, published)), strict=True))
         if unpublished := [key for key in keys if key not in found] if found else keys:
-            found.update((yield from loading.find(unpublished, self._read_savepoint)))
+            found.update((yield from loading.find(unpublished, self.read_savepoint)))
         return list(map(found.get, keys))
 
     def scan_page(
@@ -119,7 +117,7 @@ class SqlTransaction(KvTransaction):
             return super().scan_page(start, end, limit, reverse)
         assert end is not None, "a span of unpublished storage must end within it"
         rows = None if limit is None else index(limit)
-        return self.loading.scan_page(start, end, rows, bool(reverse), self._read_savepoint)
+        return self.loading.scan_page(start, end, rows, bool(reverse), self.read_savepoint)
 
     def peek_page(self, start: bytes, end: bytes, limit: int, reverse: bool) -> Coro[ScanPage]:
         """Fetch one page of a scan without adding anything to the read set."""

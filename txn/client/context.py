@@ -10,6 +10,7 @@ from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_M
 
 if TYPE_CHECKING:
     from argosy.txn.client.transaction import KvTransaction
+    from argosy.txn.client.txn_state import TxnState
 
 
 def _do_nothing() -> None:
@@ -107,4 +108,8 @@ class Revalidation:
 
     def recheck(self, transaction: "KvTransaction") -> Coro[None]:
         """Repeat the checks of a READ COMMITTED transaction at the snapshot of its commit. Raises Aborted."""
+        raise NotImplementedError
+
+    def valid_until(self, state: "TxnState") -> int:
+        """Return the highest timestamp at which the transaction can commit without `read` and `recheck`, or 0."""
         raise NotImplementedError

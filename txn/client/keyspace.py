@@ -1,6 +1,6 @@
 """Keyspace prefixes, and the size limits of keys and values."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 from argosy.txn.protocol.errors import BadInput, BadType
@@ -25,9 +25,8 @@ class Keyspace:
 
     def range_keys(self, keys: Collection[bytes]) -> list[bytes]:
         """Return the result of `range_key` for each key."""
-        if len(keys) > 8 and set(map(type, keys)) == {bytes} and max(map(len, keys)) <= KEY_BYTES_MAX:
-            prefix = self.prefix
-            return [prefix + key for key in keys]
+        if set(map(type, keys)) == {bytes} and max(map(len, keys)) <= KEY_BYTES_MAX:
+            return list(map(self.prefix.__add__, keys))
         return [self.range_key(key) for key in keys]
 
     def range_bound(self, key: bytes | None) -> bytes:
@@ -67,3 +66,14 @@ def check_value(value: bytes) -> None:
         raise BadType(f"a value must be bytes, not {type(value).__name__}")
     if len(value) > VALUE_BYTES_MAX:
         raise BadInput(f"value too large: {len(value)} bytes (the limit is {VALUE_BYTES_MAX})")
+
+
+def checked_size(values: Iterable[bytes | None]) -> int:
+    """Return the total size of some writes' values, where None is a delete. Raises like `check_value`."""
+    size = 0
+    for value in values:
+        if value is not None:
+            if type(value) is not bytes or len(value) > VALUE_BYTES_MAX:
+                check_value(value)
+            size += len(value)
+    return size

@@ -1,13 +1,16 @@
-"""The moves of a transaction to a newer snapshot, and the commits that repeat on one (rules C8, N7 and N9)."""
+"""The moves of a transaction to a newer snapshot, and the commits that repeat on one (rules C8, N7 and N9).
+
+The code for locks is imported where it is needed. It depends on `KvTransaction`, and most programs never load it.
+"""
 
 from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
-from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
-from argosy.txn.protocol.errors import Aborted, ArgosyError, LockTimeout
+from argosy.txn.protocol.errors import Aborted, ArgosyError
 
 if TYPE_CHECKING:
     from argosy.txn.client.transaction import KvTransaction
+    from argosy.txn.client.txn_state import TxnState
 
 ALL_KEYS: Final = (b"",)  # as the prefixes for `next_snapshot`
 CONCURRENT_CHECKS: Final = 16
@@ -20,13 +23,16 @@ def move_to_present(transaction: "KvTransaction") -> Coro[None]:
     Those of a READ COMMITTED transaction are its locks and its `earlier_reads`, and not its present read set. Raises
     Aborted or Unavailable. After any exception, the transaction is as it was.
     """
-    state, hook = transaction.state, transaction.state.revalidation
+    state = transaction.state
+    hook = state.revalidation
     before = state.take_reads()
     sets = state.earlier_reads if state.is_read_committed else (before.without(b"" if hook is None else hook.key),)
     state.move_snapshot(0)
     try:
         if state.is_read_committed and state.locks is not None:
-            yield from state.locks.validate()
+            from argosy.txn.client.locks.committing import validate_locks
+
+            yield from validate_locks(transaction, state.locks)
         if hook is not None:
             yield from hook.read(transaction)
         yield from state.ensure_start_ts()
@@ -47,17 +53,31 @@ def next_snapshot(transaction: "KvTransaction", kept_prefixes: tuple[bytes, ...]
 
     What it has read stays a dependency only under `kept_prefixes`, and under those that it has locked against writers.
     """
-    state, hook = transaction.state, transaction.state.revalidation
-    protected = () if state.locks is None else state.locks.protected_prefixes()
+    state = transaction.state
+    if state.reads or state.spans or state.key_spans:
+        protected = state.locks.protected_prefixes() if state.locks is not None and state.locks.prefixes else ()
+        if kept_prefixes or protected:
+            _keep_reads(state, kept_prefixes, protected)
+        else:
+            state.forget_reads()
+    if state.start_ts:
+        state.move_snapshot(0)
+
+
+def _keep_reads(state: "TxnState", kept_prefixes: tuple[bytes, ...], protected: tuple[bytes, ...]) -> None:
+    """Empty the read set, and add its part under the prefixes to `earlier_reads`."""
     reads = state.take_reads().under(kept_prefixes + protected)
-    if hook is not None:
-        reads.keys.pop(hook.key, None)
-    if reads.keys or reads.spans:
-        earlier, kept_under = state.earlier_reads, () if kept_prefixes else protected
-        if kept_under and kept_under == state.kept_under:  # The same locks have kept writers out since then.
-            earlier, reads = earlier[:-1], earlier[-1].joined(reads, state.keys_max)
-        state.earlier_reads, state.kept_under = (*earlier, reads), kept_under
-    state.move_snapshot(0)
+    if state.revalidation is not None:
+        reads.keys.pop(state.revalidation.key, None)
+    if not (reads.keys or reads.spans):
+        return
+    earlier = state.earlier_reads
+    kept_under = () if kept_prefixes else protected
+    if kept_under and kept_under == state.kept_under:  # The same locks have kept writers out since then.
+        reads = earlier[-1].joined(reads, state.keys_max)
+        earlier = earlier[:-1]
+    state.earlier_reads = (*earlier, reads)
+    state.kept_under = kept_under
 
 
 def commit_revalidating(transaction: "KvTransaction", find_conflict: bool) -> Coro[int]:
@@ -69,9 +89,9 @@ def commit_revalidating(transaction: "KvTransaction", find_conflict: bool) -> Co
         try:
             commit_ts = yield from _commit_until_decided(transaction, find_conflict)
         finally:
-            state.finished = True
             if state.locks is not None:
                 state.locks.is_committing = False
+            state.finish()
     except ArgosyError:
         yield from transaction.release_locks()
         raise
@@ -82,53 +102,55 @@ def commit_revalidating(transaction: "KvTransaction", find_conflict: bool) -> Co
 
 def _commit_until_decided(transaction: "KvTransaction", find_conflict: bool) -> Coro[int]:
     """Repeat the commit on newer snapshots while it fails for reasons that leave the dependencies intact."""
-    state, router, hook = transaction.state, transaction.database.router, transaction.state.revalidation
-    failures, deadline = 0, 0.0
+    from argosy.txn.client.locks.committing import commit_in_one_request, wait_for_lock, write_marks
+
+    state = transaction.state
+    router = transaction.database.router
+    failures = 0
+    deadline = 0.0
     if state.is_read_committed:
         next_snapshot(transaction, ALL_KEYS)
     while True:
-        if state.is_large and state.locker is not None:
-            state.locker.on_commit_wait(True)
-        if failures or state.is_read_committed or state.is_large:  # A large one has much to lose by failing later.
-            yield from move_to_present(transaction)
-            state.fresh_commit = False  # The new snapshot serves for rule C7.
-            if hook is not None and state.is_read_committed:
-                yield from hook.recheck(transaction)
-        if state.locks is not None:
-            yield from state.locks.write_marks(transaction)
         try:
-            return (yield from transaction.commit_once(find_conflict or hook is not None))
+            if state.locks is not None and not failures:
+                commit_ts = yield from commit_in_one_request(transaction, state.locks)
+                if commit_ts:
+                    return commit_ts
+            if failures or state.is_read_committed or state.is_large:  # A large one has much to lose by failing later.
+                yield from _check_dependencies(transaction)
+            if state.locks is not None:
+                yield from write_marks(transaction, state.locks)
+            return (yield from transaction.commit_once(find_conflict or state.revalidation is not None))
         except Aborted as error:
-            is_excused = state.is_read_committed or (hook is not None and error.key == hook.key[1:])
-            # A coordinator cannot always name the key. The next snapshot shows whether a read has changed.
-            is_excused |= not error.key and state.locks is not None and state.locks.is_firm
-            if not (is_excused or (error.is_blocked and state.waits_for_locks)) or (
-                failures and router.now() > deadline
-            ):
+            if not _may_repeat(state, error) or (failures and router.now() > deadline):
                 raise
             failure = error
-        state.finished, failures, deadline = False, failures + 1, deadline or router.now() + state.timeout
+        state.finished = False
+        failures += 1
+        deadline = deadline or router.now() + state.timeout
         if failure.is_blocked:
-            yield from _wait_for_lock(transaction, failure)
+            yield from wait_for_lock(transaction, failure)
         if failures > 1:
             yield Sleep(min(PAUSE_SECONDS_MAX, 0.001 * failures) * router.rng())
 
 
-def _wait_for_lock(transaction: "KvTransaction", failure: Aborted) -> Coro[None]:
-    """Wait until the key that has blocked a commit is free. The commit has no intents now (rule N3)."""
-    from argosy.txn.client.locks.held import locks_of  # That module needs `KvTransaction`, which needs this one.
+def _check_dependencies(transaction: "KvTransaction") -> Coro[None]:
+    """Move to the snapshot of the commit, and raise Aborted unless all dependencies hold there (rule N7)."""
+    state = transaction.state
+    if state.is_large and state.locker is not None:
+        state.locker.on_commit_wait(True)
+    yield from move_to_present(transaction)
+    state.fresh_commit = False  # The new snapshot serves for rule C7.
+    if state.revalidation is not None and state.is_read_committed:
+        yield from state.revalidation.recheck(transaction)
 
-    state, key = transaction.state, transaction.range_key(failure.key)
-    if not state.waits_for_locks or key not in state.writes:
-        return
-    locks = locks_of(transaction)
-    locks.is_committing = True
-    position = locks.position
-    assert state.locker is not None, "a transaction with locks has a locker"
-    state.locker.on_commit_wait(True)
-    try:
-        yield from locks.acquire_unread(key, UPDATE if state.writes[key] is None else NO_KEY_UPDATE)
-    except LockTimeout:
-        raise failure from None
-    state.locker.on_commit_wait(False)
-    locks.restore(position)  # The lock stays held, but the write did not depend on the key's value.
+
+def _may_repeat(state: "TxnState", error: Aborted) -> bool:
+    """Return whether a commit that has failed can succeed on a newer snapshot."""
+    if not state.finished:  # The writes were not sent yet, so the error is that of a dependency.
+        return False
+    if state.is_read_committed or (error.is_blocked and state.waits_for_locks):
+        return True
+    if not error.key:  # A coordinator cannot always name the key. The next snapshot shows whether a read has changed.
+        return state.locks is not None and state.locks.is_firm
+    return state.revalidation is not None and error.key == state.revalidation.key[1:]

@@ -17,11 +17,6 @@ class UndoLog:
     def __init__(self) -> None:
         self._undo_log: dict[bytes, Any] = {}
 
-    @property
-    def is_empty(self) -> bool:
-        """Whether no change is recorded."""
-        return not self._undo_log
-
     def record(self, keys: Iterable[bytes], writes: Mapping[bytes, bytes | None]) -> None:
         """Save the current state of `keys`. Call this before writing them."""
         undo_log = self._undo_log
@@ -71,6 +66,10 @@ class Savepoint(UndoLog):
         self.parent = parent
         self.size = size  # the bytes that the buffer had in memory
         self.saved: SavedWrites | None = None
+
+    def is_present_state(self, newest: "Savepoint | None") -> bool:
+        """Return whether the buffer is known to be unchanged since this savepoint, given the newest savepoint."""
+        return newest is self and self.saved is None and not self._undo_log
 
     def changed_keys(self) -> list[bytes]:
         """Return the keys that were written since the savepoint or the last spill, except under later savepoints."""

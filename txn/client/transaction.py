@@ -14,7 +14,7 @@ from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.routing.range_cache import key_before
 from argosy.txn.client.commit.committer import CommitSet, KeyWrite, TxnCommitter
 from argosy.txn.client.context import CommitGuard, CommitHook
-from argosy.txn.client.keyspace import Keyspace, check_value
+from argosy.txn.client.keyspace import Keyspace, check_value, checked_size
 from argosy.txn.client.reads.count import SpanCount
 from argosy.txn.client.reads.earlier_writes import EarlierWrites
 from argosy.txn.client.revalidation import ALL_KEYS, commit_revalidating, move_to_present, next_snapshot
@@ -22,7 +22,7 @@ from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.runs import RunFile, RunSet
 from argosy.txn.client.spill.spans import coalesce_spans
 from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites, spill
-from argosy.txn.client.txn_state import NO_WRITES, ReadSet, TxnState
+from argosy.txn.client.txn_state import ReadSet, TxnState
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.errors import Aborted, BadInput
 from argosy.txn.requests.read import ReadRequest, ScanRequest
@@ -54,85 +54,84 @@ class KvTransaction:
 
     def __init__(self, state: TxnState, committer: TxnCommitter, keyspace: Keyspace, database: "KvDatabase") -> None:
         self.database = database  # the database that began the transaction, whose keyspace may be another
-        self._state = state
-        self._committer = committer
-        self._keyspace = keyspace
+        self.state = state  # All views of the attempt share it.
+        self.committer = committer
+        self.keyspace = keyspace
+        # If this is set, the view reads the transaction as it was at that savepoint, which must stay open meanwhile.
+        self.read_savepoint: Savepoint | None = None
         self._earlier: EarlierWrites | None = None
 
-    def hide_writes_since(self, savepoint: Savepoint) -> None:
-        """Let this view read the transaction as it was at a savepoint, which must stay open meanwhile."""
-        self._earlier = EarlierWrites(self._state, savepoint)
+    def _earlier_writes(self) -> EarlierWrites | None:
+        """Return the writes that this view reads, or None if they are those of the present buffer."""
+        savepoint = self.read_savepoint
+        if savepoint is None or savepoint.is_present_state(self.state.savepoint):
+            return None
+        if self._earlier is None:
+            self._earlier = EarlierWrites(self.state, savepoint)
+        return self._earlier
 
     def in_keyspace(self, space: bytes) -> "KvTransaction":
         """Return a view of this transaction on another keyspace. Reads, writes, savepoints and commit are shared."""
-        return KvTransaction(self._state, self._committer, Keyspace(space), self.database)
+        return KvTransaction(self.state, self.committer, Keyspace(space), self.database)
 
     def range_key(self, key: bytes) -> bytes:
         """Return the range key of a key in this view's keyspace. Raises BadInput."""
-        return self._keyspace.range_key(key)
+        return self.keyspace.range_key(key)
 
     def range_bound(self, key: bytes) -> bytes:
         """Return the range key for the start or end of a span in this view's keyspace. Raises BadInput."""
-        return self._keyspace.range_bound(key)
-
-    @property
-    def state(self) -> TxnState:
-        """The state that all views of this attempt share."""
-        return self._state
+        return self.keyspace.range_bound(key)
 
     @property
     def commit_hook(self) -> CommitHook | None:
         """The work that the transaction has deferred until its commit, if any."""
-        return self._state.commit_hook
+        return self.state.commit_hook
 
     def set_commit_hook(self, hook: CommitHook) -> None:
         """Defer work until the commit. A transaction has at most one hook."""
-        assert self._state.commit_hook is None, "the transaction already has a commit hook"
-        self._state.commit_hook = hook
+        assert self.state.commit_hook is None, "the transaction already has a commit hook"
+        self.state.commit_hook = hook
 
     @property
     def start_ts(self) -> int:
         """The timestamp of the snapshot, or 0 before the first read."""
-        return self._state.start_ts
+        return self.state.start_ts
 
     @property
     def timestamp(self) -> int:
         """`start_ts` until the commit, and then the commit timestamp."""
-        return self._state.timestamp
+        return self.state.timestamp
 
     @property
     def priority(self) -> int:
         """The `start_ts` of the first attempt, which a retry passes to `KvDatabase.begin`."""
-        return self._state.priority
+        return self.state.priority
 
     @property
     def finished(self) -> bool:
         """Whether the transaction was rolled back, or its commit has begun."""
-        return self._state.finished
+        return self.state.finished
 
     # -- Writes ------------------------------------------------------------------------------------------------------
 
     def put(self, key: bytes, value: bytes) -> None:
         """Buffer a write until the commit. Raises BadInput at a limit, or Unavailable if a spill fails."""
         check_value(value)
-        self._write(self._keyspace.range_key(key), value)
+        self._write(self.keyspace.range_key(key), value)
 
     def delete(self, key: bytes) -> None:
         """Buffer a delete until the commit. The key need not exist."""
-        self._write(self._keyspace.range_key(key), None)
+        self._write(self.keyspace.range_key(key), None)
 
     def write_many(self, changes: Mapping[bytes, bytes | None]) -> None:
         """Buffer several writes, where None means delete. If this raises like `put`, none of them is buffered."""
-        state = self._state
-        writes = self._mutable_writes()
-        new_writes = dict(zip(self._keyspace.range_keys(changes), changes.values(), strict=True))
-        size = 0
-        for value in new_writes.values():
-            if value is not None:
-                check_value(value)
-                size += len(value)
-        overwritten = [key for key in new_writes if key in writes] if writes else []
-        size += sum(map(len, new_writes)) - sum(len(key) + len(writes[key] or b"") for key in overwritten)
+        state = self.state
+        writes = state.recent_writes
+        new_writes = dict(zip(self.keyspace.range_keys(changes), changes.values(), strict=True))
+        size = sum(map(len, new_writes)) + checked_size(new_writes.values())
+        overwritten = list(filter(writes.__contains__, new_writes))
+        for key in overwritten:
+            size -= len(key) + len(writes[key] or b"")
         if self._reserve(len(writes) + len(new_writes) - len(overwritten), size, new_writes):
             writes.update(new_writes)
         else:
@@ -144,25 +143,26 @@ class KvTransaction:
     @property
     def has_writes(self) -> bool:
         """Whether there is anything to commit. A read-only transaction needs no commit (rule C0)."""
-        return bool(self._state.writes) or self._state.fresh_commit
+        return bool(self.state.writes) or self.state.fresh_commit
 
     def rollback(self) -> None:
         """End the transaction without waiting. Any locks stay for another second, or until `release_locks`."""
-        state = self._state
-        state.finished = True
+        state = self.state
+        state.finish()
         state.activity.end()
         if type(state.writes) is SpilledWrites:  # The application may keep the transaction, but not its file.
-            state.writes, state.savepoint = NO_WRITES, None
+            state.replace_writes({})
+            state.savepoint = None
 
     @property
     def has_locks(self) -> bool:
         """Whether the transaction has asked for a lock."""
-        return self._state.locks is not None
+        return self.state.locks is not None
 
     def release_locks(self) -> Coro[None]:
         """Release the locks that the transaction no longer wants, which are all of them once it has ended."""
-        if self._state.locks is not None:
-            yield from self._state.locks.release_unwanted()
+        if self.state.locks is not None:
+            yield from self.state.locks.release_unwanted()
 
     def with_savepoint(self, body: Coro[T]) -> Coro[T]:
         """Run `body`, and undo its writes if it raises. Its reads stay in the read set."""
@@ -177,7 +177,7 @@ class KvTransaction:
 
     def open_savepoint(self) -> Savepoint:
         """Push a savepoint onto the transaction's stack and return it."""
-        state = self._state
+        state = self.state
         lock_position = 0 if state.locks is None else state.locks.position
         savepoint = state.savepoint = Savepoint(state.write_bytes, state.savepoint, lock_position)
         savepoint.guard_count = len(state.guards)
@@ -187,7 +187,7 @@ class KvTransaction:
 
     def rollback_to_savepoint(self, savepoint: Savepoint) -> None:
         """Undo the writes, locks and guards since `savepoint`, and remove all later savepoints. The read set stays."""
-        state = self._state
+        state = self.state
         state.guards = state.guards[: savepoint.guard_count]
         if state.commit_hook is not None:
             state.commit_hook.restore(savepoint.hook_position)
@@ -195,9 +195,9 @@ class KvTransaction:
             state.locks.restore(savepoint.lock_position)
         while (newest := state.savepoint) is not None:
             if newest.saved is None:
-                newest.undo(self._mutable_writes())
+                newest.undo(state.recent_writes)
             elif newest is savepoint or newest.parent is None:
-                state.writes = newest.saved.load()
+                state.replace_writes(newest.saved.load())
             newest.forget_changes(None)
             state.write_bytes = newest.size
             if newest is savepoint:
@@ -206,15 +206,15 @@ class KvTransaction:
 
     def release_savepoint(self, savepoint: Savepoint) -> None:
         """Remove `savepoint` and all later ones. Their writes stay."""
-        state = self._state
+        state = self.state
         while state.savepoint is not None and state.savepoint is not savepoint.parent:
             if state.savepoint.parent is not None:
                 state.savepoint.merge_into(state.savepoint.parent)
             state.savepoint = state.savepoint.parent
 
     def _write(self, key: bytes, value: bytes | None) -> None:
-        state = self._state
-        writes = self._mutable_writes()
+        state = self.state
+        writes = state.recent_writes
         if key in writes:
             fits = self._reserve(len(writes), len(value or b"") - len(writes[key] or b""), (key,))
         else:
@@ -226,18 +226,9 @@ class KvTransaction:
         if state.commit_hook is not None:
             state.commit_hook.on_write(key)
 
-    def _mutable_writes(self) -> Any:
-        """Return the part of the write buffer that is in memory, allocating it on first use."""
-        state = self._state
-        writes = state.writes
-        if writes is NO_WRITES:
-            # A dict is enough for point lookups. The first scan converts it to a SortedDict.
-            writes = state.writes = {}
-        return writes.recent if type(writes) is SpilledWrites else writes
-
     def _reserve(self, key_count: int, size: int, keys: Iterable[bytes]) -> bool:
         """Prepare for writes of `keys` that leave `key_count` keys and `size` more bytes in memory, if those fit."""
-        state = self._state
+        state = self.state
         if state.finished or state.read_only:
             self._require_writable()
         state.activity.note()
@@ -253,43 +244,44 @@ class KvTransaction:
         return True
 
     def _require_writable(self) -> None:
-        self._state.require_open()
-        if self._state.read_only:
+        self.state.require_open()
+        if self.state.read_only:
             raise BadInput("a snapshot is read-only; write through the database or a transaction")
 
     def _spill(self, new_writes: Mapping[bytes, bytes | None]) -> None:
         """Move the writes in memory to the temporary file, together with new ones. Raises BadInput or Unavailable."""
-        state = self._state
+        state = self.state
         stored = state.writes.stored if state.is_large else RunSet(RunFile(self.database.limits.open_file))
-        state.writes, state.write_bytes = spill(stored, state.recent_writes, new_writes, state.savepoint), 0
+        state.replace_writes(spill(stored, state.recent_writes, new_writes, state.savepoint))
+        state.write_bytes = 0
 
     # -- Reads -------------------------------------------------------------------------------------------------------
 
     def ensure_start_ts(self) -> Coro[None]:
         """Fetch `start_ts` from the oracle, unless a read has already assigned it."""
-        return self._state.ensure_start_ts()
+        return self.state.ensure_start_ts()
 
     def get(self, key: bytes, prefetch: bytes | None = None) -> Coro[bytes | None]:
         """Return the value of `key`, or None. Raises Unavailable, or Aborted if the snapshot is too old.
 
         `prefetch` is a key that will probably be read next. If it is in the same range, the same request fetches it.
         """
-        return self._state.get(self._keyspace, key, prefetch, self._earlier)
+        return self.state.get(self.keyspace, key, prefetch, self._earlier_writes())
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order. Ranges are read in parallel."""
-        return self._state.get_many(self._keyspace, keys, self._earlier)
+        return self.state.get_many(self.keyspace, keys, self._earlier_writes())
 
     def forget_read(self, key: bytes) -> None:
         """Remove a point read from the read set. The caller must have another reason why its commit is valid."""
-        self._state.reads.pop(self._keyspace.range_key(key), None)
+        self.state.reads.pop(self.keyspace.range_key(key), None)
 
     def get_versioned(self, key: bytes) -> Coro[tuple[bytes | None, int]]:
         """Return the value of `key` and its version, or (None, 0) if it does not exist (rule K1).
 
         A value that this transaction has written has the version UNCOMMITTED_VERSION.
         """
-        state, range_key = self._state, self._keyspace.range_key(key)
+        state, range_key = self.state, self.keyspace.range_key(key)
         state.require_open()
         if range_key in state.writes:
             value: bytes | None = state.writes[range_key]
@@ -317,7 +309,7 @@ class KvTransaction:
 
         The answer is a hint: a concurrent transaction can change it without a conflict.
         """
-        state = self._state
+        state = self.state
         tracked = state.spans, state.scanned_rows
         state.spans = []
         try:
@@ -359,10 +351,10 @@ class KvTransaction:
         tracked: bool = True,
     ) -> Coro[ScanPage]:
         """Fetch one page. `versions`, if given, receives the version of each key that is not in the write buffer."""
-        state = self._state
+        state = self.state
         state.require_open()
         wanted = None if limit is None else _check_limit(limit)
-        first, last = self._keyspace.range_bound(start), self._keyspace.range_bound(end)
+        first, last = self.keyspace.range_bound(start), self.keyspace.range_bound(end)
         if first >= last:
             return ScanPage([], None)
         backwards, versioned = bool(reverse), versions is not None
@@ -386,7 +378,7 @@ class KvTransaction:
 
     def _stored_versions(self, rows: Sequence[Row], versions: Sequence[int]) -> dict[bytes, int]:
         """Return the version of each scanned key that is not in the write buffer."""
-        writes = self._state.find_writes([key for key, _ in rows])
+        writes = self.state.find_writes([key for key, _ in rows])
         return {key[1:]: version for (key, _), version in zip(rows, versions, strict=True) if key not in writes}
 
     def _visible_rows(
@@ -402,7 +394,7 @@ class KvTransaction:
             rows = _merge_rows(scanned, page.changes, reverse)
         else:
             rows = self._overlay_writes(scanned, first, last, reverse, limit or TRANSACTION_KEYS_MAX)
-        self._state.masked_rows = len(scanned) if len(rows) < min(limit or 0, len(scanned)) else 0
+        self.state.masked_rows = len(scanned) if len(rows) < min(limit or 0, len(scanned)) else 0
         if limit is not None and len(rows) > limit:
             del rows[limit:]
             resume_key = rows[-1][0] + (b"" if reverse else b"\x00")
@@ -417,9 +409,9 @@ class KvTransaction:
 
         The ranges skip the keys that this transaction has written. Those are counted from the write buffer.
         """
-        state = self._state
+        state = self.state
         state.require_open()
-        first, last = self._keyspace.range_bound(start), self._keyspace.range_bound(end)
+        first, last = self.keyspace.range_bound(start), self.keyspace.range_bound(end)
         total, range_cache = 0, self.database.router.range_cache
         while first < last:
             written: dict[bytes, bytes | None] = {}
@@ -437,24 +429,24 @@ class KvTransaction:
         """Return the first or last range key in [first, last) that has a buffered write or delete, if any."""
         if (writes := self._paged_writes()) is not None:
             return writes.first_key(first, last, reverse)
-        return next(self._state.written_keys(first, last, reverse), None)
+        return next(self.state.written_keys(first, last, reverse), None)
 
     def _paged_writes(self) -> PagedWrites | None:
         """Return the writes that this view reads, unless those are the plain mapping in the state."""
-        if self._earlier is not None and not self._earlier.is_current:
-            return self._earlier
-        writes = self._state.writes
+        if (earlier := self._earlier_writes()) is not None:
+            return earlier
+        writes = self.state.writes
         return writes if type(writes) is SpilledWrites else None
 
     def _overlay_writes(
         self, rows: Sequence[Row], first: bytes, last: bytes, reverse: bool, max_rows: int
     ) -> list[Row]:
         """Merge the buffered writes into scanned rows. Only the first `max_rows` + 1 results are reliable."""
-        if not self._state.writes:
+        if not self.state.writes:
             return list(rows)
-        writes = self._state.writes
+        writes = self.state.writes
         keys = []
-        for key in self._state.written_keys(first, last, reverse):
+        for key in self.state.written_keys(first, last, reverse):
             keys.append(key)
             max_rows -= writes[key] is not None
             if max_rows < 0:
@@ -469,11 +461,11 @@ class KvTransaction:
         The commit then fails if anything that was read had changed before it began, even if nothing is written.
         """
         self._require_writable()
-        self._state.fresh_commit = True
+        self.state.fresh_commit = True
 
     def add_guard(self, guard: CommitGuard) -> None:
         """Make the commit depend on a condition."""
-        self._state.guards += (guard,)
+        self.state.guards += (guard,)
 
     def commit(self, find_conflict: bool = False) -> Coro[int]:
         """Commit and return the commit timestamp, or `start_ts` if nothing was written (rule C0).
@@ -481,7 +473,7 @@ class KvTransaction:
         Raises Aborted, OutcomeUnknown, Unavailable or BadInput. A caller that shows `Aborted.key` to an application
         sets `find_conflict`, because the key of an abort by wait-die (rule C6) takes another request.
         """
-        state = self._state
+        state = self.state
         state.require_open()
         if state.guards:
             return (yield from self._commit_guarded(find_conflict))
@@ -496,8 +488,8 @@ class KvTransaction:
 
     def commit_once(self, find_conflict: bool) -> Coro[int]:
         """Commit the write buffer with the read set of the present snapshot. Only `commit` leads here."""
-        state = self._state
-        state.finished = True
+        state = self.state
+        state.finish()
         if state.write_bytes > WRITE_SET_KEY_BYTES_MAX and sum(map(len, state.recent_writes)) > WRITE_SET_KEY_BYTES_MAX:
             self._spill({})
         writes = state.writes
@@ -507,22 +499,22 @@ class KvTransaction:
         if type(writes) is SpilledWrites:
             return (yield from self._commit_large(writes))
         commit_set = self._commit_set(state.read_set(), tuple(sorted(writes.items())), find_conflict)
-        commit = self._committer.commit_fresh if state.fresh_commit else self._committer.commit
+        commit = self.committer.commit_fresh if state.fresh_commit else self.committer.commit
         state.timestamp = yield from commit(commit_set, state.timeout)
         return state.timestamp
 
     def _commit_large(self, writes: SpilledWrites) -> Coro[int]:
         from argosy.txn.client.commit import large  # A program without large transactions never loads it.
 
-        state = self._state
+        state = self.state
         commit_set = self._commit_set(state.read_set(), (), False)
         on_cancellable = None if state.locker is None else state.locker.on_commit_wait
-        commit = large.LargeCommit(self.database, self._committer, commit_set, writes, on_cancellable, state.activity)
+        commit = large.LargeCommit(self.database, self.committer, commit_set, writes, on_cancellable, state.activity)
         state.timestamp = yield from commit.run()
         return state.timestamp
 
     def _commit_set(self, reads: ReadSet, writes: tuple[KeyWrite, ...], find_conflict: bool) -> CommitSet:
-        (start_ts, keys, spans, rows), state = reads, self._state
+        (start_ts, keys, spans, rows), state = reads, self.state
         if len(keys) > TRANSACTION_KEYS_MAX:
             spans, rows = spans + [(key, key + b"\x00") for key in keys], rows + len(keys)
             keys = {}
@@ -532,22 +524,22 @@ class KvTransaction:
     def validate(self, reads: ReadSet) -> Coro[None]:
         """Raise Aborted unless what was read at an earlier snapshot is unchanged at the present one."""
         commit_set = self._commit_set(reads, (), False)
-        commit_set.min_commit_ts = self._state.start_ts
-        return self._committer.validate_reads(commit_set, self._state.timeout + commit_set.refresh_seconds)
+        commit_set.min_commit_ts = self.state.start_ts
+        return self.committer.validate_reads(commit_set, self.state.timeout + commit_set.refresh_seconds)
 
     def refresh(self) -> Coro[None]:
         """Move the snapshot to the present. Raises Aborted if anything in the read set has changed (rule C8)."""
         self._require_writable()  # A snapshot has no read set.
-        if self._state.is_read_committed:
+        if self.state.is_read_committed:
             next_snapshot(self, ALL_KEYS)
-        elif self._state.start_ts:
+        elif self.state.start_ts:
             yield from move_to_present(self)
 
     def _commit_guarded(self, find_conflict: bool) -> Coro[int]:
-        guards = self._state.guards
+        guards = self.state.guards
         for guard in guards:
             yield from guard.verify(self)
-        self._state.guards = ()
+        self.state.guards = ()
         try:
             return (yield from self.commit(find_conflict))
         except Aborted as error:
@@ -558,7 +550,7 @@ class KvTransaction:
 
     def record_commit(self, commit_ts: int) -> None:
         """Set `timestamp` after a commit whose outcome was unknown has turned out to be a success."""
-        self._state.timestamp = commit_ts
+        self.state.timestamp = commit_ts
 
 
 def _merge_rows(rows: Sequence[Row], changes: dict[bytes, bytes | None], reverse: bool) -> list[Row]:

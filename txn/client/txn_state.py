@@ -43,8 +43,6 @@ if TYPE_CHECKING:
     from argosy.txn.client.locks.locker import Locker
     from argosy.txn.client.reads.read_ahead import ReadAhead
 
-# The write buffer shared by all transactions that have not written yet. Most transactions only read.
-NO_WRITES: Mapping[bytes, bytes | None] = {}
 _QUERY_RESPONSES = (ReadResponse, ScanResponse, CountResponse, ComputeResponse, VersionedResponse)
 OPEN_SCANS_MAX: Final = 4  # scans of one transaction that read ahead at the same time
 
@@ -138,7 +136,8 @@ class TxnState:
         self.read_only = read_ts > 0
         self.fresh_commit = False
         self.timeout = timeout
-        self.writes: Any = NO_WRITES
+        self.writes: Any = {}  # A dict is enough for point lookups. The first scan converts it to a SortedDict.
+        self.is_large = False  # whether the write buffer has outgrown the memory
         self.write_bytes = 0
         self.savepoint: Savepoint | None = None  # set while `KvTransaction.with_savepoint` runs
         self.commit_hook: CommitHook | None = None
@@ -174,10 +173,10 @@ class TxnState:
         """Whether a commit that meets another transaction's lock joins the queue for it (rule N3)."""
         return self.locks is not None or (self.locker is not None and self.locker.is_firm)
 
-    @property
-    def is_large(self) -> bool:
-        """Whether the write buffer has outgrown the memory."""
-        return type(self.writes) is SpilledWrites
+    def replace_writes(self, writes: Mapping[bytes, bytes | None] | SpilledWrites) -> None:
+        """Use another write buffer, after a spill or a rollback."""
+        self.writes = writes
+        self.is_large = type(writes) is SpilledWrites
 
     @property
     def recent_writes(self) -> Any:
@@ -206,6 +205,12 @@ class TxnState:
         if self.finished:
             raise BadInput("the transaction has already ended; begin a new one")
         self.activity.note()
+
+    def finish(self) -> None:
+        """End the attempt's reads and writes."""
+        self.finished = True
+        if self.locks is not None:
+            self.locks.on_finished()
 
     def too_old(self) -> Aborted:
         """Return the error for a read below the safe point, and give up the hold, which can no longer help."""
@@ -334,9 +339,15 @@ class TxnState:
     def take_reads(self) -> ReadSet:
         """Empty the read set, and return what it held."""
         reads = self.read_set()
-        self.reads, self.spans, self.scanned_rows, self._coalesced_count = {}, [], 0, 0
-        self.key_spans = ()
+        self.forget_reads()
         return reads
+
+    def forget_reads(self) -> None:
+        """Empty the read set."""
+        self.reads = {}
+        self.spans = []
+        self.key_spans = ()
+        self.scanned_rows = self._coalesced_count = 0
 
     def add_reads(self, reads: ReadSet) -> None:
         """Add keys and spans that are known to be unchanged at `start_ts` to the read set."""
@@ -363,6 +374,7 @@ class TxnState:
         if self.before_snapshot is not None:
             yield from self._run_before_snapshot(None)
         if not self.start_ts:
+            self.activity.note()
             ts = yield from self._router.get_timestamps(1, self.timeout)
             if ts is None:
                 raise Unavailable(NO_TIMESTAMP_MESSAGE)
@@ -382,7 +394,8 @@ class TxnState:
         if not self.start_ts:
             self.start_ts = self.timestamp = read_ts
             self.priority = self.priority or read_ts
-            self.activity.begin(read_ts)
+            if not self.activity.timestamp:
+                self.activity.begin(read_ts)
             if (on_snapshot := self.on_snapshot) is not None:
                 self.on_snapshot = None
                 on_snapshot()

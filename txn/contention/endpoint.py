@@ -34,7 +34,9 @@ class LockEndpoint(LeaderObserver):
         self, store: Callable[[], Store], nodes: Callable[[], Sequence[int]], observer: LeaderObserver
     ) -> None:
         self.service: LockService | None = None
-        self._store, self._nodes, self._observer = store, nodes, observer
+        self._store = store
+        self._nodes = nodes
+        self._observer = observer
 
     def on_lead(self, machine: RangeStateMachine) -> None:
         """Let the service take over the locks of a range."""
@@ -57,4 +59,4 @@ class LockEndpoint(LeaderObserver):
             from argosy.txn.contention import service
 
             self.service = service.LockService(self._store(), self._nodes)
-        return self.service.serve(request)
+        return self.service.handlers.get(type(request.message), self.service.serve_at_once)(request)

@@ -22,9 +22,10 @@ from argosy.txn.contention.lock_messages import (
     party_of,
     process_id_of,
 )
-from argosy.txn.contention.lock_table import LockTable, Waiter
+from argosy.txn.contention.lock_table import LockTable
 from argosy.txn.contention.modes import PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
+from argosy.txn.contention.records import Waiter
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
 
 TAKE_OVER_SECONDS: Final = 1.0  # The locks of a node that does not answer within this time are lost.
@@ -48,7 +49,8 @@ def hand_over(table: LockTable, message: TakeOverLocks, now: float) -> LocksHand
 
 def ask_for_locks(machine: RangeStateMachine, nodes: Sequence[int]) -> Coro[list[HeldLock]]:
     """Return the locks that the other nodes have in a range. A node that once led it may no longer have a replica."""
-    message, locks = TakeOverLocks(machine.group_id, machine.start, machine.end), list[HeldLock]()
+    message = TakeOverLocks(machine.group_id, machine.start, machine.end)
+    locks: list[HeldLock] = []
     while nodes:
         replies = yield from Gather(tuple([Send(node, 0, 0, message, TAKE_OVER_SECONDS) for node in nodes]))
         answered = [(node, each) for node, each in zip(nodes, replies, strict=True) if type(each) is LocksHandedOver]
@@ -61,7 +63,8 @@ def install(table: LockTable, locks: Sequence[HeldLock], now: float) -> None:
     """Add locks that were handed over. They last until their owners' next renewals are overdue."""
     for each in locks:
         owner = table.owner(each.owner_id, each.priority)
-        owner.expires_at, owner.write_delay = now + LOCK_SECONDS, FIRM if each.is_firm else BRIEF_DELAY_SECONDS
+        owner.expires_at = now + LOCK_SECONDS
+        owner.write_delay = FIRM if each.is_firm else BRIEF_DELAY_SECONDS
         table.grant(owner, each.key, each.modes)
 
 

@@ -10,9 +10,9 @@ from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import OPERATIONS_VERSION
 from argosy.ranges.base.keys import is_valid_bound
 from argosy.txn.contention.messages import POLL_SECONDS
-from argosy.txn.contention.modes import KEY_MODES, PREFIX_MODES
+from argosy.txn.contention.modes import KEY_MODES, PREFIX_MODES, Modes
 from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKS_VERSION, PINS_VERSION
-from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, is_valid_txn_id, require
+from argosy.txn.protocol.validation import are_valid_keys, are_valid_spans, is_valid_txn_id, require
 
 LOCK_SECONDS: Final = 5.0  # A node drops the locks of an owner that has not renewed them for this long.
 BLOCKERS_MAX: Final = 64  # in one reply or report
@@ -20,6 +20,7 @@ LISTED_LOCKS_MAX: Final = 4_096  # in one reply
 PROCESS_ID_BYTES: Final = 4
 SESSION_BYTES: Final = 12  # the start of an owner's id, which the transactions of a session share
 PARTY_BYTES: Final = 10
+_INVALID_OWNER: Final = "a lock request has an invalid owner or range key"
 
 
 def party_of(owner_id: bytes) -> bytes:
@@ -33,7 +34,7 @@ def process_id_of(party: bytes) -> int:
     return int.from_bytes(party[:PROCESS_ID_BYTES], "big")
 
 
-def lock_kind(modes: int) -> str:
+def lock_kind(modes: Modes) -> str:
     """Return PostgreSQL's name for what a lock with these modes covers."""
     return "relation" if modes & PREFIX_MODES else "tuple"
 
@@ -45,48 +46,45 @@ def prefix_span_end(prefix: bytes) -> bytes:
 
 
 def _check_owner(owner_id: bytes, at: bytes) -> None:
-    require(is_valid_txn_id(owner_id) and is_valid_bound(at), "a lock request has an invalid owner or range key")
+    require(is_valid_txn_id(owner_id) and is_valid_bound(at), _INVALID_OWNER)
 
 
 class LockKeys(ServiceRequest, Message, frozen=True, tag=Tag.LOCK_KEYS):
     """A request to the leader of the range of `at` for locks on `keys`, in their order, or on one prefix (rule N2).
 
-    With a `limit`, the request takes at most that many locks, and skips those that are not free. Otherwise it waits up
-    to `wait_seconds`, behind the waiters of a lower `rank`. The node then checks whether the keys have changed since
-    `since_ts`, unless that is 0. `inside` is explained by `Waiter`, and `is_firm` by rule N3.
-
     Replies: KeysLocked, LockBlocked, or Refused if the node has too many locks.
     """
 
     owner_id: bytes
-    priority: int
-    at: bytes
+    priority: int  # the priority that the owner's commit will carry
+    at: bytes  # the key by which the request is routed. A prefix takes one request for each of its ranges.
     keys: tuple[bytes, ...]
-    modes: int
-    inside: int
-    is_firm: bool
-    limit: int
-    wait_seconds: float
-    rank: int
-    since_ts: int
+    modes: Modes
+    inside: Modes  # the modes that the owner already holds under the same prefix, such as a table's, on any node
+    is_firm: bool  # whether the locks refuse other writers, or only delay them briefly (rule N3)
+    limit: int  # If this is not 0, the request takes at most so many locks, and skips those that are not free.
+    wait_seconds: float  # how long a request without a limit may wait
+    rank: int  # Waiters with a lower rank are served first.
+    since_ts: int  # The reply tells whether the keys have changed since this timestamp. With 0, they are not read.
+    returns_value: ClassVar[bool] = False
     permission: ClassVar[Permission] = "keys"
     since: ClassVar[int] = LOCKS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
-        _check_owner(self.owner_id, self.at)
-        is_for_keys = 0 < self.modes <= KEY_MODES and 0 < len(self.keys) <= CHECK_KEYS_MAX
-        is_for_prefix = self.modes > 0 and not self.modes & ~PREFIX_MODES and len(self.keys) == 1
-        require(
-            are_valid_keys(self.keys) and (is_for_keys or (is_for_prefix and self.keys[0][0] < 0xFF)),
-            f"a lock request needs valid modes, and one prefix or 1 to {CHECK_KEYS_MAX} valid keys",
-        )
-        require(
-            are_non_negative(self.priority, self.inside, self.limit, self.rank, self.since_ts)
-            and self.inside <= KEY_MODES | PREFIX_MODES
-            and 0 <= self.wait_seconds <= POLL_SECONDS,
-            f"a lock request has an invalid number, or would wait for more than {POLL_SECONDS:g} seconds",
-        )
+        keys = self.keys
+        is_for_keys = 0 < self.modes <= KEY_MODES and 0 < len(keys) <= CHECK_KEYS_MAX
+        is_for_prefix = self.modes > 0 and not self.modes & ~PREFIX_MODES and len(keys) == 1
+        if not (are_valid_keys(keys) and (is_for_keys or (is_for_prefix and keys[0][0] < 0xFF))):
+            raise ValueError(f"a lock request needs valid modes, and one prefix or 1 to {CHECK_KEYS_MAX} valid keys")
+        if not (is_valid_txn_id(self.owner_id) and (self.at == keys[0] or is_valid_bound(self.at))):
+            raise ValueError(_INVALID_OWNER)
+        if min(self.priority, self.limit, self.rank, self.since_ts) < 0 or self.inside & ~(KEY_MODES | PREFIX_MODES):
+            raise ValueError("a lock request has an invalid number")
+        if not 0 <= self.wait_seconds <= POLL_SECONDS:
+            raise ValueError(f"a lock request can wait for at most {POLL_SECONDS:g} seconds")
+        if self.returns_value and (len(keys) > 1 or is_for_prefix or self.limit):
+            raise ValueError("a locking read takes one key")
 
     def key_access(self) -> KeyAccess:
         """Return the keys or the prefix as writes, because a lock holds up writers."""
@@ -101,12 +99,8 @@ class LockAndRead(LockKeys, Message, frozen=True, tag=Tag.LOCK_AND_READ):
     The reply is LockedAndRead in place of KeysLocked.
     """
 
+    returns_value: ClassVar[bool] = True
     since: ClassVar[int] = PINS_VERSION
-
-    def check(self) -> None:
-        """Validate the fields."""
-        LockKeys.check(self)
-        require(len(self.keys) == 1 and self.modes <= KEY_MODES and not self.limit, "a locking read takes one key")
 
 
 SKIPPED: Final = 4  # as a state in `KeysLocked`, beside those of `KeysChecked`
@@ -145,7 +139,7 @@ class UnlockKeys(ServiceRequest, Message, frozen=True, tag=Tag.UNLOCK_KEYS):
     owner_id: bytes
     at: bytes
     keys: tuple[bytes, ...]
-    kept_modes: int
+    kept_modes: Modes
     permission: ClassVar[Permission] = "user"
     since: ClassVar[int] = LOCKS_VERSION
 
@@ -182,7 +176,7 @@ class HeldLock(Message, frozen=True, tag=Tag.HELD_LOCK):
     priority: int
     is_firm: bool
     key: bytes
-    modes: int
+    modes: Modes
     since: ClassVar[int] = LOCKS_VERSION
 
 
@@ -228,7 +222,7 @@ class ListedLock(Message, frozen=True, tag=Tag.LISTED_LOCK):
 
     party: bytes
     key: bytes
-    modes: int
+    modes: Modes
     is_granted: bool
     since: ClassVar[int] = LOCKS_VERSION
 

@@ -5,64 +5,16 @@ The table is indexed by key, not by range, so a split or a merge leaves it uncha
 
 from bisect import insort
 from collections.abc import Iterable, Iterator, Sequence
+from operator import attrgetter
 from typing import Final
 
-from argosy.node.base.coroutine import Signal
 from argosy.ranges.base.keys import key_weight
+from argosy.ranges.state.observer import KeyWrite
 from argosy.txn.contention.lock_messages import prefix_span_end
-from argosy.txn.contention.modes import KEY_MODES, NO_KEY_UPDATE, PREFIX_MODES, TURN, UPDATE, conflicts
+from argosy.txn.contention.modes import KEY_MODES, NO_KEY_UPDATE, NO_MODES, PREFIX_MODES, TURN, UPDATE, Modes, conflicts
+from argosy.txn.contention.records import Owner, Queue, Waiter
 
-NO_CONNECTION: Final = -1
-
-
-class Owner:
-    """A transaction that holds or waits for locks on this node. Each turn has an owner of its own.
-
-    It loses everything at `expires_at`, or when its connection closes. `write_delay` is the longest time for which its
-    locks delay the commit of another transaction. `released` is set, and replaced, whenever it gives up a lock.
-    No key that it has locked is outside [`lowest`, `highest`]. `returning` is a waiter whose long poll has ended and
-    whose next one is expected by `returns_by`. It has no place in a queue, and is only listed.
-    """
-
-    def __init__(self, owner_id: bytes, priority: int) -> None:
-        self.id, self.priority = owner_id, priority
-        self.conn_id = NO_CONNECTION
-        self.expires_at = self.write_delay = self.returns_by = 0.0
-        self.held: dict[bytes, int] = {}
-        self.lowest, self.highest = b"\xff", b""
-        self.waiters: list[Waiter] = []
-        self.returning: Waiter | None = None
-        self.released = Signal()
-
-    def locks_in(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, int]]:
-        """Yield the locked keys in [start, end) and the locked prefixes that reach into it, with their modes."""
-        for key, modes in self.held.items() if start <= self.highest and self.lowest < end else ():
-            if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < prefix_span_end(key)):
-                yield key, modes
-
-
-class Waiter:
-    """A request for one key or prefix. `signal` is set when it is granted, or removed from the queue.
-
-    Waiters are served in the order of `rank`. A lock that is granted lasts for at least `seconds`. `inside` holds the
-    modes that the owner already has under the same prefix, on any node.
-    """
-
-    def __init__(self, owner: Owner, key: bytes, modes: int, rank: int, seconds: float, inside: int = 0) -> None:
-        self.owner, self.key, self.modes, self.rank, self.seconds = owner, key, modes, rank, seconds
-        self.inside = inside
-        self.signal = Signal()
-        self.granted = False
-
-
-class Queue:
-    """The holders of one key or prefix with their modes, and its waiters by rank."""
-
-    __slots__ = ("holders", "waiters")
-
-    def __init__(self) -> None:
-        self.holders: dict[Owner, int] = {}
-        self.waiters: list[Waiter] = []
+_PRIORITY: Final = attrgetter("priority")
 
 
 class LockTable:
@@ -91,15 +43,17 @@ class LockTable:
 
     # -- Taking locks ------------------------------------------------------------------------------------------------
 
-    def blockers(self, owner: Owner, key: bytes, modes: int, inside: int = 0) -> Iterator[Owner]:
+    def blockers(self, owner: Owner, key: bytes, modes: Modes, inside: Modes = NO_MODES) -> Iterator[Owner]:
         """Yield the owners for which a request has to wait, possibly with repeats.
 
         An owner asks for a prefix once per range, and each time waits for the keys under it. A range can have brought
         its locked keys to this node since the last request.
         """
-        refused, queue = conflicts(modes), self.queues.get(key)
+        refused = conflicts(modes)
+        queue = self.queues.get(key)
         is_new = owner.held.get(key, 0) & modes != modes
-        # A lock on a prefix that conflicts with `inside` is incomplete, because it waits for this owner elsewhere.
+        # A table is locked range by range. If this owner holds one of its rows in another range, a conflicting lock on
+        # the table is still waiting there. To wait for that lock here would be a deadlock, so the request passes it.
         passed = conflicts(inside) & PREFIX_MODES
         if is_new and queue is not None:
             yield from _others(queue.holders.items(), owner, refused, passed)
@@ -107,39 +61,43 @@ class LockTable:
             for other in self.owners.values():
                 if other is not owner and _holds_under(other, key, refused & KEY_MODES):
                     yield other
-        elif is_new and modes & KEY_MODES:
+        elif is_new and modes & KEY_MODES and self.prefixes:
             for covering in self._covering(key):
                 yield from _others(covering.holders.items(), owner, refused, passed)
                 yield from _others([(each.owner, each.modes) for each in covering.waiters], owner, refused, passed)
 
-    def try_lock(self, owner: Owner, key: bytes, modes: int, inside: int = 0) -> bool:
+    def try_lock(self, owner: Owner, key: bytes, modes: Modes, inside: Modes = NO_MODES) -> bool:
         """Grant a lock if nothing is in its way, and return whether the owner has it."""
-        if (key in self.queues or self.prefixes or modes & PREFIX_MODES) and next(
-            self.blockers(owner, key, modes, inside), None
-        ):
+        may_be_blocked = key in self.queues or self.prefixes or modes & PREFIX_MODES
+        if may_be_blocked and next(self.blockers(owner, key, modes, inside), None) is not None:
             return False
         self.grant(owner, key, modes)
         return True
 
-    def grant(self, owner: Owner, key: bytes, modes: int) -> None:
+    def grant(self, owner: Owner, key: bytes, modes: Modes) -> None:
         """Add to the modes that an owner holds, whatever others hold."""
-        self._queue(key, modes).holders[owner] = owner.held[key] = owner.held.get(key, 0) | modes
-        owner.lowest, owner.returning = min(owner.lowest, key), None
+        assert modes, "a lock needs a mode"
+        owner.held[key] = owner.held.get(key, NO_MODES) | modes
+        self._queue(key, modes).holders[owner] = owner.held[key]
+        owner.returning = None
+        owner.lowest = min(owner.lowest, key)
         owner.highest = max(owner.highest, prefix_span_end(key) if modes & PREFIX_MODES else key)
 
     def enqueue(self, waiter: Waiter) -> None:
         """Add a waiter in place of any earlier request of its owner for that key."""
+        assert not waiter.signal.is_set, "a waiter joins a queue only once"
         for earlier in [each for each in waiter.owner.waiters if each.key == waiter.key]:
             self.withdraw(earlier)
         insort(self._queue(waiter.key, waiter.modes).waiters, waiter, key=_rank_of)
         waiter.owner.waiters.append(waiter)
-        waiter.owner.returning = self._contended[waiter.key] = None
+        waiter.owner.returning = None
+        self._contended[waiter.key] = None
 
-    def _queue(self, key: bytes, modes: int) -> Queue:
+    def _queue(self, key: bytes, modes: Modes) -> Queue:
         queue = self.queues.get(key)
         if queue is None:
-            queue = self.queues[key] = Queue()
-            self.weight += key_weight(key)
+            queue = self.queues[key] = Queue(key_weight(key))
+            self.weight += queue.weight
         if modes & PREFIX_MODES:
             self.prefixes[key] = queue
         return queue
@@ -153,31 +111,39 @@ class LockTable:
         """Remove a waiter from its queue, unless it has already left."""
         if not waiter.signal.is_set:
             self._dequeue(waiter)
-            self._remove_if_unused(waiter.key)
+            self._remove_unused((waiter.key,))
 
-    def release(self, owner: Owner, keys: Iterable[bytes], kept_modes: int, now: float) -> None:
+    def release(self, owner: Owner, keys: Iterable[bytes], kept_modes: Modes, now: float) -> None:
         """Reduce an owner's locks on `keys` to `kept_modes`, and grant what that makes possible."""
         had_prefix = False
+        released = []
         for key in keys:
             modes = owner.held.get(key, 0)
             if modes & ~kept_modes:
                 had_prefix = had_prefix or bool(modes & PREFIX_MODES)
                 holders = self.queues[key].holders
+                assert holders[owner] == modes, "a queue and its holder must agree on the modes"
                 if modes & kept_modes:
                     holders[owner] = owner.held[key] = modes & kept_modes
                 else:
                     del holders[owner], owner.held[key]
-                self._serve(key, now)
+                released.append(key)
+                if key in self._contended:
+                    self._serve(key, now)
+        self._remove_unused(released)
         if had_prefix:
             self._serve_all(now)
-        owner.released.set()
-        owner.released, owner.returning = Signal(), None
+        if owner.released is not None:
+            owner.released.set()
+            owner.released = None
+        owner.returning = None
 
     def remove(self, owner: Owner, now: float) -> None:
         """End all locks and waits of an owner."""
         for waiter in list(owner.waiters):
             self.withdraw(waiter)
-        self.release(owner, list(owner.held), 0, now)
+        self.release(owner, list(owner.held), NO_MODES, now)
+        assert not owner.held and not owner.waiters, "a removed owner must be in no queue"
         self.owners.pop(owner.id, None)
 
     def expire(self, closed: Iterable[Owner], now: float) -> None:
@@ -196,16 +162,16 @@ class LockTable:
 
     def _serve(self, key: bytes, now: float) -> None:
         """Grant a key or prefix to those of its waiters that nothing blocks any more."""
-        refused = 0
+        refused = NO_MODES
         for waiter in list(self.queues[key].waiters):
             owner = waiter.owner
             if waiter.modes & refused:
                 continue
             if self.try_lock(owner, key, waiter.modes, waiter.inside):
-                waiter.granted, owner.expires_at = True, max(owner.expires_at, now + waiter.seconds)
+                waiter.granted = True
+                owner.expires_at = max(owner.expires_at, now + waiter.seconds)
                 refused |= conflicts(waiter.modes)
                 self._dequeue(waiter)
-        self._remove_if_unused(key)
 
     def _dequeue(self, waiter: Waiter) -> None:
         waiters = self.queues[waiter.key].waiters
@@ -215,14 +181,27 @@ class LockTable:
         if not waiters:
             del self._contended[waiter.key]
 
-    def _remove_if_unused(self, key: bytes) -> None:
-        queue = self.queues[key]
-        if not queue.holders and not queue.waiters:
-            del self.queues[key]
-            self.weight -= key_weight(key)
-            self.prefixes.pop(key, None)
+    def _remove_unused(self, keys: Iterable[bytes]) -> None:
+        for key in keys:
+            queue = self.queues[key]
+            if not queue.holders and not queue.waiters:
+                del self.queues[key]
+                self.weight -= queue.weight
+                self.prefixes.pop(key, None)
+        assert self.weight >= len(self.queues), "each queue must count towards the weight"
 
     # -- Commits -----------------------------------------------------------------------------------------------------
+
+    def contested(self, writes: Sequence[KeyWrite], priority: int) -> Sequence[KeyWrite]:
+        """Return those writes on whose keys an owner with another priority may hold a lock."""
+        if self.prefixes:
+            return writes
+        found = []
+        for write in writes:
+            queue = self.queues.get(write[0])
+            if queue is not None and set(map(_PRIORITY, queue.holders)) != {priority}:
+                found.append(write)
+        return found
 
     def write_blocker(self, key: bytes, is_delete: bool, priority: int, waited_seconds: float) -> Owner | None:
         """Return an owner that delays a write of `key`, which has waited so far (rules N3 and Q4).
@@ -244,10 +223,10 @@ class LockTable:
         owners = self.owners.values()
         return any(each.priority != priority and first <= each.highest and each.lowest <= last for each in owners)
 
-    def end_turns(self, keys: Sequence[bytes], priority: int, now: float) -> None:
+    def end_turns(self, writes: Sequence[KeyWrite], priority: int, now: float) -> None:
         """End a transaction's turns on the keys that it has just written (rule Q3)."""
-        for key in keys:
-            queue = self.queues.get(key)
+        for write in writes:
+            queue = self.queues.get(write[0])
             for owner, modes in list(queue.holders.items()) if queue is not None else ():
                 if modes == TURN and owner.priority == priority:
                     self.remove(owner, now)
@@ -257,9 +236,9 @@ def _rank_of(waiter: Waiter) -> int:
     return waiter.rank
 
 
-def _others(holders: Iterable[tuple[Owner, int]], owner: Owner, refused: int, passed: int) -> Iterator[Owner]:
-    return (other for other, modes in holders if modes & refused and not modes & passed and other is not owner)
+def _others(holders: Iterable[tuple[Owner, Modes]], owner: Owner, refused: Modes, passed: Modes) -> list[Owner]:
+    return [other for other, modes in holders if modes & refused and not modes & passed and other is not owner]
 
 
-def _holds_under(owner: Owner, prefix: bytes, modes: int) -> bool:
+def _holds_under(owner: Owner, prefix: bytes, modes: Modes) -> bool:
     return any(held & modes for _, held in owner.locks_in(prefix, prefix_span_end(prefix)))

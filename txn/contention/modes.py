@@ -4,23 +4,45 @@ The modes of keys are PostgreSQL's row locks, and those of prefixes are its tabl
 every key that starts with it. A turn is a lock whose mode conflicts only with itself.
 """
 
+from enum import IntEnum
 from functools import cache
-from typing import Final
+from typing import Final, TypeAlias
 
-KEY_SHARE: Final = 1 << 0
-SHARE: Final = 1 << 1
-NO_KEY_UPDATE: Final = 1 << 2
-UPDATE: Final = 1 << 3
 
-PREFIX_ROW_SHARE: Final = 1 << 4
-PREFIX_ROW_EXCLUSIVE: Final = 1 << 5
-PREFIX_SHARE_UPDATE_EXCLUSIVE: Final = 1 << 6
-PREFIX_SHARE: Final = 1 << 7
-PREFIX_SHARE_ROW_EXCLUSIVE: Final = 1 << 8
-PREFIX_EXCLUSIVE: Final = 1 << 9
+class Mode(IntEnum):
+    """One mode of a lock. The numbers are part of the wire format."""
 
-TURN: Final = 1 << 10
+    KEY_SHARE = 1 << 0  # keeps others from deleting the key
+    SHARE = 1 << 1  # keeps others from writing the key
+    NO_KEY_UPDATE = 1 << 2  # for a put: others can take only KEY_SHARE
+    UPDATE = 1 << 3  # for a delete: others can take no lock
 
+    PREFIX_ROW_SHARE = 1 << 4
+    PREFIX_ROW_EXCLUSIVE = 1 << 5
+    PREFIX_SHARE_UPDATE_EXCLUSIVE = 1 << 6
+    PREFIX_SHARE = 1 << 7
+    PREFIX_SHARE_ROW_EXCLUSIVE = 1 << 8
+    PREFIX_EXCLUSIVE = 1 << 9
+
+    TURN = 1 << 10  # the right of a retried transaction to run next on a contended key (rule Q1)
+
+
+# A set of modes, as the union of their bits. It is no `IntFlag`, whose operators each cost several Python calls.
+Modes: TypeAlias = int
+
+KEY_SHARE: Final = Mode.KEY_SHARE
+SHARE: Final = Mode.SHARE
+NO_KEY_UPDATE: Final = Mode.NO_KEY_UPDATE
+UPDATE: Final = Mode.UPDATE
+PREFIX_ROW_SHARE: Final = Mode.PREFIX_ROW_SHARE
+PREFIX_ROW_EXCLUSIVE: Final = Mode.PREFIX_ROW_EXCLUSIVE
+PREFIX_SHARE_UPDATE_EXCLUSIVE: Final = Mode.PREFIX_SHARE_UPDATE_EXCLUSIVE
+PREFIX_SHARE: Final = Mode.PREFIX_SHARE
+PREFIX_SHARE_ROW_EXCLUSIVE: Final = Mode.PREFIX_SHARE_ROW_EXCLUSIVE
+PREFIX_EXCLUSIVE: Final = Mode.PREFIX_EXCLUSIVE
+TURN: Final = Mode.TURN
+
+NO_MODES: Final[Modes] = 0
 EXCLUSIVE_MODES: Final = NO_KEY_UPDATE | UPDATE
 KEY_MODES: Final = KEY_SHARE | SHARE | EXCLUSIVE_MODES
 PREFIX_MODES: Final = (TURN - 1) & ~KEY_MODES
@@ -39,14 +61,15 @@ _CONFLICTS: Final = {
 
 
 @cache
-def conflicts(modes: int) -> int:
+def conflicts(modes: Modes) -> Modes:
     """Return the modes that conflict with any of `modes`."""
-    found = 0
+    found = NO_MODES
     for mode, lower in _CONFLICTS.items():
         found |= (lower if modes & mode else 0) | (mode if modes & lower else 0)
     return found
 
 
-def with_weaker(mode: int) -> int:
+@cache
+def with_weaker(mode: Mode) -> Modes:
     """Return a mode together with those that it implies. Each mode of a key implies the ones before it."""
     return 2 * mode - 1 if mode & KEY_MODES else mode

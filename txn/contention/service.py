@@ -32,7 +32,7 @@ from argosy.txn.contention.lock_messages import (
     UnlockKeys,
     party_of,
 )
-from argosy.txn.contention.lock_table import LockTable, Owner, Waiter
+from argosy.txn.contention.lock_table import LockTable
 from argosy.txn.contention.messages import (
     POLL_SECONDS,
     AwaitTurn,
@@ -44,6 +44,7 @@ from argosy.txn.contention.messages import (
 from argosy.txn.contention.modes import PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
+from argosy.txn.contention.records import Owner, Waiter
 from argosy.txn.contention.wait_graph import WaitGraph
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.replies import PRESENT, KeysChecked, ReadResponse
@@ -58,7 +59,8 @@ WAITERS_MAX: Final = 8_192
 SWEEP_SECONDS: Final = 0.05  # the interval between checks for expired owners and for waiters of lost ranges
 READ_SECONDS: Final = 0.1  # A slower read for a turn, such as one that meets an intent, is left to the client.
 AT_LIMIT: Final = Refused("too many transactions hold or wait for locks on this node", retryable=True)
-NOT_YET: Final = TurnResponse(False, True, None)
+TAKING_OVER: Final = Busy("the range's leader is taking over the locks of the previous one")
+NOT_YET: Final = TurnResponse(granted=False, contended=True, read=None)
 
 
 class LockService:
@@ -71,7 +73,16 @@ class LockService:
         self.table = LockTable()
         self.waiting: dict[Waiter, RangeGate] = {}
         self.ranking = ContentionRanking()
-        self._store, self._nodes = store, nodes
+        # The handlers of the requests that may wait, by message class. `serve_at_once` handles the others.
+        self.handlers: dict[type, Callable[[Request], Coro[Message]]] = {
+            AwaitTurn: self._await_turn,
+            LockKeys: self._lock,
+            LockAndRead: self._lock,
+            UnlockKeys: self._unlock_or_renew,
+            RenewLocks: self._unlock_or_renew,
+        }
+        self._store = store
+        self._nodes = nodes
         self._graph = WaitGraph()
         self._is_sweeping = False
         self._has_seen_locks = False  # A range's first lock makes its leader ask every node, so all nodes learn this.
@@ -82,13 +93,12 @@ class LockService:
             gate = RangeGate(self.table, machine, self._now)
             machine.start_leader_task(self._take_over(machine, gate.start_take_over()))
 
-    def serve(self, request: Request) -> Coro[Message]:
-        """Serve any request of `txn/contention/endpoint.py`."""
-        message, table, now = request.message, self.table, self._store.now
-        if isinstance(message, AwaitTurn):
-            return (yield from self._await_turn(request, message))
-        if isinstance(message, LockKeys | UnlockKeys | RenewLocks):
-            return (yield from self._serve_range(request, message))
+    def serve_at_once(self, request: Request) -> Coro[Message]:
+        """Serve a request of `txn/contention/endpoint.py` that never waits."""
+        yield from ()
+        message = request.message
+        table = self.table
+        now = self._store.now
         if isinstance(message, EndTurn):
             if owner := table.owners.get(message.waiter_id + message.key):
                 table.remove(owner, now)
@@ -125,7 +135,9 @@ class LockService:
         if not is_routed or machine.frozen_merge_id:
             return machine.routing_error(request.range_version)
         gate = machine.leader_state.write_gate
-        return gate if isinstance(gate, RangeGate) and gate.is_current else RangeGate(self.table, machine, self._now)
+        if isinstance(gate, RangeGate) and gate.range_version == machine.range_version:
+            return gate
+        return RangeGate(self.table, machine, self._now)
 
     def _now(self) -> float:
         return self._store.now
@@ -134,16 +146,19 @@ class LockService:
         """Return the owner of a request, or None if the node is at one of its limits."""
         table = self.table
         is_full = table.weight + key_count > LOCKS_MAX or len(self.waiting) >= WAITERS_MAX
-        if is_full or (owner_id not in table.owners and len(table.owners) >= OWNERS_MAX):
+        owner = table.owners.get(owner_id)
+        if is_full or (owner is None and len(table.owners) >= OWNERS_MAX):
             return None
-        owner = table.owner(owner_id, priority)
+        if owner is None:
+            owner = table.owner(owner_id, priority)
+            self._start_sweep()
         owner.conn_id = request.conn_id
-        self._start_sweep()
         return owner
 
     def _wait(self, request: Request, gate: RangeGate, waiter: Waiter, seconds: float) -> Coro[None]:
         """Wait in a queue until the lock is granted, the range is lost, or `seconds` have passed."""
-        store, joined_at = self._store, self._store.now
+        store = self._store
+        joined_at = store.now
         self.table.enqueue(waiter)
         if store.admission.total:
             store.admission.completed.append(request)  # Waiters must not crowd out the holder's requests.
@@ -177,17 +192,21 @@ class LockService:
 
     # -- Turns -------------------------------------------------------------------------------------------------------
 
-    def _await_turn(self, request: Request, message: AwaitTurn) -> Coro[Message]:
-        key, gate = message.key, self._find_gate(request, message.key)
+    def _await_turn(self, request: Request) -> Coro[Message]:
+        message = request.message
+        assert isinstance(message, AwaitTurn), f"unexpected request for a turn: {message!r}"
+        key = message.key
+        gate = self._find_gate(request, key)
         if not isinstance(gate, RangeGate):
             return gate
         owner = self._admit(request, message.waiter_id + key, message.priority, 1)
         if owner is None:
             return AT_LIMIT
-        owner.priority, owner.write_delay = message.priority, BRIEF_DELAY_SECONDS if message.protect else 0.0
+        owner.priority = message.priority
+        owner.write_delay = BRIEF_DELAY_SECONDS if message.protect else 0.0
         must_wait = not self.table.try_lock(owner, key, TURN)
         if must_wait:
-            waiter = Waiter(owner, key, TURN, message.priority, float(message.seconds))
+            waiter = Waiter(owner, key, TURN, rank=message.priority, seconds=float(message.seconds))
             yield from self._wait(request, gate, waiter, POLL_SECONDS)
             if not waiter.granted:
                 return NOT_YET
@@ -205,25 +224,29 @@ class LockService:
 
     # -- Locks -------------------------------------------------------------------------------------------------------
 
-    def _serve_range(self, request: Request, message: LockKeys | UnlockKeys | RenewLocks) -> Coro[Message]:
-        """Serve a request for locks once this node has all locks of the range."""
-        gate = self._find_gate(request, message.at)
-        if not isinstance(gate, RangeGate):
-            return gate
+    def _await_take_over(self, gate: RangeGate) -> Coro[bool]:
+        """Wait until this node has all locks of a range (rule N5). Returns False if the request must be sent again."""
         if gate.taken_over is None:
             self._has_seen_locks = True
             yield Spawn(self._take_over(gate.machine, gate.start_take_over()))
-        taken_over = gate.taken_over
-        assert taken_over is not None, "the range has begun to take over its locks"
-        if not taken_over.is_set and not ((yield from Wait(taken_over, POLL_SECONDS)) and gate.is_current):
-            return Busy("the range's leader is taking over the locks of the previous one")
-        if isinstance(message, LockKeys):
-            return (yield from self._lock(request, gate, message))
-        owner, now = self.table.owners.get(message.owner_id), self._store.now
+        assert gate.taken_over is not None, "the range has begun to take over its locks"
+        return gate.taken_over.is_set or ((yield from Wait(gate.taken_over, POLL_SECONDS)) and gate.is_current)
+
+    def _unlock_or_renew(self, request: Request) -> Coro[Message]:
+        message = request.message
+        assert isinstance(message, UnlockKeys | RenewLocks), f"unexpected request for held locks: {message!r}"
+        gate = self._find_gate(request, message.at)
+        if not isinstance(gate, RangeGate):
+            return gate
+        if not (yield from self._await_take_over(gate)):
+            return TAKING_OVER
+        owner = self.table.owners.get(message.owner_id)
+        now = self._store.now
         if isinstance(message, RenewLocks):
             if owner is None:
                 return LocksRenewed(0)
-            owner.conn_id, owner.expires_at = request.conn_id, now + LOCK_SECONDS
+            owner.conn_id = request.conn_id
+            owner.expires_at = now + LOCK_SECONDS
             return LocksRenewed(len(list(owner.locks_in(gate.machine.start, gate.machine.end))))
         if owner is not None and message.keys:
             self.table.release(owner, message.keys, message.kept_modes, now)
@@ -239,44 +262,66 @@ class LockService:
         self._start_sweep()
         done.set()
 
-    def _lock(self, request: Request, gate: RangeGate, message: LockKeys) -> Coro[Message]:
-        table, keys, modes, machine = self.table, message.keys, message.modes, gate.machine
-        if modes & PREFIX_MODES:
+    def _lock(self, request: Request) -> Coro[Message]:
+        """Take the locks of a request in their order, and then read the keys (rule N2)."""
+        message = request.message
+        assert isinstance(message, LockKeys), f"unexpected request for locks: {message!r}"
+        gate = self._find_gate(request, message.at)
+        if not isinstance(gate, RangeGate):
+            return gate
+        if not (gate.taken_over and gate.taken_over.is_set) and not (yield from self._await_take_over(gate)):
+            return TAKING_OVER
+        table = self.table
+        keys = message.keys
+        if message.modes & PREFIX_MODES:
             if keys[0] not in table.prefixes and len(table.prefixes) >= PREFIXES_MAX:
                 return AT_LIMIT
-        elif not (machine.start <= min(keys) and max(keys) < machine.end):
-            return machine.routing_error(request.range_version)
+        elif not (gate.machine.start <= min(keys) and max(keys) < gate.machine.end):
+            return gate.machine.routing_error(request.range_version)
         owner = self._admit(request, message.owner_id, message.priority, len(keys))
         if owner is None:
             return AT_LIMIT
-        deadline, waited = self._store.now + message.wait_seconds, False
         owner.expires_at = self._store.now + LOCK_SECONDS
         owner.write_delay = FIRM if message.is_firm else BRIEF_DELAY_SECONDS
         if message.limit:
-            free = (key for key in keys if table.try_lock(owner, key, modes, message.inside))
-            return (yield from self._check(request, message, tuple(islice(free, message.limit)), False))
-        if isinstance(message, LockAndRead) and not table.try_lock(owner, keys[0], modes, message.inside):
-            found = yield from _read(request, keys[0], SKIPPED, False)
+            free = (key for key in keys if table.try_lock(owner, key, message.modes, message.inside))
+            return (yield from self._check(request, message, tuple(islice(free, message.limit)), waited=False))
+        deadline = self._store.now + message.wait_seconds
+        waited = False
+        for key in keys:
+            if not table.try_lock(owner, key, message.modes, message.inside):
+                waited = True
+                waiter = Waiter(owner, key, message.modes, message.rank, LOCK_SECONDS, message.inside)
+                if (reply := (yield from self._wait_for_lock(request, message, gate, waiter, deadline))) is not None:
+                    return reply
+        if message.returns_value:
+            return _with_value((yield _read(request, keys[0])), is_locked=True, waited=waited)
+        return (yield from self._check(request, message, keys, waited))
+
+    def _wait_for_lock(
+        self, request: Request, message: LockKeys, gate: RangeGate, waiter: Waiter, deadline: float
+    ) -> Coro[Message | None]:
+        """Wait for a lock that is not free. Returns None once it is granted, or else the reply to the request."""
+        table = self.table
+        owner = waiter.owner
+        if message.returns_value:  # PostgreSQL does not see a row that is still being inserted, and so does not wait.
+            found = _with_value((yield _read(request, waiter.key)), is_locked=False, waited=False)
             if not isinstance(found, LockedAndRead) or found.value is None:
                 return found
             if not gate.is_current or table.owners.get(owner.id) is not owner:
-                return LockBlocked(keys[0], ())
-        for key in keys:
-            if table.try_lock(owner, key, modes, message.inside):
-                continue
-            waiter, waited = Waiter(owner, key, modes, message.rank, LOCK_SECONDS, message.inside), True
-            if deadline > self._store.now:
-                yield from self._wait(request, gate, waiter, deadline - self._store.now)
-            if not waiter.granted or not gate.is_current or table.owners.get(owner.id) is not owner:
-                is_polling = message.wait_seconds >= POLL_SECONDS and gate.is_current and not waiter.granted
-                owner.returning, owner.returns_by = waiter if is_polling else None, self._store.now + POLL_SECONDS
-                blockers = dict.fromkeys(
-                    party_of(each.id) for each in table.blockers(owner, key, modes, message.inside)
-                )
-                return LockBlocked(key, tuple(islice(blockers, BLOCKERS_MAX)))
-        if isinstance(message, LockAndRead):
-            return (yield from _read(request, keys[0], 0, waited))
-        return (yield from self._check(request, message, keys, waited))
+                return LockBlocked(waiter.key, ())
+            if table.try_lock(owner, waiter.key, waiter.modes, waiter.inside):  # It was released during the read.
+                return None
+        if deadline > self._store.now:
+            yield from self._wait(request, gate, waiter, deadline - self._store.now)
+        if waiter.granted and gate.is_current and table.owners.get(owner.id) is owner:
+            return None
+        will_ask_again = message.wait_seconds >= POLL_SECONDS and gate.is_current and not waiter.granted
+        owner.returning = waiter if will_ask_again else None
+        owner.returns_by = self._store.now + POLL_SECONDS
+        blockers = table.blockers(owner, waiter.key, waiter.modes, waiter.inside)
+        parties = dict.fromkeys(party_of(each.id) for each in blockers)
+        return LockBlocked(waiter.key, tuple(islice(parties, BLOCKERS_MAX)))
 
     def _check(self, request: Request, message: LockKeys, locked: tuple[bytes, ...], waited: bool) -> Coro[Message]:
         """Return the reply for the keys that were locked, with their states at a timestamp that is fetched now."""
@@ -303,11 +348,15 @@ class LockService:
         return Deadlocked(cycle) if cycle else Done()
 
 
-def _read(request: Request, key: bytes, state: int, waited: bool) -> Coro[Message]:
-    """Return the reply to `LockAndRead`, with the value at a timestamp that is fetched now."""
-    query = ReadRequest((key,), 0)
-    reply: Message | None = yield Send(LOCAL_NODE, request.group_id, request.range_version, query, POLL_SECONDS)
-    if not isinstance(reply, ReadResponse):
-        return reply or Busy("the locked key could not be read in time")
-    value = reply.values[0]
-    return LockedAndRead(reply.read_ts, bytes((state or (0 if value is None else PRESENT),)), waited, value)
+def _read(request: Request, key: bytes) -> Send:
+    """Return the instruction that reads a key of the request's range, at a timestamp that is fetched then."""
+    return Send(LOCAL_NODE, request.group_id, request.range_version, ReadRequest((key,), 0), POLL_SECONDS)
+
+
+def _with_value(read: Message | None, is_locked: bool, waited: bool) -> Message:
+    """Return the reply to `LockAndRead`, given the result of `_read`."""
+    if not isinstance(read, ReadResponse):
+        return read or Busy("the locked key could not be read in time")
+    value = read.values[0]
+    presence = 0 if value is None else PRESENT
+    return LockedAndRead(read.read_ts, bytes((presence if is_locked else SKIPPED,)), waited, value)

@@ -16,6 +16,7 @@ in one step (`read`). `check` validates a message when it is decoded.
 - `conditional`: conditional puts and adds.
 - `etcd`: the write of one key of the etcd key space.
 - `write`: one-phase commits and prewrites.
+- `locked_commit`: the one-phase commit that also checks locked keys and releases their locks.
 - `resolve`: rollback records, transaction records and intent resolution.
 - `large`: the steps of a large transaction, pushes and heartbeats.
 - `gc`: the steps of garbage collection.

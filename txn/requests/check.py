@@ -1,12 +1,13 @@
 """The query for whether keys have changed, which follows a lock and precedes the commit of its holder (rule N7)."""
 
-from typing import ClassVar
+from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.keys import encode_key
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
@@ -16,6 +17,15 @@ from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKS_VERSION
 from argosy.txn.protocol.replies import CHANGED, PRESENT, BelowSafePoint, KeysChecked
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, require
 from argosy.txn.requests.read import SHORT_READ_KEYS_MAX
+
+MUST_EXIST: Final = TIMESTAMP_MAX  # the `since_ts` of a dependency that may change, but must keep a value
+
+
+def dependency_holds(since_ts: int, found: int) -> bool:
+    """Return whether a transaction can commit, given the state that `CheckKeys` has found for one of its keys."""
+    if since_ts == MUST_EXIST:
+        return bool(found & PRESENT)
+    return not found & CHANGED
 
 
 class CheckKeys(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.CHECK_KEYS):
@@ -80,7 +90,7 @@ class CheckKeys(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.CHECK_KE
             row, value = machine.mvcc.get(encode_key(key), read_ts)
             if row is not None:
                 return machine.wait_to_read(decode_intent(key, row), read_ts)
-            has_changed = machine.mvcc.has_changed(key, since_ts, read_ts)
+            has_changed = since_ts < read_ts and machine.mvcc.has_changed(key, since_ts, read_ts)
             if machine.mvcc.commit_bounds and machine.mvcc.committed_intent(encode_key(key), read_ts)[1] > since_ts:
                 has_changed = True
             states.append((0 if value is None else PRESENT) | (CHANGED if has_changed else 0))

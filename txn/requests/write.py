@@ -16,7 +16,7 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import TXN_ID_BYTES
-from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key, is_valid_key
+from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key, encode_keys, is_valid_key
 from argosy.ranges.state.mvcc import BLOCKED, RefreshResult, decode_intent
 from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.split_finder import KeyedRequest
@@ -102,28 +102,48 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         return self.writes[0][0], self.writes[-1][0]
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Check the GC bound, wait for intents, choose one commit_ts for all writes, and record the reads at it."""
-        if machine.write_floor >= self.start_ts:
-            return Answer(StartTsTooOld(0))
-        leader_state, txn_id, txn_commit_ts = machine.active_leader_state, self.txn_id, self.min_commit_ts
-        gate, arrived_at = leader_state.write_gate, request.arrived_at
-        if gate is not None and (delay := gate.delay(self.writes, self.priority, arrived_at, LOCKED_WRITE_SECONDS)):
-            return delay
-        keys = keys_of(self.writes)
-        for key in keys_to_admit(machine.mvcc, leader_state, keys, self.min_commit_ts, self.start_ts):
-            row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
-            if row is not None and row[:TXN_ID_BYTES] != txn_id:
-                # This transaction holds no intents, so it can wait for any owner without risking a deadlock (rule C6).
-                return machine.wait_for_intent(intents.blocking_intent(machine, key, row, keys))
-            commit_ts = leader_state.choose_commit_ts(key, self.min_commit_ts, self.start_ts, latest_ts)
-            if not commit_ts:
-                return intents.refuse_timestamp(machine, key)
-            txn_commit_ts = max(txn_commit_ts, commit_ts)
+        """Choose one commit_ts for all writes, and record the reads at it."""
+        txn_commit_ts = self.choose_timestamp(machine, request, self.min_commit_ts, {})
+        if not isinstance(txn_commit_ts, int):
+            return txn_commit_ts
         if txn_commit_ts > self.start_ts and not self._reads_within(machine.start, machine.end):
             return Answer(OnePhaseRejected())
         self._record_reads(machine, txn_commit_ts)
-        leader_state.register_writes(keys, txn_commit_ts)
-        return machine.propose(request, txn_commit_ts)
+        return self.propose(machine, request, txn_commit_ts)
+
+    def choose_timestamp(
+        self, machine: RangeStateMachine, request: Request, min_commit_ts: int, newest_versions: dict[bytes, int]
+    ) -> int | Answer | Wait:
+        """Check the GC bound, wait for locks and intents, and return the lowest timestamp that suits all writes.
+
+        `newest_versions` receives the timestamp of the newest version, or 0, of each key that had to be looked up.
+        """
+        if machine.write_floor >= self.start_ts:
+            return Answer(StartTsTooOld(0))
+        leader_state = machine.active_leader_state
+        gate = leader_state.write_gate
+        arrived_at = request.arrived_at
+        if gate is not None and (delay := gate.delay(self.writes, self.priority, arrived_at, LOCKED_WRITE_SECONDS)):
+            return delay
+        keys = keys_of(self.writes)
+        txn_commit_ts = min_commit_ts
+        selected = keys_to_admit(machine.mvcc, leader_state, keys, min_commit_ts, self.start_ts)
+        for key, prefix in zip(selected, encode_keys(selected), strict=True):
+            row, latest_ts = machine.mvcc.intent_and_latest(prefix)
+            if row is not None and row[:TXN_ID_BYTES] != self.txn_id:
+                # This transaction holds no intents, so it can wait for any owner without risking a deadlock (rule C6).
+                return machine.wait_for_intent(intents.blocking_intent(machine, key, row, keys))
+            commit_ts = leader_state.choose_commit_ts(key, min_commit_ts, self.start_ts, latest_ts)
+            if not commit_ts:
+                return intents.refuse_timestamp(machine, key)
+            txn_commit_ts = max(txn_commit_ts, commit_ts)
+            newest_versions[key] = latest_ts
+        return txn_commit_ts
+
+    def propose(self, machine: RangeStateMachine, request: Request, commit_ts: int) -> Proposal:
+        """Register the in-flight writes, and return the proposal."""
+        machine.active_leader_state.register_writes(keys_of(self.writes), commit_ts)
+        return machine.propose(request, commit_ts)
 
     def _reads_within(self, start: bytes, end: bytes) -> bool:
         return all(start <= key < end for key in self.reads) and all(
@@ -145,22 +165,26 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         """Run the checks of rule C2 in order, and write the versions if all of them pass."""
         if machine.min_start_ts >= self.start_ts:
             return ApplyResult(StartTsTooOld(0))
-        mvcc, txn_id, first = machine.mvcc, self.txn_id, self.writes[0][0]
-        own_commit_ts, rolled_back, row, latest_ts, first_bytes = mvcc.check_write(
-            encode_key(first), txn_id, self.start_ts
-        )
+        mvcc = machine.mvcc
+        txn_id = self.txn_id
+        first, *others = keys_of(self.writes)
+        checked = [first, *keys_to_check(mvcc, others, commit_ts)]
+        prefixes = encode_keys(checked)
+        own_commit_ts, rolled_back, row, latest_ts, replaced = mvcc.check_write(prefixes[0], txn_id, self.start_ts)
         if own_commit_ts:
             return ApplyResult(Committed(own_commit_ts))
         if rolled_back:
             return ApplyResult(TxnAborted())
         if row is not None and row[:TXN_ID_BYTES] != txn_id:
             return locked_result(machine, decode_intent(first, row))
-        for key in keys_to_check(mvcc, keys_of(self.writes[1:]), commit_ts):
-            row, key_latest_ts = mvcc.intent_and_latest(encode_key(key))
+        replaced_bytes = [replaced]
+        for key, prefix in zip(checked[1:], prefixes[1:], strict=True):
+            _, _, row, key_latest_ts, replaced = mvcc.check_write(prefix, txn_id, commit_ts)
             if row is not None and row[:TXN_ID_BYTES] != txn_id:
                 return locked_result(machine, decode_intent(key, row))
             latest_ts = max(latest_ts, key_latest_ts)
-        rejection = self._refresh_reads(machine, commit_ts)
+            replaced_bytes.append(replaced)
+        rejection = self._refresh_reads(machine, commit_ts) if self.reads or self.spans else None
         if rejection is not None:
             return rejection
         if latest_ts >= commit_ts:
@@ -168,8 +192,8 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         if len(self.writes) >= SORTED_WRITES_MIN:
             mvcc.put_versions(self.writes, commit_ts, txn_id)
         else:
-            for key, value in self.writes:
-                mvcc.put_version(encode_key(key), commit_ts, txn_id, value, first_bytes if key == first else None)
+            for (_, value), prefix, replaced in zip(self.writes, prefixes, replaced_bytes, strict=True):
+                mvcc.put_version(prefix, commit_ts, txn_id, value, replaced)
         if machine.leader_state is not None and machine.leader_state.write_gate is not None:
             machine.leader_state.write_gate.on_written(self.writes, self.priority)
         return ApplyResult(Committed(commit_ts))

@@ -346,6 +346,17 @@ TXN_PROBES = (
         "argosy.txn.requests.write:OnePhaseCommit.admit",
         _rejected_with_reply(OnePhaseRejected),
     ),
+    CoverageProbe("txn: commit releases its locks (N13)", "argosy.txn.contention.range_gate:RangeGate.release_locks"),
+    CoverageProbe(
+        "txn: commit with locks gets OnePhaseRejected (N13)",
+        "argosy.txn.requests.locked_commit:LockedCommit.admit",
+        _rejected_with_reply(OnePhaseRejected),
+    ),
+    CoverageProbe(
+        "txn: locked row is read without a request (N14)",
+        "argosy.txn.client.locks.held:HeldLocks.reread",
+        lambda _, result: bool(result),
+    ),
     CoverageProbe("txn: two-phase commit (C3)", "argosy.txn.client.commit.committer:TxnCommitter._commit_two_phase"),
     CoverageProbe(
         "txn: prewrite gets ReadConflict",

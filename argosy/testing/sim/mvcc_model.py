@@ -49,12 +49,14 @@ from argosy.txn.protocol.replies import (
     TxnStatusResponse,
     VersionedResponse,
 )
+from argosy.txn.requests.check import MUST_EXIST
 from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.conditional import Add, ConditionalCommand, ConditionalPut
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.gc import RaiseMinStartTs, RaiseSafePoint
 from argosy.txn.requests.large import CommitLargeTxn, LargeRefresh
+from argosy.txn.requests.locked_commit import LockedCommit
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.versioned import ScanHeads
@@ -94,6 +96,7 @@ class MvccModel:
         self._range_versions: dict[bytes, int] = {}
         self._reads: list[RequestResponse] = []
         self._commits: list[RequestResponse] = []
+        self._locked_commits: list[tuple[LockedCommit, int]] = []  # with their timestamps
         self._versioned_reads: list[tuple[bytes, int, int]] = []  # (key, read_ts, version)
         self._refusals: list[RequestResponse] = []
         self._large_refreshes: list[LargeRefresh] = []  # those that found no change
@@ -208,6 +211,9 @@ class MvccModel:
 
     def _on_committed(self, request: Request, response: Any) -> None:
         message: Any = request.message
+        if isinstance(message, LockedCommit):
+            self._locked_commits.append((message, response.commit_ts))
+            message = message.commit
         if (
             not isinstance(message, Put | ConditionalCommand)
             and self._range_versions.setdefault(message.txn_id, request.range_version) != request.range_version
@@ -293,6 +299,8 @@ class MvccModel:
         for message, response in self._commits:
             if isinstance(message, OnePhaseCommit | CommitRequest) and response.commit_ts > message.start_ts:
                 history.check_read_set_unchanged(message, response.commit_ts)
+        for locked_commit, commit_ts in self._locked_commits:
+            history.check_dependencies(locked_commit, commit_ts)
         for refresh in self._large_refreshes:
             if self._outcomes.get(refresh.txn_id) == refresh.commit_ts:
                 history.check_read_set_unchanged(refresh, refresh.commit_ts)
@@ -449,6 +457,17 @@ class _VersionHistory:
                         f"transaction {message.txn_id.hex()} read {key!r} at {message.start_ts} and "
                         f"committed at {commit_ts}, but another transaction wrote that key at {version_ts}"
                     )
+
+    def check_dependencies(self, message: LockedCommit, commit_ts: int) -> None:
+        """Check that a commit in one request has kept all its terms (rule N13)."""
+        subject = f"transaction {message.commit.txn_id.hex()} committed at {commit_ts}"
+        if commit_ts > message.max_commit_ts:
+            raise Violation(f"{subject}, above its limit of {message.max_commit_ts}")
+        for key, since_ts in zip(message.dependencies.keys, message.dependencies.since_ts, strict=True):
+            if since_ts != MUST_EXIST:
+                self.check_read_set_unchanged(message.commit.replace(start_ts=since_ts, reads=(key,)), commit_ts)
+            elif not (self.version_before(key, commit_ts) or self.version_before(key, commit_ts + 1)):
+                raise Violation(f"{subject}, where its locked key {key!r} does not exist")
 
     def _read_set(self, message: OnePhaseCommit | CommitRequest | LargeRefresh) -> Iterator[bytes]:
         yield from message.reads

@@ -141,6 +141,9 @@ class KeyGenerator:
 
     def _take(self, counter: Counter, count: int, floor: int) -> Coro[range]:
         state = self._state
+        if not (counter.sequence or counter.schema_ts or state.session.counters.has_reserved(counter)):
+            yield from state.transaction.ensure_start_ts()  # A reservation must know that the table still exists.
+            counter = row_counter(self._table, state.transaction.start_ts)
         if self._generated.sequence or self._table.storage_id not in state.pending.new_storage:
             return (yield from state.take_values(counter, count, floor))
         # No one else can see the table yet, and a rollback frees its storage id, so count inside the transaction.

@@ -11,7 +11,7 @@ from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import tuple_getter
 from argosy.txn.client.locks.held import locks_of
-from argosy.txn.contention.modes import EXCLUSIVE_MODES, PREFIX_EXCLUSIVE, PREFIX_SHARE
+from argosy.txn.contention.modes import EXCLUSIVE_MODES, PREFIX_EXCLUSIVE, PREFIX_SHARE, Mode
 
 ROW_LOCKS_MAX = 25_000  # A query that would bring its transaction above so many locks takes one on the table instead.
 SPARE_CANDIDATES: Final = 64  # SKIP LOCKED offers this many more rows in one request than it needs.
@@ -20,7 +20,7 @@ SPARE_CANDIDATES: Final = 64  # SKIP LOCKED offers this many more rows in one re
 class _Target(NamedTuple):
     table: Table
     key_values: Callable[[Row], Row]
-    mode: int
+    mode: Mode
     policy: str
 
     def key(self, row: Row) -> bytes | None:

@@ -7,7 +7,7 @@ happened to the rows that caused the check in the meantime.
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
-from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
@@ -118,12 +118,12 @@ def _fetch_parents(
         keys = [key for (link, _), values in checks.items() for key in link.parent_keys(values).values()]
         return {key: row is not None for key, row in zip(keys, (yield from transaction.get_many(keys)), strict=True)}
     if all(locks_writes(transaction, link.child) for link, _ in checks):
-        held = locks_of(transaction)
-        position = held.position
-        parts = [link.lock_free_parents(each, transaction) for (link, _), each in checks.items()]
-        if not all((yield from Gather(tuple(parts)))):
-            held.restore(position)
-            yield from held.release_unwanted()
+        by_table: dict[bytes, list[bytes]] = {}
+        for (link, _), values in checks.items():
+            if link.parent is not None and (keys := link.unlocked_parents(values, transaction)):
+                by_table.setdefault(transaction.range_key(link.parent.prefix), []).extend(keys)
+        if by_table:
+            yield from locks_of(transaction).acquire_all_or_none(by_table, KEY_SHARE)
     return {}
 
 

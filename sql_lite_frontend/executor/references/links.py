@@ -230,16 +230,15 @@ class Link:
             exists.update(zip(unknown, map(bool, stored), strict=True))  # No row or entry is empty.
         return [each for each in values if each not in keys or not exists[keys[each]]]
 
-    def lock_free_parents(self, values: Iterable[Value], transaction: KvTransaction) -> Coro[bool]:
-        """Take those locks of `without_parent` that need no read and no wait. Returns False if one was not free."""
+    def unlocked_parents(self, values: Iterable[Value], transaction: KvTransaction) -> list[bytes]:
+        """Return the range keys of those locks of `without_parent` that are still missing, and that need no read."""
         if self.parent is None or self._parent_index is not None or not locks_writes(transaction, self.parent):
-            return True
-        held, scope = locks_of(transaction), transaction.range_key(self.parent.prefix)
+            return []
+        held = locks_of(transaction)
         if len(held.wanted) > transaction.state.keys_max:  # `without_parent` may lock the table instead.
-            return True
-        keys = map(transaction.range_key, sorted(self.parent_keys(values).values()))
-        wanted = [key for key in keys if key not in transaction.state.writes and key not in held.wanted]
-        return len((yield from held.acquire_free(wanted, KEY_SHARE, scope, len(wanted))).keys) == len(wanted)
+            return []
+        keys = map(transaction.range_key, self.parent_keys(values).values())
+        return [key for key in keys if key not in transaction.state.writes and key not in held.wanted]
 
     def _lock_parents(self, keys: Iterable[bytes], transaction: KvTransaction) -> Coro[dict[bytes, bool]]:
         """Keep the parents that the transaction has not written. Returns for some of them whether they exist."""

@@ -28,7 +28,7 @@ _ROW_NAMES = {
     "no key update": "exclusive",
     "update": "access exclusive",
 }
-_MODE_NAMES = {bit: name for name, bit in TABLE_MODES.items() if name != "access exclusive"} | {
+_MODE_NAMES = {bit: name for name, bit in TABLE_MODES.items() if bit and name != "access exclusive"} | {
     bit: _ROW_NAMES[name] for name, bit in ROW_MODES.items()
 }
 _TABLE_MARK_END = table_lock_key(0)[1:]

@@ -25,7 +25,7 @@ from argosy.sql.executor.writes.triggers import (
 )
 from argosy.sql.storage.key_encoding import VERSION_BYTES
 from argosy.sql.storage.unpublished.fence import wait_at_fence
-from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
+from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE, Mode
 
 BATCH_ROWS_MAX = maxsize  # Tests set it to 1, which must change no result.
 
@@ -134,7 +134,7 @@ class RowOperation:
                     self._events.after_statement.setdefault(event, []).append(firing)
         self.command.queue.add(self._events)
 
-    def lock(self, keys: Collection[bytes], mode: int) -> Coro[None]:
+    def lock(self, keys: Collection[bytes], mode: Mode) -> Coro[None]:
         """Lock rows at READ COMMITTED. Raises StaleSnapshot if another transaction has changed one of them."""
         if keys and locks_writes(self._state.transaction, self.table):
             yield from lock_current(self._state.transaction, self.table, sorted(keys), mode)

@@ -69,7 +69,7 @@ CLIENT_REQUESTS = {
     *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),
     *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
-    *("LockAndRead", "PinKey", "ListLockWaits"),
+    *("LockAndRead", "LockedCommit", "PinKey", "ListLockWaits"),
     *("ListMembers", "ListSessions", "SignalSession", "SignalOwnSession"),
     *("GetHoldTerms", "RenewHold", "ReleaseHold", "ListHolds"),
     *("ListStatements", "ResetStatements", "GetGatewayMetrics"),

@@ -105,7 +105,7 @@ def test_index_entry_follows_a_change_of_numeric_scale(table):
 def test_update_writes_only_indexes_on_changed_columns(table):
     table("BEGIN")
     table("UPDATE t SET n = 3 WHERE k = 2")
-    written = len(table.session.transaction._state.writes)
+    written = len(table.session.transaction.state.writes)
     table("COMMIT")
     assert written == 3  # The row, and the old and new entries of the index on (b, n).
     table.verify_indexes("t")

@@ -95,7 +95,10 @@ def reads_of(key):
 
 
 def commits_of(reads, spans, writes):
+    checked = reads or (writes[0][0],)
+    blind = make("OnePhaseCommit", ID, 1, 1, 1, (), (), writes)
     return [
+        *[make("LockedCommit", blind, make("CheckKeys", checked, (1,) * len(checked), 0), ID, 1)] * (not spans),
         make("OnePhaseCommit", ID, 1, 1, 1, reads, spans, writes),
         make("CommitRequest", ID, 1, 1, 1.0, 0, reads, spans, writes),
         make("ExactCommit", ID, 1, 1, 1, reads, spans, writes),

@@ -1,7 +1,8 @@
-"""An exhaustive check of rules N7 and N8 (docs/internals/locks.md), on a model of a few transactions.
+"""An exhaustive check of rules N7, N8, N13 and N14 (docs/internals/locks.md), on a model of a few transactions.
 
 The model runs every interleaving of their steps, and can lose any lock at any time. It takes the ordinary commit as
-one atomic step, which the commit protocol's own tests justify.
+one atomic step, which the commit protocol's own tests justify. A commit in one request has two steps: the leader checks
+and proposes it, and the entry is later applied without any check, or lost.
 """
 
 from itertools import combinations, combinations_with_replacement
@@ -15,20 +16,24 @@ COUNTER, STUDY, PARENT, CHILD, FIRST_NUMBER = range(5)
 NUMBERS = range(FIRST_NUMBER, FIRST_NUMBER + 3)  # the key that each transaction writes its number to
 INITIAL_ROWS = tuple((value, 0) for value in (0, 0, 0, None, None, None, None))  # the value and version of each key
 RULES = frozenset(("validate locks", "validate parents", "recheck constraints", "marks"))
+RULES |= {"leader checks", "leader waits for proposed writes", "reread only under a lock"}
 
 # A program is a series of statements. Each locks a key in a mode, or nothing, and then acts on its snapshot.
 PROGRAMS = {
     "increment": ((COUNTER, NO_KEY_UPDATE, "increment"),),
     "read, then write": ((COUNTER, SHARE, "remember"), (COUNTER, NO_KEY_UPDATE, "write remembered")),
     "increment without a lock": ((None, 0, "increment"),),
+    "lock, then increment": ((COUNTER, UPDATE, ""), (COUNTER, UPDATE, "increment")),
     "lock only": ((COUNTER, UPDATE, ""),),
+    "keep, then read": ((COUNTER, KEY_SHARE, ""), (None, 0, "remember")),
+    "share, then read": ((COUNTER, SHARE, ""), (None, 0, "remember")),
     "number": ((STUDY, UPDATE, ""), (None, 0, "number")),
     "insert child": ((PARENT, KEY_SHARE, "insert child"),),
     "update parent": ((PARENT, NO_KEY_UPDATE, "update parent"),),
     "delete parent": ((PARENT, UPDATE, "delete parent"),),
 }
 GROUPS = (
-    ("increment", "read, then write", "increment without a lock", "lock only"),
+    ("increment", "read, then write", "increment without a lock", "lock, then increment", "lock only"),
     ("number",),
     ("insert child", "update parent", "delete parent"),
 )
@@ -122,12 +127,62 @@ def commit(state, txn, rules):
     writes = marks | dict(txn.writes)
     if has_changed(txn.reads | writes.keys(), txn.snapshot, state.rows):
         return state, txn._replace(phase="validate" if txn.is_read_committed else "aborted")
+    return apply_writes(state, writes), txn._replace(phase="committed")
+
+
+def apply_writes(state, writes):
     rows = tuple((writes[key], row[1] + 1) if key in writes else row for key, row in enumerate(state.rows))
-    return state._replace(rows=rows), txn._replace(phase="committed")
+    return state._replace(rows=rows)
+
+
+def proposed_keys(state):
+    """Return the keys with a write in flight."""
+    return {key for each in state.txns if each.phase == "proposed" for key, _ in each.writes}
+
+
+def propose(state, txn, rules):
+    """Return the transaction after the leader has admitted its commit in one request, or None (rule N13)."""
+    if not txn.locked or (txn.is_read_committed and (PARENT, None) in txn.writes):  # That needs a recheck.
+        return None
+    writes = {key: txn.snapshot[key][0] for key in txn.holds if "marks" in rules} | dict(txn.writes)
+    checked = validate(txn, state.rows, rules)
+    if "leader waits for proposed writes" in rules and proposed_keys(state) & (checked.reads | txn.reads):
+        return None
+    if "leader checks" in rules and (checked.phase == "aborted" or has_changed(txn.reads, txn.snapshot, state.rows)):
+        return None
+    return txn._replace(phase="proposed", writes=tuple(sorted(writes.items())), reads=checked.reads | txn.reads)
+
+
+def must_follow_a_proposal(state, txn):
+    """Return whether the timestamp cache or the order of the log puts a transaction's writes after a proposed one."""
+    ahead = {key for each in state.txns if each.phase == "proposed" for key in each.reads} | proposed_keys(state)
+    return bool(ahead & (dict(txn.writes).keys() | txn.holds))
+
+
+def may_reread(txn, rules):
+    """Return whether the next statement reads only a locked row, and so can keep the last snapshot (rule N14)."""
+    modes = {mode for key, mode, _ in txn.locked if key == COUNTER}
+    is_locked = modes - {KEY_SHARE} if "reread only under a lock" in rules else modes
+    return txn.phase == "snapshot" and txn.is_read_committed and bool(is_locked)
+
+
+def steps(state, number, rules):
+    """Yield each state and transaction that the transaction's next step can lead to."""
+    txn = state.txns[number]
+    first_commit_phase = "validate" if txn.is_read_committed else "commit"
+    if txn.phase == "proposed":
+        yield apply_writes(state, dict(txn.writes)), txn._replace(phase="committed")
+        yield state, txn._replace(phase=first_commit_phase, reads=frozenset() if txn.is_read_committed else txn.reads)
+    if txn.phase == first_commit_phase and (proposed := propose(state, txn, rules)):
+        yield state, proposed
+    if may_reread(txn, rules):
+        yield state, txn._replace(phase="statement")
+    if (result := step(state, number, rules)) is not None:
+        yield result
 
 
 def step(state, number, rules):
-    """Return the state and the transaction after its next step, or None if it has ended or waits."""
+    """Return the state and the transaction after its next step without rules N13 and N14, if it has one."""
     txn = state.txns[number]
     match txn.phase:
         case "snapshot":
@@ -140,17 +195,15 @@ def step(state, number, rules):
             return run_statement(state, number, txn)
         case "validate":
             return state, validate(txn, state.rows, rules)
-        case "commit":
+        case "commit" if not must_follow_a_proposal(state, txn) and not proposed_keys(state) & txn.reads:
             return commit(state, txn, rules)
 
 
 def successors(state, rules, loses_locks):
     for lock in state.locks if loses_locks else ():
         yield state._replace(locks=state.locks - {lock})
-    for number in range(len(state.txns)):
-        if (result := step(state, number, rules)) is None:
-            continue
-        after, txn = result
+    moves = [(number, *each) for number in range(len(state.txns)) for each in steps(state, number, rules)]
+    for number, after, txn in moves:
         if txn.phase in ("committed", "aborted"):
             txn = Txn(txn.program, txn.is_read_committed, txn.phase)
             after = after._replace(locks=frozenset(each for each in after.locks if each[0] != number))
@@ -171,7 +224,7 @@ def reachable(txns, rules=RULES, loses_locks=True):
 def violations(state):
     values = [value for value, _ in state.rows]
     committed = {number for number, txn in enumerate(state.txns) if txn.phase == "committed"}
-    increments = [number for number in committed if state.txns[number].program in GROUPS[0][:3]]
+    increments = [number for number in committed if state.txns[number].program in GROUPS[0][:4]]
     numbers = [values[key] for key in NUMBERS if values[key] is not None]
     checks = {
         "lost update": values[COUNTER] != len(increments),
@@ -205,6 +258,8 @@ def test_lost_locks_break_nothing(group, size):
         ("validate locks", {"lost update", "two holders committed", "duplicate number"}),
         ("validate parents", {"orphan"}),
         ("recheck constraints", {"orphan"}),
+        ("leader checks", {"lost update", "two holders committed", "duplicate number", "orphan"}),
+        ("leader waits for proposed writes", {"lost update", "two holders committed", "duplicate number", "orphan"}),
         ("marks", {"two holders committed", "duplicate number"}),
     ],
 )
@@ -217,3 +272,14 @@ def test_read_committed_never_aborts_while_locks_hold(programs):
     states = list(reachable(tuple(Txn(each, True) for each in programs), loses_locks=False))
     assert not any(txn.phase == "aborted" for state in states for txn in state.txns)
     assert any(all(txn.phase == "committed" for txn in state.txns) for state in states)
+
+
+@pytest.mark.parametrize("rules", [RULES, RULES - {"reread only under a lock"}], ids=["all rules", "any lock"])
+def test_row_that_is_read_again_is_current_while_its_lock_holds(rules):
+    is_current = [
+        state.txns[0].snapshot[COUNTER] == state.rows[COUNTER]
+        for reader in ("keep, then read", "share, then read", "lock, then increment")
+        for state in reachable((Txn(reader, True), Txn("increment", True)), rules, loses_locks=False)
+        if may_reread(state.txns[0], rules)
+    ]
+    assert is_current and all(is_current) == (rules == RULES)

@@ -5,17 +5,23 @@ from itertools import product
 import pytest
 
 from argosy.txn.contention import modes
-from argosy.txn.contention.lock_messages import LockKeys, ReportWait, UnlockKeys
-from argosy.txn.contention.lock_table import LockTable, Waiter
+from argosy.txn.contention.lock_messages import LockAndRead, LockKeys, ReportWait, UnlockKeys
+from argosy.txn.contention.lock_table import LockTable
 from argosy.txn.contention.messages import RANKED_KEYS_MAX, AwaitTurn, EndTurn, GetContendedKeys
 from argosy.txn.contention.modes import KEY_SHARE, NO_KEY_UPDATE, PREFIX_EXCLUSIVE, PREFIX_SHARE, SHARE, TURN, UPDATE
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
 from argosy.txn.contention.ranking import FORGET_SECONDS, ContentionRanking
+from argosy.txn.contention.records import Waiter
 from argosy.txn.contention.wait_graph import WaitGraph
+from argosy.txn.requests.check import CheckKeys
+from argosy.txn.requests.locked_commit import LockedCommit
+from argosy.txn.requests.write import OnePhaseCommit
 
 PREFIX, KEY, OTHER_KEY = b"\x10t", b"\x10tk", b"\x10tl"
 REQUEST = AwaitTurn(KEY, 1, bytes(16), 1.0, False, False)
 LOCK = LockKeys(bytes(16), 1, KEY, (KEY,), UPDATE, 0, True, 0, 0.5, 0, 1)
+WRITE = OnePhaseCommit(bytes(16), 1, 1, 1, (), (), ((KEY, b""),))
+COMMIT = LockedCommit(WRITE, CheckKeys((KEY,), (1,), 0), bytes(16), 9)
 
 
 def join(table, priority, mode, key=KEY, inside=0):
@@ -104,9 +110,9 @@ def test_turn_passes_to_the_oldest_live_waiter_when_the_holder_writes():
     table = LockTable()
     holder, young, dead, old = (join(table, priority, TURN) for priority in (5, 9, 1, 3))
     table.expire([dead.owner], 0.0)
-    table.end_turns([KEY], 9, 0.0)
+    table.end_turns([(KEY, b"")], 9, 0.0)
     assert list(table.queues[KEY].holders) == [holder.owner]
-    table.end_turns([KEY], 5, 0.0)
+    table.end_turns([(KEY, b"")], 5, 0.0)
     assert old.granted and not young.signal.is_set and dead.signal.is_set and not dead.granted
 
 
@@ -175,6 +181,13 @@ def test_ranking_keeps_hot_keys_among_many_cold_ones_and_forgets():
         LOCK.replace(modes=PREFIX_SHARE, keys=(KEY, OTHER_KEY)),
         LOCK.replace(wait_seconds=float("nan")),
         LOCK.replace(inside=1 << 40),
+        LOCK.replace(inside=-1),
+        LOCK.replace(at=b""),
+        LockAndRead(**LOCK.replace(keys=(KEY, OTHER_KEY)).as_dict()),
+        COMMIT.replace(owner_id=b"short"),
+        COMMIT.replace(commit=WRITE.replace(writes=())),
+        COMMIT.replace(commit=WRITE.replace(reads=(KEY,))),
+        COMMIT.replace(dependencies=CheckKeys((KEY,), (), 0)),
         UnlockKeys(b"short", KEY, (), 0),
         ReportWait(bytes(16), 1, (b"not a party",)),
         EndTurn(KEY, 1, bytes(1000)),

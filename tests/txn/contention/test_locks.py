@@ -8,7 +8,7 @@ import trio
 import argosy
 import argosy.testing
 from argosy.node.protocol.messages import TransferLeader
-from argosy.txn.client.locks import held
+from argosy.txn.client.locks import locker
 from argosy.txn.contention.handover import list_locks
 from argosy.txn.contention.lock_messages import LOCK_SECONDS, ListLocks, LockKeys
 
@@ -161,7 +161,7 @@ async def test_lock_that_a_failover_has_lost_is_taken_again(cluster, db):
 
 
 def test_holder_that_stops_renewing_blocks_others_for_a_few_seconds(monkeypatch):
-    monkeypatch.setattr(held, "RENEW_SECONDS", 3_600.0)
+    monkeypatch.setattr(locker, "RENEW_SECONDS", 3_600.0)
 
     async def main(cluster):
         with pytest.raises(argosy.Aborted):

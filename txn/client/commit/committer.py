@@ -59,6 +59,8 @@ from argosy.txn.protocol.replies import (
     is_lock,
 )
 from argosy.txn.protocol.ticket import Ticket
+from argosy.txn.requests.check import CheckKeys
+from argosy.txn.requests.locked_commit import LockedCommit
 from argosy.txn.requests.read import CheckTxnStatus, QueryIntent
 from argosy.txn.requests.resolve import RollbackKey
 from argosy.txn.requests.write import ExactCommit, OnePhaseCommit
@@ -97,6 +99,16 @@ class TxnIdGenerator:
 
 
 @dataclass(slots=True)
+class LockTerms:
+    """The fields that `LockedCommit` adds to a commit. `are_released` is set once a reply says that the locks are."""
+
+    owner_id: bytes
+    dependencies: CheckKeys
+    max_commit_ts: int
+    are_released: bool = False
+
+
+@dataclass(slots=True)
 class CommitSet:
     """The read set and write set of a transaction.
 
@@ -104,6 +116,7 @@ class CommitSet:
     `find_conflict`, an abort by the coordinator costs one more request, which fetches `Aborted.key`.
     With `waits_for_locks`, the caller wants to know at once that a lock is in the way (rule N3).
     `min_commit_ts` is 0 except in a fresh commit (rule C7), which is also the only one that may have no writes.
+    With `lock_terms`, `reads` holds the keys of their dependencies, and the node chooses the snapshot (rule N13).
     """
 
     start_ts: int
@@ -115,6 +128,7 @@ class CommitSet:
     find_conflict: bool = False
     waits_for_locks: bool = False
     min_commit_ts: int = 0
+    lock_terms: LockTerms | None = None
 
     @property
     def size(self) -> int:
@@ -134,6 +148,15 @@ class CommitSet:
     def is_exact(self) -> bool:
         """Whether it writes to the etcd key space, where each commit needs a timestamp of its own (rule G1)."""
         return self.writes[-1][0] >= ETCD_SPACE and ETCD_SPACE in {key[:1] for key, _ in self.writes}
+
+    def command(self, txn_id: bytes, min_commit_ts: int) -> OnePhaseCommit | LockedCommit:
+        """Return the command for a one-phase commit."""
+        terms = self.lock_terms
+        if terms is None:
+            kind = ExactCommit if self.is_exact else OnePhaseCommit
+            return kind(txn_id, self.start_ts, self.priority, min_commit_ts, self.reads, self.spans, self.writes)
+        commit = OnePhaseCommit(txn_id, self.start_ts, self.priority, min_commit_ts, (), (), self.writes)
+        return LockedCommit(commit, terms.dependencies, terms.owner_id, terms.max_commit_ts)
 
     def request(self, txn_id: bytes, timeout: float, chunks: Sequence["ChunkData"]) -> CommitRequest:
         """Return the request for a coordinator, which carries the last of the chunks."""
@@ -165,7 +188,10 @@ class TxnCommitter:
         return self._txn_ids.next()
 
     def commit(self, commit_set: CommitSet, timeout: float) -> Coro[int]:
-        """Commit and return the commit timestamp. Raises Aborted, OutcomeUnknown or Unavailable."""
+        """Commit and return the commit timestamp. Raises Aborted, OutcomeUnknown or Unavailable.
+
+        A commit with `lock_terms` returns 0 if one phase is not enough. None of its requests can take effect then.
+        """
         deadline = self._router.now() + timeout
         txn_id, commit_ts, result = self._txn_ids.next(), 0, SendResult()
         small = len(commit_set.writes) <= ONE_PHASE_KEYS_MAX and commit_set.size <= ONE_PHASE_BYTES_MAX
@@ -180,7 +206,7 @@ class TxnCommitter:
                     txn_id, commit_ts = yield from self._commit_one_phase(commit_set, txn_id, deadline, result)
                 except RequestRejected as denial:
                     raise denial_error(denial, result.ambiguous > 0) from None
-            if not commit_ts:
+            if not commit_ts and commit_set.lock_terms is None:
                 commit_ts = yield from self._commit_two_phase(commit_set, txn_id, deadline)
         except OutcomeUnknown as error:
             error.ticket = Ticket(self._router.cluster, txn_id, commit_set.writes[0][0], commit_set.start_ts).pack()
@@ -220,6 +246,9 @@ class TxnCommitter:
 
     def _is_single_range(self, commit_set: CommitSet, deadline: float) -> Coro[bool]:
         first, last = commit_set.writes[0][0], commit_set.writes[-1][0]
+        if commit_set.lock_terms is not None:
+            first = min(first, commit_set.reads[0])
+            last = max(last, commit_set.reads[-1])
         descriptor = self._router.range_cache.find(first)
         if descriptor is None:
             descriptor = yield from self._router.locate(first, deadline - self._router.now())
@@ -231,11 +260,10 @@ class TxnCommitter:
         """Try a one-phase commit. Returns (txn_id, commit_ts), or (the id to use for two-phase commit, 0)."""
         router, first, start_ts = self._router, commit_set.writes[0][0], commit_set.start_ts
         min_commit_ts, contended = commit_set.min_commit_ts or start_ts, False
-        reads, spans, writes = commit_set.reads, commit_set.spans, commit_set.writes
+        writes = commit_set.writes
         rpc_timeout, conflict_key = write_timeout(len(writes)), first if len(writes) == 1 else None
-        command = ExactCommit if commit_set.is_exact else OnePhaseCommit
         while True:
-            message = command(txn_id, start_ts, commit_set.priority, min_commit_ts, reads, spans, writes)
+            message = commit_set.command(txn_id, min_commit_ts)
             remaining = deadline - router.now()
             result = yield from router.call(
                 first, message, remaining, result=result, follow_range_change=False, rpc_timeout=rpc_timeout
@@ -243,6 +271,8 @@ class TxnCommitter:
             reply, time_left = result.reply, deadline - router.now()
             match reply:
                 case Committed(commit_ts):
+                    if commit_set.lock_terms is not None:
+                        commit_set.lock_terms.are_released = True
                     return txn_id, commit_ts
                 case TxnAborted():
                     raise abort_error(reply)

@@ -1,7 +1,9 @@
-"""The client's side of locks (rules N1 to N9). A program that takes none never loads this package.
+"""The client's side of locks (rules N1 to N9, N13 and N14). A program that takes none never loads this package.
 
 - `locker`: a session's identity among the lock holders, and how long it waits.
-- `held`: the locks that one attempt wants and has, and their effect on its commit.
+- `records`: the record of one lock, and the terms and the result of a request.
+- `held`: the locks of one attempt.
+- `committing`: the check of locked keys, their marks, and the commit in one request.
 - `requests`: the requests that take, renew and release them.
 - `user_keys`: the locking read of the key-value API.
 """

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS
 from argosy.txn.contention.lock_messages import (
     BLOCKERS_MAX,
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from argosy.txn.client.database import KvDatabase
     from argosy.txn.client.locks.held import HeldLocks
 
+RENEW_SECONDS: Final = 1.0
 PATIENCE_SECONDS: Final = 2.0  # how long a statement waits for locks that are not firm
 
 
@@ -28,7 +29,8 @@ class Locker:
     1. A locker that `is_firm` waits until it has a lock or `timeout` has passed, and looks for deadlocks. Its locks
        keep other writers out. Any other gives up after `patience` seconds and goes on without the lock, and its locks
        delay other writers only briefly.
-    2. `attempts` holds the attempts that may still have locks in the cluster.
+    2. `attempts` holds the attempts that may still have locks in the cluster, with the time of their next renewal.
+       `has_unwanted` is true whenever `release_unwanted` has anything to do. The attempts maintain it.
     3. `on_commit_wait` is called with True before a commit waits for a lock or writes a large transaction's intents,
        and with False when it goes on. Nothing is committed in between, so the commit may be closed then, and either
        call may raise an ArgosyError to end it.
@@ -42,7 +44,9 @@ class Locker:
         self.process_id = process_id
         self.timeout = inf
         self.patience = PATIENCE_SECONDS
-        self.attempts: list[HeldLocks] = []
+        self.attempts: dict[HeldLocks, float] = {}
+        self.has_unwanted = False
+        self.is_renewing = False  # whether the task of `start_renewals` is running
         self.on_commit_wait: Callable[[bool], None] = _ignore
         self.blocked: tuple[str, tuple[bytes, ...]] | None = None
         self.on_waited: Callable[[float], None] = _ignore
@@ -64,15 +68,48 @@ class Locker:
         """Return the id under which an attempt holds its locks."""
         return self._session_id + number.to_bytes(4, "big")
 
-    @property
-    def has_unwanted(self) -> bool:
-        """Whether `release_unwanted` has anything to do."""
-        return any(each.has_unwanted for each in self.attempts)
+    def add(self, attempt: "HeldLocks") -> None:
+        """Register an attempt that is about to ask for its first lock."""
+        self.attempts[attempt] = self.database.context.clock() + RENEW_SECONDS
+
+    def remove(self, attempt: "HeldLocks") -> None:
+        """Forget an attempt whose locks are released."""
+        self.attempts.pop(attempt, None)
+        if not self.attempts:
+            self.has_unwanted = False
+
+    def start_renewals(self) -> Spawn:
+        """Return the instruction that starts the renewals (rule N4). A series of short transactions shares the task."""
+        assert self.attempts and not self.is_renewing, "one task renews the locks of all attempts"
+        self.is_renewing = True
+        self.database.context.keep_running()
+        return Spawn(self._renew())
+
+    def _renew(self) -> Coro[None]:
+        clock = self.database.context.clock
+        while self.attempts:
+            due_at = min(self.attempts.values())
+            yield Sleep(max(due_at - clock(), 0.0))
+            yield from self._renew_due(due_at)
+        self.is_renewing = False
+
+    def _renew_due(self, due_at: float) -> Coro[None]:
+        for attempt in list(self.attempts):
+            if self.attempts.get(attempt, inf) <= due_at:
+                self.attempts[attempt] = self.database.context.clock() + RENEW_SECONDS
+                yield Spawn(attempt.keep_alive())
 
     def release_unwanted(self) -> Coro[None]:
         """Release the locks of attempts that have ended, and those that a rollback to a savepoint has given up."""
-        for each in list(self.attempts):
-            yield from each.release_unwanted()
+        if not self.has_unwanted:
+            return
+        self.has_unwanted = False
+        try:
+            for each in list(self.attempts):
+                yield from each.release_unwanted()
+        except BaseException:  # The caller was cancelled, and some attempts may be left.
+            self.has_unwanted = bool(self.attempts)
+            raise
 
     def end_wait(self, started_at: float) -> None:
         """Record the end of a wait for a lock, with or without success."""

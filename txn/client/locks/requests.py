@@ -7,12 +7,13 @@ from functools import partial
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.node.base.errors import RequestRejected
+from argosy.node.base.errors import ClusterTooOld, PermissionDenied, RequestRejected
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.locks.locker import Locker
+from argosy.txn.client.locks.records import Lock
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.lock_messages import (
     KeysLocked,
@@ -25,7 +26,7 @@ from argosy.txn.contention.lock_messages import (
     prefix_span_end,
 )
 from argosy.txn.contention.messages import POLL_SECONDS
-from argosy.txn.contention.modes import PREFIX_MODES
+from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, Modes
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
 from argosy.txn.protocol.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, Deadlock, LockTimeout, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, KeysChecked
@@ -37,10 +38,18 @@ BRIEF_SECONDS: Final = 2.0  # The timeout of a renewal or a release. A lock that
 MOVES_MAX: Final = 8  # After so many changes of ranges in a row, a renewal or a release gives up.
 
 
+class GaveUp(Exception):
+    """The signal that a locker which is not firm goes on without a lock. If it `may_write`, the commit decides."""
+
+    def __init__(self, may_write: bool) -> None:
+        self.may_write = may_write
+
+
 def first_batch(router: Router, keys: Sequence[bytes], first: int, timeout: float) -> Coro[tuple[bytes, ...]]:
     """Return the longest run of `keys` from the position `first` that one request can take. Raises Unavailable."""
     descriptor = yield from find_range(router, keys[first], timeout)
-    last, limit = first + 1, first + count_fitting(keys[first : first + CHECK_KEYS_MAX], CHECK_KEYS_MAX)
+    last = first + 1
+    limit = first + count_fitting(keys[first : first + CHECK_KEYS_MAX], CHECK_KEYS_MAX)
     while last < limit and descriptor.start <= keys[last] < descriptor.end:
         last += 1
     return tuple(keys[first:last])
@@ -56,19 +65,34 @@ def find_range(router: Router, key: bytes, timeout: float) -> Coro[RangeDescript
     return descriptor
 
 
+def split_by_range(router: Router, keys: list[bytes], timeout: float) -> Coro[list[list[bytes]]]:
+    """Divide sorted keys by their ranges as far as those are known. Raises Unavailable."""
+    groups = []
+    first = 0
+    while first < len(keys):
+        last = bisect_left(keys, (yield from find_range(router, keys[first], timeout)).end, first)
+        groups.append(keys[first:last])
+        first = last
+    return groups
+
+
 def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float) -> Coro[KeysLocked | None]:
     """Ask until all locks of `message` are granted. Returns None if its range has changed.
 
     Raises LockTimeout after `wait_seconds`, Deadlock, Aborted or Unavailable.
     """
-    database, wait_id, waited = locker.database, locker.next_number(), False
-    clock, router = database.context.clock, database.router
-    started_at = clock()
-    deadline = started_at + wait_seconds
+    if not locker.is_renewing:
+        yield locker.start_renewals()
+    database = locker.database
+    router = database.router
+    started_at = database.context.clock()
+    seconds_left = wait_seconds
+    waited = False
+    wait_id = 0
     try:
         while True:
-            seconds = min(POLL_SECONDS, max(deadline - clock(), 0.0))
-            message = message.replace(wait_seconds=seconds)
+            if seconds_left < message.wait_seconds:
+                message = message.replace(wait_seconds=max(seconds_left, 0.0))
             result = yield from router.call(
                 message.at, message, database.timeout, follow_range_change=False, rpc_timeout=LOCK_RPC_SECONDS
             )
@@ -76,25 +100,40 @@ def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float) -> Coro[K
             if isinstance(reply, KeysLocked):
                 router.observe_timestamp(reply.read_ts)
                 waited = waited or reply.waited
-                return reply.replace(waited=True) if waited else reply
+                return reply if reply.waited == waited else reply.replace(waited=True)
             if reply is MOVED:
                 return None
             if type(reply) is not LockBlocked:
                 raise _failure(result)
-            waited, key = True, reply.key[1:]
+            waited = True
+            key = reply.key[1:]
             locker.blocked = lock_kind(message.modes), reply.blockers
-            if reply.blockers and clock() >= deadline:
+            seconds_left = started_at + wait_seconds - database.context.clock()
+            if reply.blockers and seconds_left <= 0:
                 raise LockTimeout(f"key {key!r} is locked by another transaction, which did not end in time", key)
-            if (
-                reply.blockers
-                and locker.is_firm
-                and (cycle := (yield from locker.find_deadlock(wait_id, reply.blockers)))
-            ):
-                raise Deadlock(key, cycle)
+            if reply.blockers and locker.is_firm:
+                wait_id = wait_id or locker.next_number()
+                if cycle := (yield from locker.find_deadlock(wait_id, reply.blockers)):
+                    raise Deadlock(key, cycle)
     finally:
         locker.blocked = None
         if waited and wait_seconds:
             locker.end_wait(started_at)
+
+
+def lock_or_give_up(locker: Locker, message: LockKeys, wait_seconds: float) -> Coro[KeysLocked | None]:
+    """Ask like `lock_batch` for a locker that is not firm. Raises GaveUp once its patience has run out (rule N3)."""
+    clock = locker.database.context.clock
+    started_at = clock()
+    gives_up = wait_seconds > 0 and locker.patience < wait_seconds
+    try:
+        return (yield from lock_batch(locker, message, locker.patience if gives_up else wait_seconds))
+    except (LockTimeout, ClusterTooOld, PermissionDenied) as error:
+        if isinstance(error, LockTimeout) and not gives_up:
+            raise
+        raise GaveUp(may_write=not isinstance(error, PermissionDenied)) from None
+    finally:
+        locker.patience -= clock() - started_at
 
 
 def check_keys(router: Router, since_ts: Mapping[bytes, int], state: TxnState) -> Coro[dict[bytes, int]]:
@@ -104,7 +143,7 @@ def check_keys(router: Router, since_ts: Mapping[bytes, int], state: TxnState) -
     """
     states: dict[bytes, int] = {}
 
-    def check(keys: tuple[bytes, ...]) -> Coro[None]:
+    def check(keys: list[bytes]) -> Coro[None]:
         while keys:
             batch = yield from first_batch(router, keys, 0, state.timeout)
             query = CheckKeys(batch, tuple([since_ts[key] for key in batch]), state.start_ts)
@@ -116,13 +155,12 @@ def check_keys(router: Router, since_ts: Mapping[bytes, int], state: TxnState) -
             elif result.reply is not MOVED:
                 raise _failure(result)
 
-    keys = sorted(since_ts)
-    ranges = yield from _ranges_of(router, keys, (), state.timeout)
-    if len(ranges) == 1 and state.before_snapshot is None:
-        yield from check(tuple(keys))
-    else:
-        yield from state.ensure_start_ts()
-        yield from Gather(tuple([check(tuple(_within(keys, each))) for each in ranges]))
+    groups = yield from split_by_range(router, sorted(since_ts), state.timeout)
+    if groups and state.before_snapshot is None:  # The first range fetches the timestamp for the others.
+        yield from check(groups.pop())
+    yield from state.ensure_start_ts()
+    if groups:
+        yield from Gather(tuple(map(check, groups)))
     return states
 
 
@@ -131,7 +169,7 @@ def _failure(result: SendResult) -> Exception:
 
 
 def unlock(
-    router: Router, owner_id: bytes, keys: Collection[bytes], prefixes: Container[bytes], kept_modes: int | None
+    router: Router, owner_id: bytes, keys: Collection[bytes], prefixes: Container[bytes], kept_modes: Modes | None
 ) -> Coro[None]:
     """Reduce some locks to `kept_modes`. With None, release all that the owner has on the nodes of those locks."""
 
@@ -146,24 +184,25 @@ def unlock(
     return _in_each_range(router, keys, prefixes, send)
 
 
-def renew(router: Router, template: LockKeys, locks: Mapping[bytes, int], prefixes: Container[bytes]) -> Coro[None]:
+def renew(router: Router, template: LockKeys, locks: Mapping[bytes, Lock], prefixes: Container[bytes]) -> Coro[None]:
     """Renew the locks of the owner of `template`, and take those again that were lost and are free (rule N4).
 
-    `locks` may change meanwhile. A key whose modes are 0 is not known to be locked.
+    `locks` may change meanwhile.
     """
+
+    def held(key: bytes) -> Modes:
+        return locks[key].held if key in locks else NO_MODES
 
     def send(descriptor: RangeDescriptor, keys: list[bytes]) -> Coro[bool]:
         call = partial(router.call, descriptor.start, timeout=BRIEF_SECONDS, follow_range_change=False)
-        expected = len([key for key in keys if locks.get(key)])
+        expected = len(list(filter(held, keys)))
         reply = (yield from call(RenewLocks(template.owner_id, descriptor.start))).reply
         if type(reply) is LocksRenewed and reply.count < expected:
-            for modes in sorted({locks.get(key, 0) for key in keys} - {0}):
-                lost, size = (
-                    [key for key in keys if locks.get(key) == modes],
-                    1 if modes & PREFIX_MODES else CHECK_KEYS_MAX,
-                )
+            for modes in sorted(set(map(held, keys)) - {NO_MODES}):
+                lost = [key for key in keys if held(key) == modes]
+                size = 1 if modes & PREFIX_MODES else CHECK_KEYS_MAX
                 for first in range(0, len(lost), size):
-                    if batch := tuple([key for key in lost[first : first + size] if locks.get(key)]):
+                    if batch := tuple(filter(held, lost[first : first + size])):
                         yield from call(template.replace(at=descriptor.start, keys=batch, modes=modes, limit=size))
         return reply is not MOVED
 
@@ -195,12 +234,14 @@ def _ranges_of(
     position = 0
     while position < len(keys):
         descriptor = yield from find_range(router, keys[position], timeout)
-        ranges[descriptor.group_id], position = descriptor, bisect_left(keys, descriptor.end, position)
+        ranges[descriptor.group_id] = descriptor
+        position = bisect_left(keys, descriptor.end, position)
     for prefix in prefixes:
         key = prefix
         while key < prefix_span_end(prefix):
             descriptor = yield from find_range(router, key, timeout)
-            ranges[descriptor.group_id], key = descriptor, descriptor.end
+            ranges[descriptor.group_id] = descriptor
+            key = descriptor.end
     return list(ranges.values())
 
 

@@ -19,7 +19,8 @@ def get_for_update(transaction: KvTransaction, key: bytes) -> Coro[bytes | None]
     Writing the key itself as the mark of rule N8 would change its version, end its TTL and wake its watchers. A
     second key is therefore locked with it, and the mark is a delete of that one.
     """
-    state, range_key = transaction.state, transaction.range_key(key)
+    state = transaction.state
+    range_key = transaction.range_key(key)
     state.require_open()
     if state.locker is None:
         state.locker = Locker(transaction.database, is_firm=True)

@@ -25,26 +25,25 @@ class Activity:
         self.process_id = 0
         self._client = client
         self._background = client.background
-        self._timestamp = 0
+        self.timestamp = 0  # the first snapshot
         self._began_at = 0.0
         self._report_at = inf
         self._hold: WorkHold | None = None
 
     def begin(self, timestamp: int) -> None:
-        """Record that the work has taken a snapshot."""
-        if self._timestamp:
-            self.note()
-        elif self._background is not None:
-            self._timestamp = timestamp
+        """Record that the work has taken its first snapshot."""
+        assert not self.timestamp, "the hold stays at the first snapshot"
+        if self._background is not None:
+            self.timestamp = timestamp
             self._began_at = self._background.clock()
             self._report_at = self._began_at + REPORT_SECONDS
 
     def note(self) -> None:
         """Record a read or a write."""
-        if self._timestamp and self._background is not None and (now := self._background.clock()) >= self._report_at:
+        if self.timestamp and self._background is not None and (now := self._background.clock()) >= self._report_at:
             self._report_at = now + REPORT_SECONDS
             if self._hold is None:
-                self._hold = WorkHold(self._client, self._timestamp, self._began_at, self.is_historical)
+                self._hold = WorkHold(self._client, self.timestamp, self._began_at, self.is_historical)
             self._hold.on_activity(now, self.process_id)
 
     def slices(self, rows: list[T]) -> Iterator[list[T]]:

@@ -23,12 +23,6 @@ class EarlierWrites(PagedWrites):
         self._savepoint = savepoint
         self._loaded: SpilledWrites | None = None
 
-    @property
-    def is_current(self) -> bool:
-        """Whether the buffer is known to be unchanged."""
-        savepoint = self._savepoint
-        return self._state.savepoint is savepoint and savepoint.saved is None and savepoint.is_empty
-
     def find(self, keys: Iterable[bytes]) -> Changes:
         """Return the writes of those `keys` that have one."""
         saved = self._saved()

@@ -14,7 +14,6 @@ from argosy.sql.storage.login_settings import LoginSettings
 from argosy.testing.checkers.history import Violation
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.requests import unlock
-from argosy.txn.contention.modes import PREFIX_MODES
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
 
 TRANSIENT_STATES = ("08006", "40001", "40003", "40P01", "53100", "55P03")
@@ -40,8 +39,7 @@ class SimulatedSession(PostgresSession):
         transaction = self._transactions.transaction
         locks = None if transaction is None else transaction.state.locks
         if locks is not None:
-            prefixes = {key: None for key, modes in locks.wanted.items() if modes & PREFIX_MODES}
-            yield from unlock(self.database.router, locks.owner_id, list(locks.wanted), prefixes, None)
+            yield from unlock(self.database.router, locks.owner_id, list(locks.wanted), locks.prefixes, None)
             self.has_lost_locks = True
         return locks is not None
 

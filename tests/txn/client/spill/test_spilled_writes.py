@@ -70,7 +70,7 @@ def test_view_reads_the_writes_before_its_savepoint(db, monkeypatch, keys_max):
     for step in range(400):
         if (roll := rng.random()) < 0.15 or not stack:
             view = transaction.in_keyspace(transaction.range_key(b""))
-            view.hide_writes_since(savepoint := transaction.open_savepoint())
+            savepoint = view.read_savepoint = transaction.open_savepoint()
             stack.append((savepoint, view, model))
         elif roll < 0.22:
             transaction.rollback_to_savepoint(stack[-1][0])

@@ -1,0 +1,61 @@
+"""The records of a node's lock table. mypyc cannot compile them, so they have their own module."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from argosy.node.base.codec import FastStruct, field
+from argosy.node.base.coroutine import Signal
+from argosy.txn.contention.lock_messages import prefix_span_end
+from argosy.txn.contention.modes import KEY_MODES, NO_MODES, TURN, Modes
+
+NO_CONNECTION: Final = -1
+
+
+class Owner(FastStruct, eq=False):
+    """A transaction that holds or waits for locks on this node. Each turn has an owner of its own."""
+
+    id: bytes
+    priority: int  # A write with this priority is the owner's own, so the owner's locks do not delay it.
+    # The owner loses everything when this connection closes, or at `expires_at`.
+    conn_id: int = NO_CONNECTION
+    expires_at: float = 0.0
+    write_delay: float = 0.0  # the longest time for which its locks delay the commit of another transaction
+    held: dict[bytes, Modes] = field(default_factory=dict)  # It mirrors `Queue.holders` of each key.
+    # No key that it has locked is outside [`lowest`, `highest`].
+    lowest: bytes = b"\xff"
+    highest: bytes = b""
+    waiters: "list[Waiter]" = field(default_factory=list)
+    # A client waits in a series of requests, and has no place in a queue between two of them. A list of the locks
+    # shows its last request meanwhile, until the next one is overdue at `returns_by`.
+    returning: "Waiter | None" = None
+    returns_by: float = 0.0
+    released: Signal | None = None  # Delayed writes create this signal. The next release of a lock sets and removes it.
+
+    def locks_in(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, Modes]]:
+        """Yield the locked keys in [start, end) and the locked prefixes that reach into it, with their modes."""
+        if self.highest < start or end <= self.lowest:
+            return
+        for key, modes in self.held.items():
+            if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < prefix_span_end(key)):
+                yield key, modes
+
+
+class Waiter(FastStruct, eq=False):
+    """A request that waits for one key or prefix."""
+
+    owner: Owner
+    key: bytes
+    modes: Modes
+    rank: int  # Waiters with a lower rank are served first.
+    seconds: float  # Once the lock is granted, it lasts for at least this long.
+    inside: Modes = NO_MODES  # as in `LockKeys`
+    signal: Signal = field(default_factory=Signal)  # It is set when the waiter leaves its queue, `granted` or not.
+    granted: bool = False
+
+
+class Queue(FastStruct, eq=False):
+    """The holders and waiters of one key or prefix."""
+
+    weight: int  # the `key_weight` of the key
+    holders: dict[Owner, Modes] = field(default_factory=dict)
+    waiters: list[Waiter] = field(default_factory=list)  # in the order of their ranks

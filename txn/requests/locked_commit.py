@@ -1,0 +1,131 @@
+"""The commit that also checks a transaction's locked keys and releases its locks (rule N13)."""
+
+from collections.abc import Mapping, Sequence
+from typing import ClassVar
+
+from argosy.node.base.codec import Message, encode
+from argosy.node.base.footprint import Footprint
+from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.protocol.tags import Tag
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.ranges.state.requests import RangeCommand
+from argosy.ranges.state.split_finder import KeyedRequest
+from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.timestamp_cache import RangeLeaderState
+from argosy.txn.protocol.config import LOCKED_COMMIT_VERSION
+from argosy.txn.protocol.replies import Committed, KeysChecked, OnePhaseRejected
+from argosy.txn.protocol.validation import is_valid_txn_id, require
+from argosy.txn.requests.check import MUST_EXIST, CheckKeys, dependency_holds
+from argosy.txn.requests.write import OnePhaseCommit
+
+
+class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOCKED_COMMIT):
+    """A one-phase commit at a timestamp that the node fetches, provided that `dependencies` hold there.
+
+    The leader checks them before it proposes, so only `commit` enters the log. That has no read set, and its
+    `start_ts` is the same old timestamp in all attempts, like the `created_ts` of a put (rule C2a). The commit must
+    not lie above `max_commit_ts`. Once it is applied, the leader ends the locks of `owner_id`.
+
+    The replies are those of `OnePhaseCommit`. After OnePhaseRejected, the client checks the dependencies itself.
+    """
+
+    commit: OnePhaseCommit
+    dependencies: CheckKeys
+    owner_id: bytes
+    max_commit_ts: int
+    permission: ClassVar[Permission] = "keys"
+    needs_timestamp: ClassVar[bool] = True
+    since: ClassVar[int] = LOCKED_COMMIT_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        self.commit.check()
+        self.dependencies.check()
+        require(
+            is_valid_txn_id(self.owner_id) and not self.commit.reads and not self.commit.spans,
+            "a commit with locks needs a valid owner, and cannot have a read set beside its dependencies",
+        )
+
+    def key_access(self) -> KeyAccess:
+        """Return the dependencies and the write set."""
+        return KeyAccess(reads=self.dependencies.keys, writes=self.commit.writes)
+
+    def footprint(self) -> Footprint:
+        """Return each key once. Most dependencies are also written."""
+        return Footprint(sorted({*self.dependencies.keys, *dict(self.commit.writes)}))
+
+    @property
+    def row_count(self) -> int:  # type: ignore[override]
+        """The number of rows that it may change (node/admission/disk.py)."""
+        return len(self.commit.writes)
+
+    @property
+    def only_deletes(self) -> bool:  # type: ignore[override]
+        """Whether a full disk accepts it, because it leads to free space."""
+        return self.commit.only_deletes
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether all writes are in [start, end). The followers decide the same from the logged commit."""
+        return self.commit.within(start, end)
+
+    def key_bounds(self) -> tuple[bytes, bytes]:
+        """Return the lowest and the highest written key."""
+        return self.commit.key_bounds()
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Choose the commit timestamp, check the dependencies there, and propose the ordinary commit."""
+        newest_versions: dict[bytes, int] = {}
+        min_commit_ts = max(request.ts, self.commit.min_commit_ts)
+        commit_ts = self.commit.choose_timestamp(machine, request, min_commit_ts, newest_versions)
+        if not isinstance(commit_ts, int):
+            return commit_ts
+        leader_state = machine.active_leader_state
+        if commit_ts > self.max_commit_ts or not self._is_decidable(machine, leader_state):
+            return Answer(OnePhaseRejected())
+        if doubtful := self._doubtful(leader_state, newest_versions):
+            outcome = CheckKeys(tuple(doubtful), tuple(doubtful.values()), commit_ts).read(machine, request, now)
+            if isinstance(outcome, Wait):
+                return outcome
+            assert isinstance(outcome.reply, KeysChecked), "the dependencies are above the safe point"
+            if not all(map(dependency_holds, doubtful.values(), outcome.reply.states)):
+                return Answer(OnePhaseRejected())
+        proposal = self.commit.propose(machine, request, commit_ts)
+        proposal.body = encode(self.commit)
+        return proposal
+
+    def _is_decidable(self, machine: RangeStateMachine, leader_state: RangeLeaderState) -> bool:
+        """Return whether this leader has the history of all dependencies, and the locks that it is to release."""
+        return (
+            self.dependencies.within(machine.start, machine.end)
+            and min(self.dependencies.since_ts) >= machine.read_floor
+            and leader_state.write_gate is not None
+            and leader_state.write_gate.has_all_locks()
+        )
+
+    def _doubtful(self, leader_state: RangeLeaderState, newest_versions: Mapping[bytes, int]) -> dict[bytes, int]:
+        """Return the dependencies that need a read, with their timestamps.
+
+        Most locked keys are also written, so their newest versions are known already. Such a key needs no entry in the
+        timestamp cache either, because its write keeps later writers above the commit.
+        """
+        doubtful = {}
+        for key, since_ts in zip(self.dependencies.keys, self.dependencies.since_ts, strict=True):
+            may_have_changed = newest_versions.get(key, TIMESTAMP_MAX) > since_ts or key in leader_state.in_flight
+            if may_have_changed or since_ts == MUST_EXIST:
+                doubtful[key] = since_ts
+        return doubtful
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Apply the logged commit on the leader that proposed it, and release the locks if it succeeds."""
+        result = self.commit.apply(machine, commit_ts, request_ts, key_commit_ts)
+        gate = None if machine.leader_state is None else machine.leader_state.write_gate
+        if gate is not None and type(result.reply) is Committed:
+            gate.release_locks(self.owner_id)
+        return result
+
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
+        """Unregister the in-flight writes, and return the keys that have waiters."""
+        return self.commit.release(leader_state, commit_ts, key_commit_ts)

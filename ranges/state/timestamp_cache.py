@@ -255,14 +255,15 @@ class RangeLeaderState:
 
     def release_writes(self, keys: list[bytes], commit_ts: int) -> list[bytes]:
         """Unregister the writes of `register_writes`, and return the keys on which requests are parked."""
-        if self.parked or list(map(self.in_flight.get, keys)).count((commit_ts,)) != len(keys):
+        if list(map(self.in_flight.get, keys)).count((commit_ts,)) != len(keys):
             return [key for key in keys if self.release_write(key, commit_ts)]
         if len(keys) == len(self.in_flight):
             self.in_flight.clear()
         else:
             for key in keys:
                 del self.in_flight[key]
-        return []
+        parked = self.parked
+        return [key for key in keys if ("key", key) in parked and self.wake(("key", key))] if parked else []
 
     def release_write(self, key: bytes, commit_ts: int) -> bool:
         """Unregister a write that was applied or rejected. Returns True if requests are parked on the key."""

@@ -1,7 +1,9 @@
 """The coordinator's in-memory state for one two-phase commit."""
 
 from bisect import bisect_left
+from collections.abc import Callable
 from dataclasses import dataclass, field
+from operator import itemgetter
 from typing import Any
 
 from argosy.node.base.coroutine import Signal
@@ -103,9 +105,7 @@ def new_commit_state(request: CommitRequest, deadline: float, chunks: tuple[Comm
     )
 
 
-def write_key(write: tuple[bytes, bytes | None, bool]) -> bytes:
-    """Return the key of a write, for batching."""
-    return write[0]
+write_key: Callable[[tuple[bytes, bytes | None, bool]], bytes] = itemgetter(0)
 
 
 def write_size(write: tuple[bytes, bytes | None, bool]) -> int:

@@ -15,6 +15,7 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from operator import itemgetter
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
@@ -76,10 +77,6 @@ class _WriteSetStatus:
 
     missing_key: bytes | None
     commit_ts: int
-
-
-def _item_key(item: ResolveItem) -> bytes:
-    return item[0]
 
 
 def _item_size(item: ResolveItem) -> int:
@@ -211,9 +208,9 @@ class IntentResolver:
 
     def _resolve_items(self, items: list[ResolveItem]) -> Coro[list[bytes]]:
         """Resolve the items, and return the ids of the transactions for which that failed."""
-        items.sort(key=_item_key)
+        items.sort(key=itemgetter(0))
         resolve_batch = partial(self._resolve_batch, rpc_timeout=batch_timeout(len(items)))
-        failed = yield from run_in_batches(self._router, items, _item_key, _item_size, resolve_batch)
+        failed = yield from run_in_batches(self._router, items, itemgetter(0), _item_size, resolve_batch)
         return [txn_id for each in failed for txn_id in each]
 
     def _resolve_batch(self, items: Sequence[ResolveItem], rpc_timeout: float) -> Coro[list[bytes]]:

@@ -5,7 +5,10 @@ values that describe what Argosy does anyway are accepted.
 """
 
 import re
-from functools import lru_cache
+from collections.abc import Hashable, Mapping
+from datetime import UTC, tzinfo
+from functools import cached_property, lru_cache
+from math import inf
 from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
@@ -149,3 +152,66 @@ def checked_value(name: str, value: str | None, location: int = -1, pragma: bool
         raise SqlError("0A000", f"{name} = {value[:40]!r} is not supported", location, hint)
     # Every transaction is serializable, whichever level it asks for.
     return setting.default if setting is _ISOLATION else value
+
+
+class Settings:
+    """One generation of a session's settings and pragmas, and the facts that follow from them.
+
+    `session` holds the values outside a transaction, and `local` those of the open one. Any change makes a new
+    generation, so each fact is derived once, and identity shows whether anything has changed.
+    """
+
+    def __init__(self, session: Mapping[str, str], local: Mapping[str, str]) -> None:
+        self.session = session
+        self.local = local
+
+    def value(self, name: str) -> str:
+        """Return the value of a setting or a pragma."""
+        if name == "transaction_read_only":
+            return "on" if self.read_only else "off"
+        if name in self.local:
+            return self.local[name]
+        if name == "transaction_isolation":
+            name = "default_transaction_isolation"
+        return self.session[name] if name in self.session else default_value(name)
+
+    @property
+    def read_only_by_default(self) -> bool:
+        """Whether a transaction is read-only unless it says otherwise."""
+        return "on" in (self.session.get("default_transaction_read_only"), self.session.get("query_only"))
+
+    @cached_property
+    def read_only(self) -> bool:
+        """Whether the transaction must not write."""
+        mode = self.local.get("transaction_read_only")
+        return self.read_only_by_default if mode is None else mode == "on"
+
+    @cached_property
+    def isolation(self) -> str:
+        """The isolation level that the transaction asks for."""
+        return self.value("transaction_isolation")
+
+    @cached_property
+    def lock_seconds(self) -> float:
+        """The longest wait for a lock."""
+        return seconds_of(self.value("lock_timeout")) or inf
+
+    @cached_property
+    def enforces_foreign_keys(self) -> bool:
+        """Whether foreign keys are turned on."""
+        return self.value("foreign_keys") == "on" and self.value("session_replication_role").lower() != "replica"
+
+    @cached_property
+    def zone(self) -> tzinfo:
+        """The time zone."""
+        return UTC
+
+    @cached_property
+    def path_inputs(self) -> tuple[str, str, str] | None:
+        """`search_path`, the user and the temporary schema, or None if bare names always mean `public`."""
+        path = self.local.get("search_path")  # Only stored code sets it here.
+        return None if path is None else (path, "", "")
+
+    def plan_key(self, key: tuple[str, Hashable]) -> tuple[str, Hashable]:
+        """Return the key of a cached plan, given the one for its statement and its parameters."""
+        return key if self.path_inputs is None else (key[0], (key[1], self.path_inputs))

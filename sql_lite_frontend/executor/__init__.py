@@ -19,5 +19,6 @@ references/      foreign keys
 stored_code.py   the interface to functions and triggers
 generation/      generated keys, and the functions of sequences
 system/          PostgreSQL's system tables and functions
-transaction_state.py  the state of a session and its transaction, and savepoints
+session_state.py  the state of a session, and the features that take part in its transactions
+transaction_state.py  the state of a transaction, and savepoints
 """

@@ -1,7 +1,7 @@
 """A compiled statement, and its runs."""
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -43,7 +43,7 @@ class CompiledInitPlan:
     writer: WritePlan | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Executable:
     """A compiled statement that can be executed many times.
 
@@ -54,6 +54,7 @@ class Executable:
     - `point_span` computes the key that is read first, if the plan starts with a single key of a table or index.
     - `point_plan` is set if the whole query is a read of one row by key.
     - `first_lock` is set if the statement locks the row at `point_span`, or reads nothing else.
+    - `reads_before_effects` says that a run which its first read ends has done nothing, such as drawing a value.
     """
 
     prepared: plan.PreparedPlan
@@ -66,13 +67,12 @@ class Executable:
     point_span: SpanEvaluator | None = None
     point_plan: PointPlan | None = None
     first_lock: FirstRow | None = None
+    reads_before_effects: bool = field(init=False)
 
-    @property
-    def reads_before_effects(self) -> bool:
-        """Whether a run that its first read ends has done nothing. A value of a sequence would be lost, for example."""
+    def __post_init__(self) -> None:
         draws = self.writer is not None and self.writer.draws_values and not self.writer.draws_only_hidden_keys
         writers = draws or any(each.writer for each in self.init_plans)
-        return not (writers or self.prepared.uses_session)
+        self.reads_before_effects = not (writers or self.prepared.uses_session)
 
     def first_key(self, params: Row) -> bytes | None:
         """Return the key that the plan reads first, if the parameters determine it."""

@@ -1,26 +1,21 @@
-"""The state of a SQL session and its transaction besides the key-value writes, and the savepoints that restore it."""
+"""The state of a SQL transaction besides its key-value writes, and the savepoints that restore it."""
 
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import UTC, tzinfo
 from functools import partial
-from math import inf
 from sys import maxsize
-from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
-from argosy.sql.base.rows import Rows, Value
-from argosy.sql.base.settings import SETTINGS, TRANSACTION_SETTINGS, checked_value, default_value, seconds_of
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.stacks import Stack
 from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, is_temporary
-from argosy.sql.base.system.relations import PUBLIC
-from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.locks import StaleSnapshot
+from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.writes.numbers import CommandNumbers
@@ -28,42 +23,17 @@ from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.parser import ast
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_dependency import CatalogDependency
-from argosy.sql.storage.counters import Counter, Counters
-from argosy.sql.storage.descriptors import Namespace
+from argosy.sql.storage.counters import Counter
 from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
 from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.table_sizes import TableSizes
 from argosy.sql.storage.transaction import SqlTransaction
-from argosy.txn.client.locks.locker import PATIENCE_SECONDS, Locker
+from argosy.txn.client.locks.locker import PATIENCE_SECONDS
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction
 
-if TYPE_CHECKING:
-    from argosy.sql.executor.stored_code import CodeRunner
-
 T = TypeVar("T")
-DrawnValues = tuple[Mapping[int, int], int | None, int]
-
-
-class ConnectionCalls(Protocol):
-    """The SQL functions that only a PostgreSQL connection can execute."""
-
-    def start_attempt(self) -> None:
-        """Note that the statement starts, or starts again."""
-
-    def call(
-        self, name: str, arguments: tuple[Any, ...], state: "TransactionState", wait: Callable[..., NoReturn]
-    ) -> Any:
-        """Return the result of a function, or NotImplemented. `wait` restarts the statement after a request."""
-
-    def finish(self) -> Coro[None]:
-        """Do what the calls of a successful attempt have left for its end."""
-        ...
-
-    def nested(self) -> "ConnectionCalls":
-        """Return the calls of a statement that stored code runs inside the present one."""
-        ...
 
 
 class RunningCommand(Protocol):
@@ -72,102 +42,6 @@ class RunningCommand(Protocol):
     schema: Schema
     tables: tuple[Table, ...]
     reader: SqlTransaction
-
-
-@dataclass(slots=True)
-class SessionState:
-    """The state that a connection keeps between transactions. A rollback does not restore it.
-
-    `settings` holds the settings and pragmas that were set. `counters` is shared with the engine's other sessions.
-    `locker` is firm if the session has PostgreSQL's isolation levels, and waits for locks without a limit of its own.
-    `current_values` holds the result of `currval` by counter id, and `last_value` that of `lastval`. The mapping is
-    replaced, never changed.
-    """
-
-    counters: Counters
-    locker: Locker
-    settings: dict[str, str] = field(default_factory=dict)
-    progress: Callable[[int, int | None], None] = field(default_factory=lambda: lambda done, total: None)
-    current_values: Mapping[int, int] = field(default_factory=dict)
-    last_value: int | None = None
-    last_row_id: int = 0
-    calls: ConnectionCalls | None = None
-    backend: Any = None  # the `Backend` of a PostgreSQL session, for its system tables and functions
-    temporary_schema: str = ""  # It has a name from the session's first temporary object on.
-    code: "CodeRunner | None" = None  # The session sets it.
-    on_commit: dict[int, str] = field(default_factory=dict)  # the clauses of temporary tables, by table id
-
-    def claim_temporary_schema(self, transaction: KvTransaction) -> Coro[Namespace]:
-        """Return the session's temporary schema, which may have no descriptor yet, and set `temporary_schema`."""
-        raise SqlError("0A000", "temporary objects are supported only on a PostgreSQL connection")
-
-    def confirm_temporary_schema(self, catalog: bytes | int) -> Coro[None]:
-        """Raise 57P01 if `temporary_schema` may be lost under a catalog version, or in a past snapshot."""
-        yield from ()
-
-    def path_inputs(self, state: "TransactionState | None") -> tuple[str, str, str] | None:
-        """Return `search_path`, the user and the temporary schema, or None if bare names always mean `public`."""
-        local = None if state is None else state.modes.settings.get("search_path")  # Only stored code sets it here.
-        return None if local is None else (local, "", "")
-
-    def plan_key(self, key: tuple[str, Hashable], state: "TransactionState | None") -> tuple[str, Hashable]:
-        """Return the key under which this session caches a plan, given the one for the statement and its parameters."""
-        inputs = self.path_inputs(state)
-        return key if inputs is None else (key[0], (key[1], inputs))
-
-    def drawn_values(self) -> DrawnValues:
-        """Return what `currval`, `lastval` and `last_insert_rowid` now report."""
-        return self.current_values, self.last_value, self.last_row_id
-
-    def restore_drawn(self, drawn: DrawnValues) -> None:
-        """Forget the values of an attempt that is retried without the client's knowledge."""
-        self.current_values, self.last_value, self.last_row_id = drawn
-
-    def assign(self, name: str, value: str, local: bool, state: "TransactionState | None") -> None:
-        """Give a setting a checked value for the session or, if `local`, for the rest of the transaction."""
-        local = local or name in TRANSACTION_SETTINGS
-        if not local:
-            self.settings[name] = value
-        if state is not None and (local or name in state.modes.settings):
-            state.set_local(name, value)
-        elif name in TRANSACTION_SETTINGS and value == "on":
-            raise SqlError("25P01", f"{name} applies to one transaction, and none is open", hint="run BEGIN first")
-
-    def set_config(self, name: str, value: str | None, local: bool, state: "TransactionState | None") -> str:
-        """Execute SET for stored code. The settings that only PostgreSQL connections have apply only there."""
-        if value is not None and name in SETTINGS:
-            self.assign(name, checked_value(name, value), local, state)
-        elif name != "search_path":
-            raise SqlError("0A000", f"setting {name} in a function is supported only on a PostgreSQL connection")
-        elif state is not None:
-            state.set_local(name, value or PUBLIC)
-        return value or ""
-
-    def setting(self, name: str) -> str:
-        """Return the value of a setting or a pragma."""
-        return self.settings.get(name, default_value(name))
-
-    def zone(self, state: "TransactionState | None") -> tzinfo:
-        """Return the time zone that is in effect in `state`, or outside a transaction."""
-        return UTC
-
-    def notify(self, message: str, sqlstate: str = "00000") -> None:
-        """Send a notice to the client, if its protocol has notices."""
-
-    def warn(self, message: str, sqlstate: str = "01000") -> None:
-        """Send a warning to the client, if its protocol has notices."""
-
-    def report(self, level: str, error: SqlError) -> None:
-        """Send what RAISE reports below the level of an exception, if the client's protocol has notices."""
-
-    def shown_value(self, value: Value, kind: TypeInfo, state: "TransactionState") -> str:
-        """Return the text of a value that is not NULL, under the session's settings."""
-        return text_encoder(kind, self.zone(state))(value)
-
-    @property
-    def read_only(self) -> bool:
-        """Whether transactions are read-only by default."""
-        return "on" in (self.settings.get("default_transaction_read_only"), self.settings.get("query_only"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -255,6 +129,7 @@ class TransactionState:
         self._start_time = None if autocommit else sources.clock()
         self.pending = NO_WORK
         self.modes = DEFAULT_MODES
+        self.saved_settings_bytes = 0  # the older values that savepoints keep
         self.deferred_checks: list[Any] = []
         self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
         self.commands: list[RunningCommand] = []
@@ -279,7 +154,7 @@ class TransactionState:
         """Return the search path that is in effect."""
         if self.session.temporary_schema:
             yield from self.session.confirm_temporary_schema(schema.version or self.transaction.start_ts)
-        inputs = self.session.path_inputs(self)
+        inputs = self.session.settings.path_inputs
         return PUBLIC_PATH if inputs is None else (yield from read_path(schema, self.transaction, *inputs))
 
     def find_name(self, schema: Schema, group: Group, written: str) -> Coro[str]:
@@ -289,7 +164,7 @@ class TransactionState:
     def resolve(self, schema: Schema, table: ast.TableName) -> Coro[ast.TableName]:
         """Return a reference to a table, a view or a sequence with its stored name."""
         name = yield from self.find_name(schema, RELATIONS, table.written)
-        return table if name == table.name and not self.session.path_inputs(self) else table.resolved(name)
+        return table if name == table.name and not self.session.settings.path_inputs else table.resolved(name)
 
     def presume_schema(self, schema: Schema, until_ts: int) -> None:
         """Use a `pinned_schema`. The statement's first read raises StaleSnapshot if the pin does not cover it."""
@@ -306,18 +181,19 @@ class TransactionState:
         """Apply the settings for locks to the statement that follows. The first one fixes the isolation level."""
         locker, attempt = self.session.locker, self.transaction.state
         if locker.is_firm and not self.has_begun:
-            isolation = self.setting("transaction_isolation")
+            isolation = self.session.settings.isolation
             self.is_read_committed = attempt.is_read_committed = isolation.startswith("read")
             self.announces_writes = isolation == "repeatable read" and not self.autocommit
         self.has_begun, self.kept_reads, attempt.locker = True, (), locker
         attempt.activity.process_id = locker.process_id
-        locker.patience, locker.timeout = PATIENCE_SECONDS, seconds_of(self.setting("lock_timeout")) or inf
+        locker.patience = PATIENCE_SECONDS
+        locker.timeout = self.session.settings.lock_seconds
         if loading := self.transaction.loading:
             loading.scanned_tables, loading.changed_tables = set(), []
 
     def allow_row_locks(self) -> None:
         """Raise 25006 if the transaction is read-only. Without PostgreSQL's defaults, it then reads without locks."""
-        if self.read_only:
+        if self.session.settings.read_only:
             if self.session.locker.is_firm:
                 raise SqlError("25006", "cannot lock rows in a read-only transaction", hint="use BEGIN READ WRITE")
             self.transaction.state.locker = None
@@ -364,7 +240,7 @@ class TransactionState:
 
     def environment(self) -> Environment:
         """Return the clock and the randomness for a statement that starts now."""
-        environment = self._sources.environment(self._start_time, self.session.zone(self))
+        environment = self._sources.environment(self._start_time, self.session.settings.zone)
         self._start_time = environment.transaction_time
         return environment if self.session_functions is None else replace(environment, session=self.session_functions)
 
@@ -388,31 +264,25 @@ class TransactionState:
 
     def setting(self, name: str) -> str:
         """Return the value that a setting or a pragma has in this transaction."""
-        if name == "transaction_read_only":
-            return "on" if self.read_only else "off"
-        local = self.modes.settings.get(name)
-        if local is None and name == "transaction_isolation":
-            name = "default_transaction_isolation"
-        return self.session.setting(name) if local is None else local
+        return self.session.settings.value(name)
 
     @property
     def enforces_foreign_keys(self) -> bool:
         """Whether the connection has foreign keys turned on."""
-        return self.setting("foreign_keys") == "on" and self.setting("session_replication_role").lower() != "replica"
+        return self.session.settings.enforces_foreign_keys
 
     def set_local(self, name: str, value: str) -> None:
         """Change a setting until the transaction ends."""
-        self.modes = replace(self.modes, settings={**self.modes.settings, name: value})
+        self.set_modes(replace(self.modes, settings={**self.modes.settings, name: value}))
 
-    @property
-    def read_only(self) -> bool:
-        """Whether the transaction must not write."""
-        mode = self.modes.settings.get("transaction_read_only")
-        return self.session.read_only if mode is None else mode == "on"
+    def set_modes(self, modes: Modes) -> None:
+        """Replace `modes`, and put their settings into effect."""
+        self.modes = modes
+        self.session.use_local_settings(modes.settings)
 
     def require_writable(self, name: str = "") -> None:
         """Raise 25006 if the transaction is read-only, unless `name` is that of a temporary table or sequence."""
-        if self.read_only and not is_temporary(name):
+        if self.session.settings.read_only and not is_temporary(name):
             raise SqlError("25006", "cannot write in a read-only transaction", hint="use BEGIN READ WRITE")
 
     # -- Savepoints --------------------------------------------------------------------------------------------------
@@ -483,7 +353,9 @@ class TransactionState:
         """Undo all effects on the transaction since a savepoint."""
         self.numbers.undo_after(savepoint.command_number)
         self.transaction.rollback_to_savepoint(savepoint.writes)
-        self.pending, self.modes, self.deferred_checks = savepoint.pending, savepoint.modes, savepoint.deferred_checks
+        self.set_modes(savepoint.modes)
+        self.pending = savepoint.pending
+        self.deferred_checks = savepoint.deferred_checks
         del self.deferred_checks[savepoint.deferred_count :]
         if self.is_read_committed:
             self.catalog.close_tables(savepoint.table_count, even_kept=True)

@@ -1,14 +1,18 @@
-"""Matching of the values that a caller supplies to a statement's `?` or `:name` parameters."""
+"""Parsed statements, and the matching of a caller's values to their `?` or `:name` parameters."""
 
 from collections.abc import Hashable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from enum import IntEnum, auto
 from typing import Any
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.parser import ast
 from argosy.sql.parser.ast import Explain, Parameter
+from argosy.sql.parser.utility.block_ast import Program
+from argosy.sql.parser.utility.postgres_ast import Listen, Notify
 
 Parameters = Sequence[Value] | Mapping[str, Value]
 
@@ -49,6 +53,40 @@ class OtherVersion(Exception):
     """The refusal to plan a statement whose parameter types hold only for another catalog version. Nothing ran."""
 
 
+class Kind(IntEnum):
+    """The way in which a session runs a statement."""
+
+    QUERY = auto()
+    WRITE = auto()
+    DELETE_ALL = auto()  # It may replace the storage of its table.
+    ANALYZED_WRITE = auto()
+    DEFINITION = auto()
+    UTILITY = auto()  # It has no plan, and a read-only transaction allows it.
+    PROGRAM = auto()
+    CONTROL = auto()  # It concerns transaction blocks, savepoints or settings.
+
+
+_UTILITIES = ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck | ast.LockTables | Listen | Notify
+_WRITES = ast.Write | ast.WithWrites
+_CONTROLS = ast.TransactionStmt | ast.SubtransactionStmt | ast.SettingStmt
+
+
+def _kind_of(statement: object) -> Kind:
+    if isinstance(statement, ast.Query):
+        return Kind.QUERY
+    if isinstance(statement, ast.Delete) and statement == ast.Delete(statement.table, None):
+        return Kind.DELETE_ALL
+    if isinstance(statement, _WRITES):
+        return Kind.WRITE
+    if isinstance(statement, _CONTROLS):
+        return Kind.CONTROL
+    if isinstance(statement, Explain) and statement.analyze and not isinstance(statement.statement, ast.Query):
+        return Kind.ANALYZED_WRITE
+    if isinstance(statement, _UTILITIES):
+        return Kind.UTILITY
+    return Kind.PROGRAM if isinstance(statement, Program) else Kind.DEFINITION
+
+
 @dataclass(frozen=True, slots=True)
 class CachedStatement:
     """A parsed statement with its text and its parameter specification.
@@ -64,6 +102,10 @@ class CachedStatement:
     plan_key: tuple[str, Hashable] | None = None
     only_version: bytes | None = None  # Under any other catalog version, execution raises `OtherVersion`.
     for_client: bool = True  # Otherwise stored code gets the rows, and they must not be converted for display.
+    kind: Kind = field(init=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "kind", _kind_of(self.statement))
 
     def to_positional(self, params: Parameters) -> Sequence[Value]:
         """Return the values in parameter order. EXPLAIN without ANALYZE may omit them. Raises 22023."""

@@ -2,7 +2,6 @@
 
 session.py               `PostgresSession`, the entry point for the protocol's messages
 engine.py                the caches that the sessions of one user share
-transactions.py          transaction blocks, the failed state, interruption and retries
 statements.py            prepared statements, whose types are known before any value exists
 templates.py             statements that differ only in their literals, which share one plan
 portals.py               portals, and the bounded tables of named objects

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.session_state import Participant, SessionState
 from argosy.sql.session.result import deadlock_error
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction
@@ -36,15 +37,15 @@ class _Hold:
         return self.depth is not None or any(self.counts)
 
 
-class AdvisoryLocks:
+class AdvisoryLocks(Participant):
     """The locks of one session, by their key and whether they are shared.
 
-    1. A lock is in `holds` from before its first request, so that `release_unused` finds it after an interruption.
+    1. A lock is in `holds` from before its first request, so that `clean_up` finds it after an interruption.
     2. `version` changes with every lock that is taken or given up.
     """
 
-    def __init__(self, locker: Locker, database_id: int) -> None:
-        self._locker = locker
+    def __init__(self, session: SessionState, database_id: int) -> None:
+        self._session = session
         self._prefix = f"{ADVISORY_LOCKS}{database_id}/" if database_id else ADVISORY_LOCKS
         self.holds: dict[tuple[Key, bool], _Hold] = {}
         self.version = 0
@@ -55,14 +56,15 @@ class AdvisoryLocks:
         Returns False if it is taken and the caller does not `wait`. Raises 40P01, and 55P03 after the timeout and for a
         lock that the session has lost. Taking that again would hide that another session may have had it meanwhile.
         """
-        yield from self.release_unused()
+        self._session.enlist(self)
+        yield from self.clean_up()
         hold = self.holds.get((key, is_shared)) or self.holds.get((key, False))
         is_new = hold is None
         if hold is None:
             if len(self.holds) >= ADVISORY_LOCKS_MAX:
                 raise SqlError("53200", f"a session can hold at most {ADVISORY_LOCKS_MAX} advisory locks")
             hold = self.holds[key, is_shared] = _Hold(self._new_contender(key, is_shared))
-            if not (yield from _wait_for(hold.contender, self._locker, (timeout or None) if wait else 0)):
+            if not (yield from _wait_for(hold.contender, self._session.locker, (timeout or None) if wait else 0)):
                 del self.holds[key, is_shared]
                 if wait:
                     raise SqlError("55P03", "canceling statement due to lock timeout")
@@ -75,7 +77,7 @@ class AdvisoryLocks:
         return True
 
     def _new_contender(self, key: Key, is_shared: bool) -> Contender:
-        locker, numbers = self._locker, ",".join(map(str, key))
+        locker, numbers = self._session.locker, ",".join(map(str, key))
         sharing, wait_id = Sharing(is_shared, locker.party), locker.next_number()
 
         def find_deadlock(values: list[bytes]) -> Coro[None]:
@@ -101,7 +103,7 @@ class AdvisoryLocks:
         was_held = hold.contender.held
         hold.counts[is_shared] -= 1
         self.version += 1
-        yield from self.release_unused()
+        yield from self.clean_up()
         return was_held
 
     def unlock_all(self) -> Coro[bool]:
@@ -109,11 +111,11 @@ class AdvisoryLocks:
         for hold in self.holds.values():
             hold.counts = [0, 0]
             self.version += 1
-        yield from self.release_unused()
+        yield from self.clean_up()
         return True
 
-    def end_transaction(self, depth: int = 0) -> None:
-        """Mark the locks that the transaction took under at least `depth` savepoints for `release_unused`."""
+    def end_transaction(self, depth: int) -> None:
+        """Mark the locks that the transaction took under at least `depth` savepoints for `clean_up`."""
         for hold in self.holds.values():
             if hold.depth is not None and hold.depth >= depth:
                 hold.depth = None
@@ -123,13 +125,17 @@ class AdvisoryLocks:
         for hold in self.holds.values():
             hold.depth = hold.depth and min(hold.depth, depth)
 
-    def release_unused(self) -> Coro[None]:
+    def needs_clean_up(self, in_transaction: bool) -> bool:
+        """Return whether the session has a lock that it no longer wants."""
+        return not all(each.is_wanted for each in self.holds.values())
+
+    def clean_up(self) -> Coro[None]:
         """Remove the locks that the session no longer wants. An interruption does not stop their removal."""
         unused = [key for key, hold in self.holds.items() if not hold.is_wanted]
         if unused:
             yield from Gather(tuple(self.holds.pop(key).contender.entry.remove() for key in unused))
 
-    def fence(self, transaction: KvTransaction) -> Coro[None]:
+    def before_commit(self, transaction: KvTransaction) -> Coro[None]:
         """Let a transaction commit only while the session has all its locks, which an outage can take away."""
         contenders = [hold.contender for hold in self.holds.values() if hold.is_wanted]
         if any(transaction.start_ts < each.token for each in contenders):

@@ -13,6 +13,7 @@ from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.settings import seconds_of
+from argosy.sql.executor.session_state import Participant
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.postgres.advisory import Key
 from argosy.sql.postgres.signals import SIGNALS, SIGNALS_MAX
@@ -26,7 +27,7 @@ _SESSION_LOCKS = ("pg_advisory_lock", "pg_try_advisory_lock", "pg_advisory_lock_
 Position = tuple[dict[tuple[str, Key], int], float, int]
 
 
-class PostgresCalls:
+class PostgresCalls(Participant):
     """The calls of one statement, over all its attempts.
 
     1. `_results` holds the outcomes of its operations on locks and of its signals, by function and arguments.
@@ -47,6 +48,7 @@ class PostgresCalls:
     def start_statement(self) -> None:
         """Forget the previous statement."""
         self._results, self._slept, self._notice_count = {}, 0.0, len(self._session.notices)
+        self.start_attempt()
 
     def start_attempt(self) -> None:
         """Begin to replay the calls."""
@@ -87,11 +89,12 @@ class PostgresCalls:
 
     def call(self, name: str, arguments: Row, state: TransactionState, wait: Callable[..., NoReturn]) -> Value:
         """Return the result of a function, or NotImplemented if it is not one of these."""
+        self._session.enlist(self)
         match name, arguments:
             case "set_config", (setting, value, local):
                 return self._session.set_config(setting or "", value, bool(local), state)
             case "current_setting", (setting, *missing_ok):
-                return self._session.current_setting(setting, any(missing_ok), state)
+                return self._session.current_setting(setting, any(missing_ok))
             case "pg_listening_channels", ():
                 return [(each,) for each in self._session.listener.channels]
             case "pg_sleep" | "pg_sleep_for", (time,):

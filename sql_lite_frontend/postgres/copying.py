@@ -28,11 +28,11 @@ from argosy.sql.planner.columns import column_position
 from argosy.sql.postgres.errors import name_table
 from argosy.sql.postgres.settings.formats import TextStyle
 from argosy.sql.postgres.statements import cached_statement
-from argosy.sql.postgres.transactions import Transactions
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.loading import prepare_load
 from argosy.sql.session.planned import execute_batches
 from argosy.sql.session.result import Result
+from argosy.sql.session.session import Session
 from argosy.sql.storage.catalog import Column, Table
 
 SLICE_BYTES = 16 << 10  # data that is decoded without a pause
@@ -107,9 +107,7 @@ class CopyOut:
             raise SqlError("22P05", message) from None
 
 
-def start_copy_out(
-    statement: Copy, text: str, style: TextStyle, transactions: Transactions
-) -> Coro[tuple[CopyOut, Result]]:
+def start_copy_out(statement: Copy, text: str, style: TextStyle, transactions: Session) -> Coro[tuple[CopyOut, Result]]:
     """Run the query of a COPY TO in the open transaction, and return its encoder and its result."""
     options, query = _options(statement, style), statement.query
     if statement.table is not None:
@@ -124,7 +122,7 @@ def start_copy_out(
         query = ast.Select(outputs, statement.table, dialect=Dialect.POSTGRES)
     elif not isinstance(query, ast.Query) and not getattr(query, "returning", ()):
         raise SqlError("0A000", "COPY query must have a RETURNING clause")
-    result = yield from transactions.run(cached_statement(text, query), ())
+    result = yield from transactions.execute_parsed(cached_statement(text, query), ())
     return CopyOut(result, options, style), result
 
 
@@ -185,12 +183,13 @@ class CopyIn:
     3. A COPY that is its whole transaction keeps the data in `_received`, commits itself, and retries after a conflict.
     """
 
-    def __init__(self, statement: Copy, text: str, style: TextStyle, transactions: Transactions, alone: bool) -> None:
+    def __init__(self, statement: Copy, text: str, style: TextStyle, transactions: Session, alone: bool) -> None:
         self._statement, self._text, self._style, self._transactions = statement, text, style, transactions
         self._engine, self._options = transactions.engine, _options(statement, style)
         workspace = self._engine.workspace
         self._received = Spool(SpillFile(workspace), workspace.reserve(RECEIVED_BYTES), SLICE_BYTES) if alone else None
         self._commits = alone
+        self._beginning = transactions.start()
         self.binary = self._options is None
         self.column_count = self.count = 0
 
@@ -247,7 +246,7 @@ class CopyIn:
             try:
                 return (yield from work)
             except SqlError:
-                if self._received is None or not (yield from self._transactions.retry(None)):
+                if self._received is None or not (yield from self._transactions.retry(self._beginning)):
                     raise
             work = self._repeat(self._received, finished)
 

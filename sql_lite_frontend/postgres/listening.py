@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.session_state import Participant
 from argosy.sql.storage.key_encoding import NOTIFICATIONS_END, NOTIFICATIONS_PREFIX
 from argosy.sql.storage.notifications import Message, notification_size, read_messages
 from argosy.txn.client.database import KvDatabase
@@ -100,12 +101,12 @@ class Feed:
             listener.on_message(message.message_id)
 
 
-class Listener:
+class Listener(Participant):
     """The channels of one session, and the notifications that it has not yet sent to its client.
 
     1. `channels` maps each channel to the timestamp above which its notifications count.
-    2. A commit goes from `prepare` to `commit` or `fail`. Meanwhile, `_next` holds the channels that it will leave
-       in effect, and the feed serves both sets, so a transaction gets its own notifications.
+    2. A commit goes from `prepare` to `on_commit` or `on_failure`. Meanwhile, `_next` holds the channels that it will
+       leave in effect, and the feed serves both sets, so a transaction gets its own notifications.
     3. `on_change` is called when `backlog` has grown or `error` is set. After an error, the connection must end.
     """
 
@@ -149,13 +150,13 @@ class Listener:
         wanted = self.channels if self._next is None else self._next
         self.own_message = message_id if wanted and any(each in wanted for each in channels) else None
 
-    def commit(self) -> None:
+    def on_commit(self) -> None:
         """Put the prepared channels into effect."""
         if self._next is not None:
             self.channels, self._next = self._next, self.channels
             self._drop_next()
 
-    def fail(self) -> None:
+    def on_failure(self) -> None:
         """Forget a commit that has not succeeded."""
         self.own_message = None
         self._drop_next()
@@ -169,9 +170,9 @@ class Listener:
 
     def unlisten_all(self) -> None:
         """Leave all channels at once."""
-        self.fail()
+        self.on_failure()
         self._next = {}
-        self.commit()
+        self.on_commit()
 
     def drop(self, error: SqlError) -> None:
         """Leave all channels, because the session would miss a notification."""

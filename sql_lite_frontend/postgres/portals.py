@@ -24,9 +24,10 @@ COUNTED_TAGS = {"INSERT": "INSERT 0"} | {each: each for each in ("SELECT", "UPDA
 class Portal:
     """One execution of a statement.
 
-    `cursor` is None until it starts. `count` is the number of rows that it wrote or skipped, or -1. A portal that
-    `holds` outlasts its transaction if that commits, and is then `is_kept`. `savepoints` counts those that it was
-    created under, and `epoch` is that of its `NamedObjects` when it started. `formats` has the protocol's codes.
+    It is `done` once it has run and all its rows were returned. It has a `cursor` if its start has left any rows.
+    `count` is the number of rows that it wrote or skipped, or -1. A portal that `holds` outlasts its transaction if
+    that commits, and is then `is_kept`. `savepoints` counts those that it was created under, and `epoch` is that of
+    its `NamedObjects` when it started. `formats` has the protocol's codes.
     `seconds` is the time that its finished executions have taken.
     """
 
@@ -39,22 +40,13 @@ class Portal:
         self.count = -1
         self.seconds = 0.0
         self.savepoints = self.epoch = 0
-        self.binary = self.holds = self.is_kept = False
+        self.done = self.binary = self.holds = self.is_kept = False
         self.formats: tuple[int, ...] | None = None
-
-    @property
-    def is_empty(self) -> bool:
-        """Whether there is no statement to execute."""
-        return self.prepared.is_empty
-
-    @property
-    def done(self) -> bool:
-        """Whether the statement has run and all its rows were returned."""
-        return self.cursor is not None and self.cursor.at_end
 
     def reset(self) -> None:
         """Return to the state before the start."""
         self.cursor, self.copy, self.count, self.command = None, None, -1, self.prepared.tag
+        self.done = False
         self.seconds = 0.0
 
     def tag(self, rows_sent: int) -> str:
@@ -66,7 +58,10 @@ class Portal:
 
 
 class Namespace(Generic[T]):
-    """Objects by name, with limits on their number and total size. `on_change` gets a function that undoes a change."""
+    """Objects by name, with limits on their number and total size.
+
+    `on_change` gets a function that undoes a change. The unnamed object is exempt from that, and from the limits.
+    """
 
     def __init__(
         self, kind: str, count_max: int, bytes_max: int, on_change: Callable[[Callable[[], None]], None]
@@ -80,11 +75,13 @@ class Namespace(Generic[T]):
         return iter(list(self.by_name.items()))
 
     def put(self, name: str, value: T, size: int) -> None:
-        """Add or replace an object. Raises 54000 at a limit, which does not count the unnamed object."""
-        size = size + len(name) if name else 0
-        if name and (
-            len(self.by_name) - ("" in self.by_name) >= self._count_max or self._bytes + size > self._bytes_max
-        ):
+        """Add or replace an object. Raises 54000 at a limit."""
+        if not name:
+            self.by_name.pop("", None)  # The newest object comes last.
+            self.by_name[""] = value
+            return
+        size += len(name)
+        if len(self._sizes) >= self._count_max or self._bytes + size > self._bytes_max:
             limits = f"{self._count_max} {self._kind}s, of {self._bytes_max >> 20} MiB in all"
             raise SqlError(
                 "54000", f"a session can have at most {limits}", hint="close those that are no longer needed"
@@ -94,9 +91,17 @@ class Namespace(Generic[T]):
 
     def remove(self, name: str) -> None:
         """Remove an object, if it exists."""
-        if name in self.by_name:
+        if not name:
+            self.by_name.pop("", None)
+        elif name in self.by_name:
             self._on_change(partial(self._set, name, self.by_name[name], self._sizes[name]))
             self._set(name, None, 0)
+
+    def restore_unnamed(self, value: T | None) -> None:
+        """Replace the unnamed object, or remove it for None."""
+        self.remove("")
+        if value is not None:
+            self.put("", value, 0)
 
     def _set(self, name: str, value: T | None, size: int) -> None:
         self._bytes += size - self._sizes.pop(name, 0)
@@ -108,14 +113,17 @@ class Namespace(Generic[T]):
 class NamedObjects:
     """The prepared statements and portals of a session.
 
-    `_undo` reverts the changes since `mark`, which starts a new `epoch`. It is None if they cannot be reverted.
+    `mark` starts a new `epoch`, and remembers the unnamed objects. `_undo` reverts the later changes of named ones.
     """
 
     def __init__(self) -> None:
-        self.statements = Namespace[Prepared]("prepared statement", PREPARED_MAX, PREPARED_BYTES_MAX, self.on_undo)
-        self.portals = Namespace[Portal]("portal", PORTALS_MAX, PORTAL_BYTES_MAX, self.on_undo)
+        self.statements = Namespace[Prepared]("prepared statement", PREPARED_MAX, PREPARED_BYTES_MAX, self._on_undo)
+        self.portals = Namespace[Portal]("portal", PORTALS_MAX, PORTAL_BYTES_MAX, self._on_undo)
         self.epoch = 0
-        self._undo: list[Callable[[], None]] | None = None
+        self.has_mark = False
+        self._undo: list[Callable[[], None]] = []
+        self._marked_statement: Prepared | None = None
+        self._marked_portal: Portal | None = None
 
     def statement(self, name: str) -> Prepared:
         """Return a prepared statement. Raises 26000."""
@@ -162,7 +170,7 @@ class NamedObjects:
 
     def end_transaction(self, committed: bool) -> None:
         """Close the portals of the transaction that has ended."""
-        for name, portal in self.portals:
+        for name, portal in list(self.portals.by_name.items()):
             if portal.is_kept or (portal.holds and committed):
                 portal.is_kept, portal.savepoints = True, 0
             else:
@@ -179,28 +187,33 @@ class NamedObjects:
 
     def mark(self) -> None:
         """Make the present state the one that `rewind` restores."""
-        self.epoch, self._undo = self.epoch + 1, []
+        self.epoch += 1
+        self.has_mark = True
+        self._undo.clear()
+        self._marked_statement = self.statements.by_name.get("")
+        self._marked_portal = self.portals.by_name.get("")
 
     def forget_mark(self) -> None:
         """Give up the mark, because something cannot be undone or need not be."""
-        self._undo = None
+        self.has_mark = False
+        self._undo.clear()
+        self._marked_statement = self._marked_portal = None
 
-    @property
-    def has_mark(self) -> bool:
-        """Whether `rewind` is possible."""
-        return self._undo is not None
-
-    def on_undo(self, action: Callable[[], None]) -> None:
-        """Let `rewind` call `action`."""
-        if self._undo is not None:
+    def _on_undo(self, action: Callable[[], None]) -> None:
+        if self.has_mark:
             self._undo.append(action)
 
     def note_read(self, portal: Portal) -> None:
         """Note that a portal is about to move. That can be undone only if it started after the mark."""
         if portal.epoch != self.epoch:
-            self._undo = None
+            self.forget_mark()
 
     def rewind(self) -> None:
         """Restore the state at the mark."""
         while self._undo:
             self._undo.pop()()
+        self.statements.restore_unnamed(self._marked_statement)
+        self.portals.restore_unnamed(self._marked_portal)
+        for _, portal in self.portals:
+            if portal.epoch == self.epoch:
+                portal.reset()

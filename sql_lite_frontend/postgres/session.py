@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from datetime import tzinfo
 from sys import maxsize
 from typing import Any, TypeVar
 
@@ -13,31 +12,33 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import TREE_BYTES_PER_CHAR
 from argosy.sql.base.memory import HeldMemory
 from argosy.sql.base.rows import Rows
-from argosy.sql.base.settings import seconds_of
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Refused
+from argosy.sql.postgres.advisory import lock_lost
 from argosy.sql.postgres.commands.databases import require_own_database
 from argosy.sql.postgres.commands.handlers import Commands
 from argosy.sql.postgres.copying import CopyIn
+from argosy.sql.postgres.cursors import Cursor
 from argosy.sql.postgres.engine import PostgresEngine, RunElsewhere
 from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.portals import NamedObjects, Portal
-from argosy.sql.postgres.settings.definitions import REPORTED, Tracking, display_name, tracking_of
-from argosy.sql.postgres.settings.formats import TextStyle
 from argosy.sql.postgres.state import PostgresState
 from argosy.sql.postgres.statements import Prepared, undescribed
 from argosy.sql.postgres.templates import TemplateUse
-from argosy.sql.postgres.transactions import Start, Transactions
+from argosy.sql.session.session import Session
+from argosy.sql.session.transactions.records import IN_BLOCK, POSTGRES_RULES, Phase
 from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR, LoginSettings
+from argosy.txn.protocol.errors import LockLost
 
 T = TypeVar("T")
 MARKED_SAVEPOINTS_MAX = 16  # A mark copies the savepoints, so beyond this number the previous mark stays.
+_STATUSES = {Phase.IDLE: "I", Phase.IMPLICIT: "I", Phase.EXPLICIT: "T", Phase.IN_ERROR: "E"}
 
 
 class PostgresSession:
-    """The state of one connection. Its methods and coroutines raise SqlError, with PostgreSQL's wording.
+    """The statements and portals of one connection. Its methods raise SqlError, with PostgreSQL's wording.
 
     1. After every error that it reports, and after closing a coroutine, the caller calls `fail`.
     2. The caller sends and clears `notices`, and runs the timers of `statement_timeout` and `idle_timeout`.
@@ -59,7 +60,7 @@ class PostgresSession:
         """Apply the `options` of the startup packet. `backend` has the user's rights, by default an admin's."""
         backend = backend or Backend()
         self._engine, self._objects = engine, NamedObjects()
-        self._state = state = PostgresState(engine, user, backend.is_admin, options, backend_pid, login)
+        self.state = state = PostgresState(engine, user, backend.is_admin, options, backend_pid, login)
         self.backend = state.backend = replace(
             backend,
             user=user,
@@ -71,17 +72,15 @@ class PostgresSession:
             cursors=self._cursor_rows,
             text_encoder=self.text_encoder,
         )
-        self._transactions = Transactions(engine, state)
+        self._transactions = Session(engine, state, POSTGRES_RULES)
         self._commands = Commands(engine, self._transactions, state, self._objects)
         self.notices, self.locker, self.usage = state.notices, state.locker, self._transactions.usage
         self.listener = state.listener
         self._tree_memory = HeldMemory(engine.workspace.pool, maxsize, "a syntax tree", None)
-        self._start: Start | None = None
-        self._drawn = state.drawn_values()
+        self.statement = self._objects.statement
+        self.portal = self._objects.portal
+        self._start = self._transactions.start()
         self._reported: dict[str, str] = {}
-        self._reported_from: object = None
-        self._style, self._style_from = state.text_style(None), self._settings_in_effect()
-        self._tracking, self._tracking_from = tracking_of(state.setting), self._style_from
 
     # -- Statements and portals --------------------------------------------------------------------------------------
 
@@ -96,7 +95,7 @@ class PostgresSession:
 
     def parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
         """Do the slow part of a `parse` or `prepare` that follows at once, without holding up other sessions."""
-        self._transactions.start_statement()
+        self._start_statement()
         return self._for_client(self._parse_ahead(text, run), 0)
 
     def _parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
@@ -116,27 +115,23 @@ class PostgresSession:
         """Return a portal for a statement of a Query. Its columns are known after the first `execute`."""
         if statement.parameter_count and not isinstance(statement.statement, Refused):
             raise SqlError("42P02", f"there is no parameter ${statement.parameter_count}")
-        require_own_database(statement, self._state.backend)
+        require_own_database(statement, self.state.backend)
         return Portal(undescribed(statement))
 
     def prepare(self, name: str, text: str, type_oids: Sequence[int] = ()) -> Coro[Prepared]:
         """Parse and plan a statement. The type of a parameter is inferred if its OID is 0 or missing."""
-        self._transactions.start_statement()
+        self._start_statement()
         if not name:
             self._objects.statements.remove("")
         script = self._parse(text)
         if len(script) > 1:
             raise SqlError("42601", "cannot insert multiple commands into a prepared statement")
         for each in script:
-            require_own_database(each, self._state.backend)
+            require_own_database(each, self.state.backend)
         prepared = undescribed(script[0] if script else None, list(map(type_of_oid, type_oids)))
         yield from self._for_client(self._commands.describe(prepared), prepared.offset)
         self._objects.add_statement(name, prepared)
         return prepared
-
-    def statement(self, name: str) -> Prepared:
-        """Return a prepared statement."""
-        return self._objects.statement(name)
 
     def close_statement(self, name: str) -> None:
         """Remove a prepared statement, if it exists."""
@@ -144,17 +139,15 @@ class PostgresSession:
 
     def bind(self, name: str, prepared: Prepared, values: tuple[Any, ...]) -> Portal:
         """Create a portal. Each value is None or has the type of its parameter."""
-        self._commands.check_allowed(prepared.parsed.statement)
+        if self._transactions.phase is Phase.IN_ERROR:
+            self._commands.check_allowed(prepared.parsed.statement)
         portal = Portal(prepared, values)
-        portal.savepoints = self._transactions.savepoint_count
+        if (state := self._transactions.state) is not None:
+            portal.savepoints = len(state.savepoints)
         if not prepared.is_described:
             portal.columns, portal.column_types = self._commands.columns_of(prepared.parsed.statement)
         self._objects.add_portal(name, portal)
         return portal
-
-    def portal(self, name: str) -> Portal:
-        """Return a portal or a cursor."""
-        return self._objects.portal(name)
 
     def close_portal(self, name: str) -> None:
         """Remove a portal, if it exists."""
@@ -165,25 +158,50 @@ class PostgresSession:
 
         Repeat this until the portal is `done`. `last` means that a Sync or the end of the Query follows.
         """
-        self._transactions.note_activity()
+        transactions = self._transactions
+        if transactions.state is not None:
+            self._note_use(portal)
         try:
-            self._commands.check_allowed(portal.prepared.parsed.statement)
-            if (cursor := portal.cursor) is None:
-                self._transactions.start_statement()
-                yield from self._commands.start(portal, last)
-                assert portal.cursor is not None, "a portal that has started has a cursor"
-                return portal.cursor.read_nowait(limit or FETCH_ALL)
-            self._objects.note_read(portal)
-            rows = yield from cursor.read(limit or FETCH_ALL)
-            yield from self._engine.workspace.pace(len(rows))
-        except SqlError as error:
+            if portal.cursor is not None:
+                self._objects.note_read(portal)
+                rows = yield from portal.cursor.read(limit or FETCH_ALL)
+                yield from self._engine.workspace.pace(len(rows))
+                portal.done = portal.cursor.at_end
+                return rows
+            if portal.done:
+                return []
+            self._start_statement()
+            if self.state.temporary_schema:
+                yield from self.state.temporary.prepare_statement(transactions.state is None)
+            result = yield from self._commands.start(portal, last)
+        except (SqlError, LockLost) as error:
             raise self._client_error(error, portal.prepared.offset) from None
-        return rows
+        if self.notices:
+            self.state.drop_unwanted_notices()
+        complete = [] if result is None else result.complete_rows()
+        if complete is not None and len(complete) <= (limit or FETCH_ALL):
+            portal.done = True
+            return complete
+        assert result is not None, "only a result has further rows"
+        portal.cursor = Cursor(result, self._engine.workspace)
+        return portal.cursor.read_nowait(limit or FETCH_ALL)
+
+    def _start_statement(self) -> None:
+        self._engine.workspace.start_turn()
+        if self._transactions.cancellation.is_committing:
+            self._transactions.cancellation.clear()
+
+    def _note_use(self, portal: Portal) -> None:
+        """Count the use of a portal as work of the open transaction, even if a buffer serves it. Raises 25P02."""
+        if self._transactions.phase is Phase.IN_ERROR:
+            self._commands.check_allowed(portal.prepared.parsed.statement)
+        if (state := self._transactions.state) is not None:
+            state.transaction.state.activity.note()
 
     def copy_data(self, portal: Portal, data: bytes) -> Coro[None]:
         """Take a piece of the data of a COPY FROM."""
         assert isinstance(portal.copy, CopyIn), "the portal is a COPY FROM"
-        self._transactions.note_activity()
+        self._note_use(portal)
         return self._for_client(portal.copy.feed(data))
 
     def copy_done(self, portal: Portal) -> Coro[None]:
@@ -195,103 +213,100 @@ class PostgresSession:
     def _for_client(self, coroutine: Coro[T], offset: int | None = None) -> Coro[T]:
         try:
             return (yield from coroutine)
-        except SqlError as error:
+        except (SqlError, LockLost) as error:
             raise self._client_error(error, offset) from None
 
-    def _client_error(self, error: SqlError, offset: int | None) -> SqlError:
-        return client_error(error, offset, self._transactions.committing, self._state.locker.is_firm)
+    def _client_error(self, error: SqlError | LockLost, offset: int | None) -> SqlError:
+        known = lock_lost(error) if isinstance(error, LockLost) else error
+        return client_error(known, offset, self.committing, self.locker.is_firm)
 
     # -- Transactions ------------------------------------------------------------------------------------------------
 
     @property
     def status(self) -> str:
         """The status for ReadyForQuery: `T` in a transaction block, `E` in one that has failed, and otherwise `I`."""
-        transactions = self._transactions
-        return "E" if transactions.in_error else "T" if transactions.explicit else "I"
+        return _STATUSES[self._transactions.phase]
 
     @property
     def is_in_transaction(self) -> bool:
         """Whether a transaction block is open, explicit or not."""
-        return self._transactions.explicit or self._transactions.state is not None
+        return self._transactions.phase is not Phase.IDLE
 
     @property
     def is_sleeping(self) -> bool:
         """Whether the running statement is in `pg_sleep`."""
-        return self._state.own_calls.is_sleeping
+        return self.state.own_calls.is_sleeping
 
-    @property
-    def needs_sync(self) -> bool:
-        """Whether `sync` has anything to do."""
+    def try_sync(self) -> bool:
+        """Do what `sync` does and return True, or return False if that may have to wait."""
         transactions = self._transactions
-        if transactions.explicit:
-            return transactions.has_unwanted_locks
-        has_work = transactions.state is not None or bool(self._objects.portals.by_name) or transactions.needs_clean_up
-        return has_work or self.listener.own_message is not None
+        if transactions.phase is Phase.IDLE:
+            self._objects.end_transaction(committed=False)
+            return not transactions.needs_clean_up and self.listener.own_message is None
+        return transactions.phase in IN_BLOCK and not transactions.needs_clean_up
 
     def sync(self) -> Coro[None]:
         """Commit the implicit transaction, if there is one, and close its portals."""
         transactions = self._transactions
-        if transactions.explicit:
-            yield from transactions.release_locks()
-            return
-        if transactions.state is None:
-            self._objects.end_transaction(committed=False)
-        else:
+        if transactions.phase is Phase.IMPLICIT:
             yield from self._for_client(self._commands.commit())
-        if transactions.needs_clean_up:
+        if not self.try_sync():
             yield from transactions.clean_up()
-        if self.listener.own_message is not None:
-            yield from self.listener.wait_for_own_message()
+            if transactions.phase is Phase.IDLE and self.listener.own_message is not None:
+                yield from self.listener.wait_for_own_message()
 
     def fail(self) -> None:
         """Enter the state that follows an error: end an implicit transaction, or let an explicit one fail."""
         self._transactions.fail()
         self._objects.forget_mark()
-        if not self._transactions.explicit:
+        if self._transactions.phase is Phase.IDLE:
             self._objects.end_transaction(committed=False)
 
     def close(self) -> Coro[None]:
         """Roll back, and give up all that the session holds in the cluster."""
         self._transactions.rollback()
         self.listener.unlisten_all()
-        yield from self._state.locks.unlock_all()
-        self._state.temporary.is_due = False
+        yield from self.state.locks.unlock_all()
+        self.state.temporary.is_due = False
         yield from self._transactions.clean_up()
-        yield from self._state.release_temporary_schema()
+        yield from self.state.release_temporary_schema()
 
     @property
     def committing(self) -> bool:
         """Whether the present statement has begun a commit that has not failed."""
-        return self._transactions.committing
+        return self._transactions.cancellation.is_committing
 
     def interrupt(self, error: SqlError) -> bool:
         """Cancel the running statement, and return whether the caller should close its coroutine and report `error`.
 
         After False, the statement is committing. It either succeeds, or raises `error` or another one itself.
         """
-        self._transactions.interruption = error
-        return not self._transactions.committing
+        self._transactions.cancellation.error = error
+        return not self._transactions.cancellation.is_committing
 
     def mark(self) -> bool:
         """Remember the present state for `retry`, and return True, if the transaction has no results yet."""
         transactions = self._transactions
-        if not transactions.is_fresh or transactions.in_error or transactions.savepoint_count > MARKED_SAVEPOINTS_MAX:
+        if not transactions.is_fresh or transactions.phase is Phase.IN_ERROR:
             return False
-        self._start, self._drawn = transactions.start(), self._state.drawn_values()
+        if transactions.state is not None and len(transactions.state.savepoints) > MARKED_SAVEPOINTS_MAX:
+            return False
+        self._start = transactions.start()
         self._objects.mark()
         return True
 
     def sent(self) -> None:
         """Note that the client has got the answers so far, which rules out `retry` until the next `mark`."""
-        self._objects.forget_mark()
-        self._tree_memory.release()
+        if self._objects.has_mark:
+            self._objects.forget_mark()
+        if self._tree_memory.size:
+            self._tree_memory.release()
 
     def retry(self) -> Coro[bool]:
         """After a 40001, return to the mark in a new attempt of the transaction. Returns whether it could."""
         if not self._objects.has_mark or not (yield from self._transactions.retry(self._start)):
             return False
         self._objects.rewind()
-        self._state.restore_drawn(self._drawn)
         self.notices.clear()
         return True
 
@@ -299,70 +314,32 @@ class PostgresSession:
 
     def warn(self, message: str) -> None:
         """Send a warning with the next answer."""
-        self._state.warn(message)
-
-    def _setting(self, name: str) -> str:
-        return (self._transactions.state or self._state).setting(name)
-
-    def _settings_in_effect(self) -> tuple[object, object]:
-        """Return a value that changes with any setting. Comparing it is fast, because the mappings are shared."""
-        state = self._transactions.state
-        return self._state.settings, (state and state.modes.settings) or None
+        self.state.warn(message)
 
     def changed_parameters(self) -> dict[str, str]:
         """Return the reported settings that have changed since the last call, which at first means all."""
-        if (in_effect := self._settings_in_effect()) == self._reported_from:
-            return {}
-        values = {display_name(name): self._setting(name) for name in REPORTED}
+        values = self.state.settings.reported
         changed = {name: value for name, value in values.items() if self._reported.get(name) != value}
-        self._reported, self._reported_from = values, in_effect
+        self._reported = values
         return changed
-
-    @property
-    def text_style(self) -> TextStyle:
-        """The settings on which `text_encoder` and `text_decoder` depend."""
-        if (in_effect := self._settings_in_effect()) != self._style_from:
-            self._style = self._state.text_style(self._transactions.state)
-        self._style_from = in_effect
-        return self._style
-
-    @property
-    def zone(self) -> tzinfo:
-        """The session's time zone."""
-        return self.text_style.zone
 
     def text_encoder(self, info: TypeInfo) -> Writer:
         """Return the function that writes a non-NULL value under the present settings."""
-        return self.text_style.encoder(info)
+        return self.state.settings.text_style.encoder(info)
 
     def text_decoder(self, info: TypeInfo) -> Reader:
         """Return the function that reads a value under the present settings."""
-        return text_decoder(info, self.zone)
+        return text_decoder(info, self.state.settings.zone)
 
     @property
     def application_name(self) -> str:
         """The name that the client has given itself."""
-        return self._setting("application_name")
-
-    @property
-    def tracking(self) -> Tracking:
-        """The settings of the statistics and of the log of slow statements."""
-        if (in_effect := self._settings_in_effect()) != self._tracking_from:
-            self._tracking = tracking_of(self._setting)
-        self._tracking_from = in_effect
-        return self._tracking
-
-    @property
-    def statement_timeout(self) -> float:
-        """The seconds that a statement may take, or 0 for no limit."""
-        return seconds_of(self._setting("statement_timeout"))
+        return self.state.settings.value("application_name")
 
     def idle_timeout(self) -> tuple[float, SqlError] | None:
         """Return for how long the client may now be silent, and the error that then ends the session, or None."""
-        in_block = self._transactions.explicit
-        seconds = seconds_of(
-            self._setting("idle_in_transaction_session_timeout" if in_block else "idle_session_timeout")
-        )
+        in_block = self._transactions.phase in IN_BLOCK
+        seconds = self.state.settings.idle_timeout(in_block)
         if not seconds:
             return None
         state, kind = ("25P03", "idle-in-transaction") if in_block else ("57P05", "idle-session")
@@ -371,7 +348,7 @@ class PostgresSession:
     # -- The rows of system views ------------------------------------------------------------------------------------
 
     def _setting_rows(self) -> Iterator[dict[str, Any]]:
-        for name, value, reset_value in self._state.listing(self._transactions.state):
+        for name, value, reset_value in self.state.listing():
             yield {"name": name, "setting": value, "reset_val": reset_value}
 
     def _prepared_rows(self) -> Iterator[dict[str, Any]]:

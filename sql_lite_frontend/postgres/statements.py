@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from weakref import ref
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import enum_of
@@ -33,6 +34,9 @@ class Prepared:
 
     `parsed.statement` is None for an empty query. `offset` is the start of the statement in the client's text, or
     None. Unless the statement `is_described`, its columns are known only once it runs.
+
+    The gateway keeps the statement's codecs and its entry of the statistics here. Bounded caches own them, so the
+    references are weak.
     """
 
     parsed: CachedStatement
@@ -42,6 +46,9 @@ class Prepared:
     column_types: tuple[TypeInfo, ...] = ()
     is_described: bool = False
     from_sql: bool = False
+    parameter_format: ref[object] | None = None
+    row_format: ref[object] | None = None
+    statistics: ref[object] | None = None
 
     @property
     def parameter_types(self) -> tuple[TypeInfo, ...]:
@@ -53,18 +60,17 @@ class Prepared:
         """The OID of each parameter's type."""
         return tuple(pg_type_of(each).oid for each in self.parameter_types)
 
-    @property
-    def is_empty(self) -> bool:
-        """Whether the text has no statement."""
-        return self.parsed.statement is None
-
     def check_columns(self, result: Result) -> None:
         """Raise 0A000 unless a result has the columns that the client was promised."""
+        if result.column_types is self.column_types:  # The plan is the same as before.
+            return
         if (self.columns or ()) != result.columns or (
             self.column_types != result.column_types
             and list(map(_client_type, self.column_types)) != list(map(_client_type, result.column_types))
         ):
             raise result_type_changed()
+        self.column_types = result.column_types
+        self.row_format = None
 
 
 def _without_labels(info: TypeInfo) -> TypeInfo:
@@ -104,7 +110,7 @@ def describe_plan(prepared: Prepared, engine: EngineResources, state: Transactio
     parsed, schema = prepared.parsed, (yield from state.current_schema())
     statement = planned_part(parsed.statement)
     assert parsed.plan_key is not None, "a PostgreSQL statement has a key for its plan"
-    plan_key = state.session.plan_key(parsed.plan_key, state)
+    plan_key = state.session.settings.plan_key(parsed.plan_key)
     compiled: Executable | None = schema.plans.get(plan_key)
     if compiled is None:
         compiled = yield from build_plan(parsed, statement, prepared.parameter_types, schema, state)
@@ -115,7 +121,7 @@ def describe_plan(prepared: Prepared, engine: EngineResources, state: Transactio
         prepared.parsed = cached_statement(parsed.text, parsed.statement, inferred)
         require_parameter_types(prepared)
         if (key := prepared.parsed.plan_key) is not None and (
-            key := state.session.plan_key(key, state)
+            key := state.session.settings.plan_key(key)
         ) not in schema.plans:
             schema.cache_plan(key, compiled)
     if statement is parsed.statement and (compiled.prepared.columns or isinstance(statement, ast.Query)):

@@ -84,7 +84,7 @@ class Template:
     types: tuple[TypeInfo, ...]
     lifted: tuple[tuple[int, bool], ...]
     fixed: tuple[tuple[int, str], ...]
-    plans: dict[object, TemplatePlan] = field(default_factory=dict)  # by `SessionState.path_inputs`
+    plans: dict[object, TemplatePlan] = field(default_factory=dict)  # by `Settings.path_inputs`
 
     def keep(self, path: object, plan: TemplatePlan) -> None:
         """Remember the plan for a search path."""
@@ -132,7 +132,7 @@ class Templates:
 def plan_template(template: Template, engine: EngineResources, state: TransactionState) -> Coro[TemplatePlan]:
     """Plan a template under the transaction's catalog version."""
     schema, source = (yield from state.current_schema()), template.source
-    if (known := template.plans.get(state.session.path_inputs(state))) and known.version == schema.version:
+    if (known := template.plans.get(state.session.settings.path_inputs)) and known.version == schema.version:
         return known
     if not schema.caching or schema.version is None:
         return TemplatePlan(b"")  # No catalog has this version, so a later statement tries again.
@@ -146,7 +146,7 @@ def plan_template(template: Template, engine: EngineResources, state: Transactio
     if any(index.predicate for each in scans for index in each.table.indexes):
         return TemplatePlan(schema.version)  # Only a constant can show that a partial index applies.
     key, types = (source.text, (schema.version, template.types)), planned.param_types
-    schema.cache_plan(state.session.plan_key(key, state), compile_with_origins(planned))
+    schema.cache_plan(state.session.settings.plan_key(key), compile_with_origins(planned))
     parsed = replace(cached_statement(source.text, source.statement, types), plan_key=key, only_version=schema.version)
     quoted = tuple((i, types[i]) for i, each in enumerate(template.types) if each.type is Type.UNKNOWN)
     return TemplatePlan(schema.version, Prepared(parsed, source.tag, None), quoted)

@@ -17,12 +17,12 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import ROUTINES_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import TEMPORARY_PREFIX
+from argosy.sql.executor.session_state import Participant
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.session.loading import schema_context
-from argosy.sql.session.result import translate_errors
 from argosy.sql.session.session import Session
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.namespaces.statements import drop_namespace
@@ -49,20 +49,17 @@ from argosy.txn.recipes.names import ADVISORY_LOCKS, LOCK
 DELETED_KEYS_MAX = 1_000  # ON COMMIT DELETE ROWS replaces the storage of a larger table, which is a schema change.
 
 
-class _Janitor(Session):
-    """A session of its own, so that no setting and no interruption of the client concerns its work."""
+def _change(engine: PostgresEngine, body: Callable[[SchemaContext], Coro[None]]) -> Coro[None]:
+    """Commit a schema change in a session of its own, which no setting or interruption of the client concerns."""
 
-    def change(self, body: Callable[[SchemaContext], Coro[None]]) -> Coro[None]:
-        """Run and commit a schema change. Raises SqlError."""
+    def run(state: TransactionState) -> Coro[None]:
+        yield from state.current_schema()
+        yield from body(schema_context(state, engine))
 
-        def run(state: TransactionState) -> Coro[None]:
-            yield from state.current_schema()
-            yield from body(schema_context(state, self.engine))
-
-        return translate_errors(self._run_with_storage(None, run))
+    return Session(engine).change_schema(run)
 
 
-class TemporarySchema:
+class TemporarySchema(Participant):
     """The temporary schema of one session. `name` is empty until the first `claim`.
 
     1. `on_commit` holds the ON COMMIT clauses by table id. It may have ids whose creation was rolled back.
@@ -105,9 +102,19 @@ class TemporarySchema:
         if self._lock is not None and not (yield from self._lock.confirm()):
             raise SqlError("57P01", "terminating connection because its temporary tables were lost in an outage")
 
-    def note_commit(self) -> None:
+    def before_commit(self, transaction: KvTransaction) -> Coro[None]:
         """Note that a transaction with writes is about to commit."""
+        yield from ()
         self.is_due = bool(self._on_commit)
+
+    def needs_clean_up(self, in_transaction: bool) -> bool:
+        """Return whether the ON COMMIT clauses are to be applied now."""
+        return self.is_due and not in_transaction
+
+    def clean_up(self) -> Coro[None]:
+        """Apply the clauses. The commit has succeeded, so only the next statement reports a failure."""
+        with suppress(SqlError):
+            yield from self.finish_commit()
 
     def prepare_statement(self, is_first: bool) -> Coro[None]:
         """Make sure that the schema is the session's own, and ready for a transaction. Raises 57P01."""
@@ -120,7 +127,7 @@ class TemporarySchema:
         """Apply the ON COMMIT clauses, if they are due. Raises SqlError."""
         if self.is_due:
             kept = dict[int, str]()
-            yield from _Janitor(self._engine).change(partial(self._apply_clauses, kept))
+            yield from _change(self._engine, partial(self._apply_clauses, kept))
             self._on_commit.clear()
             self._on_commit.update(kept)
             self.is_due = False
@@ -170,7 +177,7 @@ def _remove(engine: PostgresEngine, name: str) -> Coro[None]:
         context.transaction.delete(temporary_schema_key(name))
 
     try:
-        yield from _Janitor(engine).change(remove)
+        yield from _change(engine, remove)
     except SqlError as error:
         if error.state != "57P01":  # Otherwise the schema has gone with its database.
             raise

@@ -4,7 +4,7 @@ from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.session.result import translate_errors
+from argosy.sql.session.result import sql_error
 from argosy.sql.session.session import Session
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, Unavailable
@@ -34,9 +34,4 @@ def run_joined(session: Session, transaction: KvTransaction, call: Coro[T]) -> C
         return (yield from call)
     except (Aborted, Unavailable) as error:
         session.failed = True
-        return (yield from translate_errors(_fail(error)))
-
-
-def _fail(error: Exception) -> Coro[T]:
-    yield from ()
-    raise error
+        raise sql_error(error) from error

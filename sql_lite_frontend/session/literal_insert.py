@@ -105,7 +105,7 @@ def _convert(cells: Sequence[ast.Constant], target: Type) -> list[Value]:
 
 
 def _convert_postgres(cells: Sequence[ast.Constant], column: Column, state: TransactionState) -> list[Value]:
-    read = text_decoder(column, state.session.zone(state))
+    read = text_decoder(column, state.session.settings.zone)
     target = value_type(column)
     return [
         None

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.transaction_state import TransactionState
@@ -19,7 +19,7 @@ from argosy.sql.storage.unpublished.fence import wait_at_fence
 from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.storage import UnpublishedStorage
 from argosy.txn.client.revalidation import ALL_KEYS
-from argosy.txn.protocol.errors import OPERATION_ERRORS, Aborted, ArgosyError
+from argosy.txn.protocol.errors import OPERATION_ERRORS
 
 T = TypeVar("T")
 Body = Callable[[TransactionState], Coro[T]]
@@ -36,51 +36,33 @@ def schema_context(state: TransactionState, engine: EngineResources) -> SchemaCo
     return SchemaContext(state, loading, engine.rng)
 
 
-def run_alone(
-    statement: Any,
-    body: Body[T],
-    run: Callable[[Body[T]], Coro[T]],
-    engine: EngineResources,
-    progress: ProgressCallback,
-) -> Coro[T]:
-    """Run a statement that may create storage, outside BEGIN. `run` commits a body, and retries it after an abort.
+class StorageAttempts:
+    """The attempts of a statement outside BEGIN that may create storage.
 
-    A change that reads all rows of a table conflicts with every concurrent write, so its retry locks the table.
+    A change that reads all rows of a table conflicts with every concurrent write, so its retry locks the table. Only
+    that of CREATE INDEX lets writers go on.
     """
-    attempts = list[UnpublishedStorage]()
 
-    def attempt(state: TransactionState) -> Coro[T]:
-        loading = schema_context(state, engine).loading
-        if attempts and attempts[-1] is not loading:
-            loading.follows_scan = attempts[-1].follows_scan or bool(attempts[-1].scanned_tables)
-            attempts.pop().rollback()
-        attempts[:] = [loading]
-        # The retry of CREATE INDEX lets writers go on.
-        must_lock = loading.follows_scan or state.is_read_committed
-        loading.locks_tables = must_lock and not isinstance(statement, CreateIndex)
-        result = yield from body(state)
-        yield from loading.prepare_commit()
-        return result
+    def __init__(self, engine: EngineResources, statement: object = None) -> None:
+        self._engine = engine
+        self._may_lock = not isinstance(statement, CreateIndex)
+        self._latest: UnpublishedStorage | None = None
+        self._has_more_time = True
 
-    def run_with_retry() -> Coro[T]:
-        try:
-            try:
-                return (yield from run(attempt))
-            except Aborted:  # A long first attempt leaves `run` no time for a retry.
-                if not (attempts and attempts[-1].scanned_tables):
-                    raise
-            return (yield from run(attempt))
-        finally:
-            for each in attempts:
-                each.rollback()
+    def run(self, body: Body[T], state: TransactionState) -> Coro[T]:
+        """Give an attempt its unpublished storage, and return the coroutine of `body`."""
+        loading = schema_context(state, self._engine).loading
+        if self._latest is not None and self._latest is not loading:
+            loading.follows_scan = self._latest.follows_scan or bool(self._latest.scanned_tables)
+        self._latest = loading
+        loading.locks_tables = self._may_lock and (loading.follows_scan or state.is_read_committed)
+        return body(state)
 
-    try:
-        result = yield from run_with_retry()
-    except ArgosyError:
-        yield from reclaim(engine, progress)
-        raise
-    yield from reclaim(engine, progress)
-    return result
+    def take_more_time(self) -> bool:
+        """Return True once, if a scan has used up the time for retries."""
+        is_granted = self._has_more_time and self._latest is not None and bool(self._latest.scanned_tables)
+        self._has_more_time = False
+        return is_granted
 
 
 def respect_fence(schema: Schema, table: str, engine: EngineResources) -> Coro[None]:
@@ -97,13 +79,6 @@ def reclaim(engine: EngineResources, progress: ProgressCallback) -> Coro[None]:
         with suppress(*OPERATION_ERRORS):
             if (yield from engine.database.run(partial(revoke_leases, prefixes))):
                 yield from purge_dropped(engine.database, progress)
-
-
-def may_create_storage(statement: Any) -> bool:
-    """Return whether a statement that writes needs `run_alone` outside BEGIN."""
-    return deletes_all_rows(statement) or not isinstance(
-        statement, ast.Insert | ast.Update | ast.Delete | ast.WithWrites | ast.Explain
-    )
 
 
 def prepare_load(name: str, engine: EngineResources, state: TransactionState) -> Coro[bool]:
@@ -123,11 +98,6 @@ def prepare_load(name: str, engine: EngineResources, state: TransactionState) ->
         context.will_read_all(table)
     yield from state.atomically(empty_table(context, table))
     return True
-
-
-def deletes_all_rows(statement: Any) -> bool:
-    """Return whether the statement is a DELETE that could replace its table's storage."""
-    return isinstance(statement, ast.Delete) and statement == ast.Delete(statement.table, None)
 
 
 def delete_all_rows(name: ast.TableName, state: TransactionState, engine: EngineResources) -> Coro[int | None]:

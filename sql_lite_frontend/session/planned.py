@@ -65,7 +65,7 @@ def execute_planned(
     A query of code that is not volatile reads through the `reader` of its caller.
     """
     transaction = state.transaction
-    cache_key = state.session.plan_key(parsed.plan_key or (parsed.text, tuple(map(type, params))), state)
+    cache_key = state.session.settings.plan_key(parsed.plan_key or (parsed.text, tuple(map(type, params))))
     if not (transaction.loading or reader) and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
         if presumed is not None and presumed.reads_before_effects:
@@ -222,7 +222,7 @@ def execute_batches(
     schema = yield from state.current_schema()
     plans: list[Executable] = []
     for batch in batches:
-        cache_key = state.session.plan_key((parsed.text, batch.param_types), state)
+        cache_key = state.session.settings.plan_key((parsed.text, batch.param_types))
         compiled = schema.plans.get(cache_key)
         if compiled is None or (yield from _is_outdated(compiled.prepared, state)):
             if creates_non_finite(parsed):

@@ -1,7 +1,7 @@
 """Statement results, and the translation of key-value errors to SQL errors."""
 
 from itertools import pairwise
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -11,6 +11,7 @@ from argosy.sql.executor.operators import Operator
 from argosy.sql.storage.key_encoding import is_version_key
 from argosy.txn.protocol.errors import (
     Aborted,
+    ArgosyError,
     BadInput,
     ClusterTooOld,
     Deadlock,
@@ -28,24 +29,36 @@ def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
     """Run `coroutine`, converting key-value errors to SqlError and attaching `text` to SQL errors."""
     try:
         return (yield from coroutine)
-    except SqlError as error:
-        raise error.with_text(text) from None
-    except Deadlock as error:
-        raise deadlock_error(_subject(error), error.process_ids) from error
-    except LockTimeout as error:
-        raise SqlError("55P03", f"could not obtain the lock on {_subject(error)}") from error
-    except Aborted as error:
-        raise SqlError("40001", _conflict_reason(error), hint=_RETRY_HINT) from error
-    except OutcomeUnknown as error:
-        raise SqlError("40003", str(error)) from error
-    except Unavailable as error:
-        raise SqlError("08006", str(error)) from error
-    except PermissionDenied as error:
-        raise SqlError("42501", str(error)) from error
-    except ClusterTooOld as error:
-        raise SqlError("0A000", str(error)) from error
-    except BadInput as error:
-        raise SqlError("54000", str(error)) from error
+    except ArgosyError as error:
+        raise sql_error(error, text) from cause_of(error)
+
+
+_STATES: Final[tuple[tuple[type[ArgosyError], str], ...]] = (
+    (OutcomeUnknown, "40003"),
+    (Unavailable, "08006"),
+    (PermissionDenied, "42501"),
+    (ClusterTooOld, "0A000"),
+    (BadInput, "54000"),
+)
+
+
+def sql_error(error: ArgosyError, text: str = "") -> ArgosyError:
+    """Return the SqlError for an error of the statement `text`, or the error itself if SQL has no code for it."""
+    if isinstance(error, SqlError):
+        return error.with_text(text)
+    if isinstance(error, Deadlock):
+        return deadlock_error(_subject(error), error.process_ids)
+    if isinstance(error, LockTimeout):
+        return SqlError("55P03", f"could not obtain the lock on {_subject(error)}")
+    if isinstance(error, Aborted):
+        return SqlError("40001", _conflict_reason(error), hint=_RETRY_HINT)
+    return next((SqlError(state, str(error)) for kind, state in _STATES if isinstance(error, kind)), error)
+
+
+def cause_of(error: ArgosyError) -> BaseException | None:
+    """Return the cause for the result of `sql_error`."""
+    is_translated = not isinstance(error, SqlError) and sql_error(error) is not error
+    return error if is_translated else error.__cause__
 
 
 def deadlock_error(subject: str, process_ids: tuple[int, ...]) -> SqlError:
@@ -117,6 +130,10 @@ class Result:
             if rows is None or self._source.exhausted:
                 self._source = None
         return rows
+
+    def complete_rows(self) -> Rows | None:
+        """Return all remaining rows if they are in memory, and otherwise None. This does not consume them."""
+        return (self._first_batch or []) if self._source is None else None
 
     def next_nowait(self) -> Rows | None:
         """Return the batch that is already in memory, or None if there is none. More rows may remain to be fetched."""

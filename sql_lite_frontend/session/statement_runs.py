@@ -1,11 +1,11 @@
 """The snapshots and locks around one statement, which starts again if one of its rows or tables has changed."""
 
-from collections.abc import Callable
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.locks import StaleSnapshot, lock_storage
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.session.loading import Body
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.catalog_dependency import TableChanged
 from argosy.txn.client.revalidation import next_snapshot
@@ -13,7 +13,7 @@ from argosy.txn.client.revalidation import next_snapshot
 T = TypeVar("T")
 
 
-def run_statement(body: Callable[[TransactionState], Coro[T]], state: TransactionState) -> Coro[T]:
+def run_statement(body: Body[T], state: TransactionState, is_outermost: bool = False) -> Coro[T]:
     """Run `body` until its snapshot is as new as its locks. A body that raises must have changed nothing.
 
     The locks of an earlier run stay held meanwhile, so each run needs fewer. The caller releases those that are left
@@ -61,6 +61,8 @@ def run_statement(body: Callable[[TransactionState], Coro[T]], state: Transactio
             position = yield from _lock_table(state, table, mode, locked_storage, first_position)
         if not attempt.is_read_committed:
             yield from transaction.refresh()
+        if is_outermost:
+            state.session.start_attempt()
 
 
 def _lock_table(

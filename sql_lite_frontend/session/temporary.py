@@ -22,7 +22,7 @@ BOOKKEEPING_PREFIXES = (keys.VERSION_KEY, keys.DROPPED_PREFIX, keys.LEASES_PREFI
 
 def require_writable_targets(statement: object, state: TransactionState) -> Coro[None]:
     """Raise 25006 if the transaction is read-only, unless a statement that writes changes only temporary rows."""
-    if not state.read_only:
+    if not state.session.settings.read_only:
         return
     if isinstance(statement, ast.WithWrites):
         for each in (statement.statement, *(write for _, write in statement.writes)):

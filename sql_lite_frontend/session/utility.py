@@ -148,7 +148,7 @@ def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionSt
     for name in names:
         table = yield from schema.table(transaction, name)
         if table is not None and mode and is_lockable(transaction, table):
-            yield from lock_table(transaction, table, mode, not statement.nowait, not state.read_only)
+            yield from lock_table(transaction, table, mode, not statement.nowait, not state.session.settings.read_only)
         elif table is None and (view := (yield from schema.view(transaction, name))):
             names += [each for each in view.dependencies if each not in names]
         elif table is None and not (yield from schema.kind_of(transaction, name)):

@@ -2,7 +2,8 @@
 
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import MAINTENANCE_PRAGMAS, SETTINGS, TRANSACTION_SETTINGS, checked_value, find_setting
-from argosy.sql.executor.transaction_state import SessionState, TransactionState
+from argosy.sql.executor.session_state import SessionState
+from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Statement
 
@@ -22,12 +23,13 @@ def execute_setting(
         case ast.Set(name, value, local, location):
             session.assign(name, checked_value(name, value, location), local, state)
         case ast.Reset(""):
-            session.settings = {name: value for name, value in session.settings.items() if name not in SETTINGS}
+            values = session.settings.session
+            session.change_settings({name: value for name, value in values.items() if name not in SETTINGS})
         case ast.Reset(name, location):
             session.assign(name, checked_value(name, None, location), False, state)
         case ast.ShowSetting(name):
             find_setting(name)
-            return name, (state or session).setting(name)
+            return name, session.settings.value(name)
         case ast.Pragma() if statement.name not in MAINTENANCE_PRAGMAS:
             return _pragma(statement, session, state)
     return None
@@ -42,7 +44,7 @@ def _pragma(statement: ast.Pragma, session: SessionState, state: TransactionStat
     if statement.value is not None:
         session.assign(name, checked_value(name, statement.value, statement.location, pragma=True), False, state)
         return None
-    value = (state or session).setting(name)
+    value = session.settings.value(name)
     if setting.boolean:
         return name, int(value == "on")
     digits = value.removeprefix("-")

@@ -11,12 +11,14 @@ from argosy.gateway.postgres.scram import MECHANISM, ScramExchange
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder, named_type, text_decoder, text_encoder
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.text_formats.encodings import UTF8
 from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyDecoder, binary_row_encoder
 from argosy.txn.access.passwords import Verifier
 from tests.argosy.gateway.postgres import wire
 from tests.fuzz.inputs import blob, mutate, several, text
 
 READERS = [getattr(frontend, name) for name in dir(frontend) if name.startswith("read_")]
+TEXT_READERS = frontend.read_string, frontend.read_bind, frontend.read_target, frontend.read_execute
 SAMPLES = {
     "bool": "t",
     "int2": "-7",
@@ -51,7 +53,7 @@ def _framed(rng: Random, stream: bytes) -> list[tuple[str, bytes | SqlError]]:
     queue = MessageQueue()
     for piece in _pieces(rng, stream):
         queue.feed(piece)
-    messages = [queue.take() for _ in iter(lambda: bool(queue.messages), False)]
+    messages = [queue.messages.popleft() for _ in iter(lambda: bool(queue.messages), False)]
     assert 0 <= queue.size <= len(stream)
     return [(chr(kind), body) for kind, body in messages]
 
@@ -60,7 +62,7 @@ def postgres_messages(rng: Random, _: Path) -> None:
     name, codes = text(rng).replace("\0", ""), several(rng, lambda: rng.randrange(3))
     values = list(several(rng, lambda: rng.choice((blob(rng), None))))
     bind = wire.bind(name, values, "p", codes, codes[1:])
-    assert frontend.read_bind(bind[5:]) == (b"p", name.encode(), codes, values, codes[1:])
+    assert frontend.read_bind(bind[5:], UTF8) == frontend.Bind("p", name, codes, values, codes[1:])
     others = wire.query(name), wire.parse(name, name, codes), wire.describe("S", name), wire.execute(name, 7), wire.SYNC
     sent = rng.choices((bind, *others), k=rng.randint(1, 4))
     assert _framed(rng, b"".join(sent)) == wire.split(b"".join(sent))
@@ -68,7 +70,7 @@ def postgres_messages(rng: Random, _: Path) -> None:
     for body in (*bodies, mutate(rng, sent[0][5:]), mutate(rng, wire.startup(user=name)[8:])):
         for read in READERS:
             with suppress(SqlError):
-                read(body)
+                read(body, UTF8) if read in TEXT_READERS else read(body)
     assert error_response(SqlError("XX000", f"x{text(rng)}"))[5:].count(b"\0") == 5
     exchange = ScramExchange(Verifier(1, b"salt", bytes(32), bytes(32)), b"abc", b"")
     first, final = b"n,,n=,r=x", b"c=biws,r=xYWJj,p=" + b"A" * 43 + b"="

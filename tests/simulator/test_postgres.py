@@ -11,8 +11,8 @@ from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
-from argosy.sql.postgres.transactions import Transactions
 from argosy.sql.session.sources import simulated_sources
+from argosy.sql.session.transactions.machine import Transactions
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers.history import Violation
@@ -72,7 +72,7 @@ class PostgresWorkload(Workload):
         self._check_setting(self._sessions[database], number, queries)
 
     def _check_setting(self, session, number, queries):
-        is_set = session._state.settings.get("a.last") == str(number)
+        is_set = session.state.settings.session.get("a.last") == str(number)
         if "SET a.last" in "".join(queries) and is_set != (number in self._committed):
             raise Violation(f"the setting of transaction {number} does not match its outcome")
 
@@ -114,24 +114,24 @@ def test_reported_outcomes_are_true_under_faults():
 
 
 def keep_settings_of_a_failed_commit(monkeypatch):
-    commit = Transactions._commit_writes
+    commit = Transactions._commit
 
-    def commit_settings_first(transactions, state):
+    def commit_settings_first(transactions, state, retries):
         transactions.session_state.commit_settings(state)
-        return commit(transactions, state)
+        return commit(transactions, state, retries)
 
-    monkeypatch.setattr(Transactions, "_commit_writes", commit_settings_first)
+    monkeypatch.setattr(Transactions, "_commit", commit_settings_first)
 
 
 def retry_without_the_earlier_statements(monkeypatch):
-    def restart_and_commit(transactions, state):
+    def restart_and_commit(transactions, state, retries):
         try:
-            yield from commit(transactions, state)
+            yield from commit(transactions, state, retries)
         except Aborted:
-            yield from transactions.retry(None)
+            transactions.rollback()
 
-    commit = Transactions._commit_writes
-    monkeypatch.setattr(Transactions, "_commit_writes", restart_and_commit)
+    commit = Transactions._commit
+    monkeypatch.setattr(Transactions, "_commit", restart_and_commit)
 
 
 @pytest.mark.parametrize("plant", [keep_settings_of_a_failed_commit, retry_without_the_earlier_statements])

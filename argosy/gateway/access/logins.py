@@ -93,10 +93,10 @@ class Logins:
         return self._follower.rules
 
     @property
-    def latest_rules(self) -> AccessRules:
-        """The newest rules that have arrived, however old they are. `rules` must have been called."""
+    def follower(self) -> RulesFollower:
+        """The holder of the newest rules that have arrived, however old they are. `rules` must have been called."""
         assert self._follower is not None, "the access rules have not been requested yet"
-        return self._follower.rules
+        return self._follower
 
     def current_rules(self) -> AccessRules | None:
         """Return the result of `rules` if that needs no waiting, and otherwise None."""

@@ -13,7 +13,7 @@ from argosy.gateway.postgres import backend_messages as out
 from argosy.gateway.postgres import framing
 from argosy.gateway.postgres import frontend_messages as frontend
 from argosy.gateway.postgres.activity.tracker import Tracker
-from argosy.gateway.postgres.formats import CopyOutput, Formats, RowFormat, expand_codes
+from argosy.gateway.postgres.formats import CopyOutput, Formats, expand_codes
 from argosy.gateway.postgres.framing import Message, MessageQueue
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.errors import SqlError
@@ -34,7 +34,10 @@ _END_OF_QUERY: Final = -2
 _READY: Final = -3  # It cleans up after an error that has nothing left to skip.
 _NOTIFY: Final = -4  # It sends notifications to an idle client.
 _ENDINGS: Final = (framing.SYNC, _END_OF_QUERY)
-_COPY_MESSAGES: Final = (framing.COPY_DATA, framing.COPY_DONE, framing.COPY_FAIL)
+_COPY_MESSAGES: Final = frozenset((framing.COPY_DATA, framing.COPY_DONE, framing.COPY_FAIL))
+# A client keeps sending data until it notices that its COPY has failed.
+_ORDINARY: Final = (framing.KINDS | {_STATEMENT, _END_OF_QUERY, _READY}) - _COPY_MESSAGES - {framing.TERMINATE}
+_SKIPPING: Final = frozenset((framing.SYNC,))  # after an error in the extended protocol
 _WORKING: Final = (framing.EXECUTE, _STATEMENT, framing.PARSE)  # Only these begin transactions or can take long.
 _DATA_COMMANDS: Final = ("SELECT", "INSERT", "UPDATE", "DELETE")
 
@@ -74,7 +77,8 @@ class Backend:
         self._running: int | None = None  # the kind of the step in progress
         self._interruption: SqlError | None = None
         self._is_timed = False
-        self._skips_to_sync = False
+        self._accepted = _ORDINARY  # the kinds of steps that are run in the present state
+        self._reported_settings: object = None
         self._copy: Portal | None = None  # a COPY FROM that waits for data
         self._replay: list[Message] | None = None  # the steps of the transaction, while they can be repeated
         self._replay_position = self._replay_bytes = 0  # where their answers start, and their size
@@ -132,20 +136,20 @@ class Backend:
         if self._interruption is not None:
             error, self._interruption = self._interruption, None
             self._report(error)
-            yield from self._flush()
-        steps, queue, count = self._steps, self.input, 0
+            yield from self._link.send(self._take_output())
+        steps = self._steps
+        messages = self.input.messages
+        count = 0
         while not self.is_closed:
             if steps and self._copy is None:
                 step = steps.popleft()
-            elif queue.messages:
-                step = queue.take()
-            elif self._can_notify:
+            elif messages:
+                step = messages.popleft()
+            elif self._session.listener.backlog and self._can_notify:
                 step = (_NOTIFY, b"")
             else:
                 return
-            if step[0] == _NOTIFY:
-                self._write_notifications()
-            elif self._accepts(*step):
+            if step[0] in self._accepted:
                 try:
                     if (waiting := self._start(step)) is not None:
                         yield from waiting
@@ -154,26 +158,26 @@ class Backend:
                 self._running = None
                 if self._is_timed and self._copy is None:
                     self._set_timer(0.0)
+            else:
+                self._take_other(step)
             if self._must_flush or len(self._output) > OUTPUT_BYTES:
-                yield from self._flush()
+                yield from self._link.send(self._take_output())
             count += 1
             if not count % STEPS_PER_TURN:
                 yield Sleep(0.0)
 
-    def _accepts(self, kind: int, body: Any) -> bool:
-        """Return whether a step is to be run in the present state. Some others end the connection."""
-        if kind == framing.TERMINATE:
+    def _take_other(self, step: Message) -> None:
+        """Handle a step that is not run in the present state. Most are ignored, and some end the connection."""
+        kind, body = step
+        if kind == _NOTIFY:
+            self._write_notifications()
+        elif kind == framing.TERMINATE:
             self.is_closed = True
         elif kind == framing.INVALID:
             self._end_with(body)
-        elif self._copy is None:
-            # A client keeps sending data until it notices that its COPY has failed.
-            return kind not in _COPY_MESSAGES and (kind == framing.SYNC or not self._skips_to_sync)
-        elif kind in _COPY_MESSAGES:
-            return True
-        elif kind not in (framing.FLUSH, framing.SYNC):  # A client may send these before it knows of the COPY.
+        elif self._copy is not None and kind not in (framing.FLUSH, framing.SYNC):
+            # A client may send those two before it knows of the COPY.
             self._end_with(SqlError("08P01", f"unexpected message type 0x{kind:02X} during COPY from stdin"))
-        return False
 
     def _end_with(self, error: SqlError) -> None:
         self._output, self._must_flush = self.farewell(error), True
@@ -193,8 +197,8 @@ class Backend:
             self._replay_bytes += len(body[0].text if kind == _STATEMENT else body)
             if self._replay_bytes > REPLAY_BYTES_MAX:
                 self._replay = None
-        if kind in _WORKING and session.statement_timeout:
-            self._set_timer(session.statement_timeout)
+        if kind in _WORKING and (seconds := session.state.settings.statement_timeout):
+            self._set_timer(seconds)
         return self._handlers[kind](body)
 
     def _set_timer(self, seconds: float) -> None:
@@ -208,9 +212,6 @@ class Backend:
         self._must_flush, self._replay = False, None
         self._session.sent()
         return output
-
-    def _flush(self) -> Coro[None]:
-        return self._link.send(self._take_output())
 
     def _request_flush(self, _: bytes) -> None:
         self._must_flush = bool(self._output)
@@ -232,9 +233,11 @@ class Backend:
         session, formats = self._session, self._formats
         if session.notices:
             self._write_notices()
-        if changed := session.changed_parameters():
+        if session.state.settings is not self._reported_settings:
+            self._reported_settings = session.state.settings
+            changed = session.changed_parameters()
             if "client_encoding" in changed:
-                formats.encoding = find_encoding(changed["client_encoding"])
+                formats.set_encoding(find_encoding(changed["client_encoding"]))
             self._output += out.parameter_status(changed, formats.encoding)
         if session.listener.backlog and not session.is_in_transaction:
             self._write_notifications()
@@ -277,25 +280,23 @@ class Backend:
         self._write_notices()
         self._output += out.error_response(error, encoding=self._formats.encoding)
         self._running = self._copy = self._replay = None
+        self._accepted = _ORDINARY
         self._set_timer(0.0)
         if kind == _READY:
             self._write_ready()
         elif kind in (framing.QUERY, framing.FUNCTION_CALL) or kind in _ENDINGS:
-            self._skips_to_sync = False
             steps.appendleft((_READY, b""))
         elif kind == _STATEMENT or (steps and (kind is None or kind in _COPY_MESSAGES)):
             while steps[0][0] != _END_OF_QUERY:
                 steps.popleft()
         else:
-            self._skips_to_sync = self._must_flush = True
+            self._accepted = _SKIPPING
+            self._must_flush = True
 
     # -- The simple protocol -----------------------------------------------------------------------------------------
 
-    def _text(self, data: bytes) -> str:
-        return decode_text(data, self._formats.encoding) if data else ""
-
     def _query(self, body: bytes) -> Coro[None]:
-        text = self._text(frontend.read_string(body))
+        text = frontend.read_string(body, self._formats.encoding)
         self._tracker.begin(text)
         if len(text) > LONG_TEXT_CHARS:
             yield from self._session.parse_ahead(text, self._link.run_in_thread)
@@ -315,8 +316,8 @@ class Backend:
         raise SqlError("0A000", "the FunctionCall message is not supported", hint="call the function with SELECT")
 
     def _sync(self, _: bytes) -> Coro[None] | None:
-        self._skips_to_sync = False
-        if self._session.needs_sync:
+        self._accepted = _ORDINARY
+        if not self._session.try_sync():
             return self._commit_and_write_ready()
         self._write_ready()
         return None
@@ -329,71 +330,68 @@ class Backend:
 
     def _parse(self, body: bytes) -> Coro[None]:
         name, data, type_oids = frontend.read_parse(body)
-        text = self._text(data)
+        text = decode_text(data, self._formats.encoding)
         self._tracker.begin(text)
         if len(text) > LONG_TEXT_CHARS:
             yield from self._session.parse_ahead(text, self._link.run_in_thread)
-        yield from self._session.prepare(self._text(name), text, type_oids)
+        yield from self._session.prepare(decode_text(name, self._formats.encoding), text, type_oids)
         self._output += out.PARSE_COMPLETE
 
     def _bind(self, body: bytes) -> None:
-        name, statement, parameter_codes, values, result_codes = frontend.read_bind(body)
-        prepared = self._session.statement(self._text(statement))
-        parameters = self._formats.parameters(prepared.parameter_types, parameter_codes, values)
-        if prepared.columns is not None and result_codes not in ((), (0,), (1,)):
-            expand_codes(result_codes, len(prepared.columns), "columns")
-        self._session.bind(self._text(name), prepared, parameters).formats = result_codes
+        bind = frontend.read_bind(body, self._formats.encoding)
+        prepared = self._session.statement(bind.statement)
+        parameters = self._formats.parameters(prepared, bind.parameter_formats, bind.values)
+        if prepared.columns is not None and bind.result_formats not in ((), (0,), (1,)):
+            expand_codes(bind.result_formats, len(prepared.columns), "columns")
+        self._session.bind(bind.portal, prepared, parameters).formats = bind.result_formats
         self._output += out.BIND_COMPLETE
 
     def _describe(self, body: bytes) -> None:
-        is_portal, name = frontend.read_target(body)
-        if is_portal:
-            rows = self._row_format(self._session.portal(self._text(name)))
-        else:
-            prepared = self._session.statement(self._text(name))
-            rows = None if prepared.columns is None else self._formats.rows(prepared.columns, prepared.column_types, ())
-            self._output += out.parameter_description(prepared.parameter_oids)
+        is_portal, name = frontend.read_target(body, self._formats.encoding)
+        portal = self._session.portal(name) if is_portal else Portal(self._session.statement(name))
+        rows = self._formats.rows(portal)
+        if not is_portal:
+            self._output += out.parameter_description(portal.prepared.parameter_oids)
         self._output += out.NO_DATA if rows is None else rows.description
 
     def _execute(self, body: bytes) -> Coro[None]:
-        name, limit = frontend.read_execute(body)
+        name, limit = frontend.read_execute(body, self._formats.encoding)
         following = self._steps or self.input.messages
         is_last = bool(following) and following[0][0] == framing.SYNC
-        portal = self._session.portal(self._text(name))
+        portal = self._session.portal(name)
         self._tracker.begin(portal.prepared.parsed.text)
         return self._run_portal(portal, limit, is_last, is_simple=False)
 
     def _close(self, body: bytes) -> None:
-        is_portal, name = frontend.read_target(body)
-        (self._session.close_portal if is_portal else self._session.close_statement)(self._text(name))
+        is_portal, name = frontend.read_target(body, self._formats.encoding)
+        (self._session.close_portal if is_portal else self._session.close_statement)(name)
         self._output += out.CLOSE_COMPLETE
 
     # -- Results -----------------------------------------------------------------------------------------------------
 
-    def _row_format(self, portal: Portal) -> RowFormat | None:
-        if portal.columns is None:
-            return None
-        codes = (int(portal.binary),) if portal.formats is None else portal.formats
-        return self._formats.rows(portal.columns, portal.column_types, codes)
-
     def _run_portal(self, portal: Portal, limit: int, is_last: bool, is_simple: bool) -> Coro[None]:
         """Send up to `limit` rows of a portal, or all if that is 0."""
-        if portal.is_empty:
+        if portal.prepared.parsed.statement is None:
             self._output += out.EMPTY_QUERY
             return
         session = self._session
-        self._tracker.start(portal)
+        self._tracker.portal = portal
         # A write must not commit by itself if its result may turn out to have no form in the client's encoding.
         may_fail_later = self._formats.encoding.codec != UTF8.codec and portal.command in _DATA_COMMANDS
         rows = yield from session.execute(portal, limit, is_last and not may_fail_later)
-        if (copy := portal.copy) is None:
-            row_format = self._row_format(portal)
+        copy = portal.copy
+        if copy is None and portal.columns is None and portal.done:
+            count = 0
+        elif copy is None:
+            row_format = self._formats.rows(portal)
             encode = row_format.encode if row_format else bytes
             self._output += row_format.description if row_format and is_simple else b""
             count = yield from self._send_rows(portal, rows, encode, limit, is_last)
         elif isinstance(copy, CopyIn):
             self._output += out.copy_response(b"G", copy.binary, copy.column_count)
-            self._copy, self._must_flush = portal, True
+            self._copy = portal
+            self._accepted = _COPY_MESSAGES
+            self._must_flush = True
             return
         else:
             copy_output = CopyOutput(copy)
@@ -404,7 +402,7 @@ class Backend:
             self._output += out.PORTAL_SUSPENDED
             self._tracker.finish(portal, count)
             return
-        if is_simple and is_last and session.needs_sync:  # A client takes the last tag to mean that all is committed.
+        if is_simple and is_last and not session.try_sync():  # To a client, the last tag means that all is committed.
             yield from session.sync()
         self._write_complete(portal, count)
 
@@ -417,7 +415,7 @@ class Backend:
             for row in rows:
                 self._output += encode(row)
                 if len(self._output) > OUTPUT_BYTES:
-                    yield from self._flush()
+                    yield from self._link.send(self._take_output())
                     yield Sleep(0.0)
             count += len(rows)
             if portal.done or (limit and count >= limit):
@@ -435,16 +433,17 @@ class Backend:
     def _copy_data(self, data: bytes) -> Coro[None]:
         portal, self._replay = self._copy, None
         assert portal is not None, "CopyData is accepted only during a COPY"
-        return self._session.copy_data(portal, data)
+        return self._session.copy_data(portal, b"".join([data, *self.input.take_copy_data()]))
 
     def _copy_done(self, _: bytes) -> Coro[None]:
         portal, session, self._replay = self._copy, self._session, None
         assert portal is not None, "CopyDone is accepted only during a COPY"
         yield from session.copy_done(portal)
-        if self._steps and self._steps[0][0] == _END_OF_QUERY and session.needs_sync:
+        if self._steps and self._steps[0][0] == _END_OF_QUERY:
             yield from session.sync()
         self._copy = None
+        self._accepted = _ORDINARY
         self._write_complete(portal, 0)
 
     def _copy_fail(self, body: bytes) -> None:
-        raise SqlError("57014", f"COPY from stdin failed: {self._text(frontend.read_string(body))[:1_000]}")
+        raise SqlError("57014", f"COPY from stdin failed: {frontend.read_string(body, self._formats.encoding)[:1_000]}")

@@ -32,6 +32,7 @@ from argosy.txn.activity.messages import SessionInfo
 
 READ_AHEAD_BYTES: Final = 256 << 10  # With this much input unanswered, the connection is not read.
 INPUT_BYTES_MAX: Final = 256 << 20  # With this much input in all connections, large messages are refused.
+UNCOUNTED_BYTES: Final = 1 << 10  # An idle connection handles this much input without entering it in the budget.
 LINGER_SECONDS: Final = 0.5  # for the statements of a client that has left without waiting for their answers
 COMMIT_SECONDS_MAX: Final = 60.0  # for a commit in progress when its client leaves
 CONNECTION: Final = "a PostgreSQL connection"
@@ -81,6 +82,7 @@ class Connection:
         self._counted_bytes = 0
         self._disconnected = trio.Event()
         self._is_paused = False  # Reading has stopped until the worker has caught up.
+        self._access = shared.logins.follower
         self._rules: object = None  # the access rules that last admitted the client
 
     async def serve(self) -> None:
@@ -127,7 +129,7 @@ class Connection:
 
     def check_access(self) -> None:
         """End the connection if the access rules no longer admit its client."""
-        rules = self._shared.logins.latest_rules
+        rules = self._access.rules
         if rules is not self._rules:
             self._rules = rules
             if not self._client.is_admitted_by(rules):
@@ -176,8 +178,10 @@ class Connection:
     def _feed(self, data: bytes) -> None:
         queue = self._backend.input
         queue.feed(data, self._shared.input_bytes < self._shared.input_limit)
-        self._count_input()
-        self.check_access()
+        if self._counted_bytes or self._worker is not None or len(data) > UNCOUNTED_BYTES or not queue.messages:
+            self._count_input()
+        if self._access.rules is not self._rules:
+            self.check_access()
         self._start_worker()
         if self._counted_bytes > READ_AHEAD_BYTES and queue.messages:
             self._stop_reading(pause=True)
@@ -222,11 +226,13 @@ class Connection:
     def _work(self) -> Coro[None]:
         try:
             yield from self._shared.preemption.wrap(self._backend.process(), self._tracker.observe)
-            self._start_idle_timer()
+            if self._session.state.settings.has_idle_timeout:
+                self._start_idle_timer()
         except Exception as error:
             self.fail(error)
         self._worker = None
-        self._count_input()
+        if self._counted_bytes:
+            self._count_input()
         if self._backend.is_closed:
             self._end()
         elif self._is_paused:

@@ -13,7 +13,7 @@ MESSAGE_OVERHEAD_BYTES: Final = 100  # the memory of a queued message, besides i
 QUERY, PARSE, BIND, DESCRIBE, EXECUTE, CLOSE, FLUSH, SYNC, FUNCTION_CALL, TERMINATE = b"QPBDECHSFX"
 COPY_DATA, COPY_DONE, COPY_FAIL = b"dcf"
 INVALID: Final = 0  # It stands for input after which the next message cannot be found.
-_KINDS: Final = frozenset(b"QPBDECHSFXdcf")
+KINDS: Final = frozenset(b"QPBDECHSFXdcf")
 HEADER: Final = struct.Struct("!Bi")
 
 # The type, and the body. A message that was refused has its SqlError in place of the body.
@@ -21,22 +21,24 @@ Message = tuple[int, Any]
 
 
 class MessageQueue:
-    """The messages that have arrived and are not answered yet. `size` is their memory, with an incomplete one's."""
+    """The messages that have arrived and are not answered yet. Their reader takes them from `messages`."""
 
     def __init__(self) -> None:
         self.messages: deque[Message] = deque()
-        self._queued_bytes = 0
+        self._queued_bytes = 0  # since `messages` was last empty
         self._partial = bytearray()  # the start of the next message
         self._needed = 0  # `_partial` is not looked at before it has this many bytes.
         self._discarding = 0.0  # the bytes of a refused message that are still to come
 
     @property
     def size(self) -> int:
-        """The bytes that the queue holds."""
-        return self._queued_bytes + len(self._partial)
+        """An upper bound on the bytes that the queue holds, with those of an incomplete message."""
+        return (self._queued_bytes if self.messages else 0) + len(self._partial)
 
     def feed(self, data: bytes, has_memory: bool = True) -> None:
         """Queue the messages that `data` completes. Without `has_memory`, a large message is refused."""
+        if not self.messages:
+            self._queued_bytes = 0
         if self._discarding:
             count = int(min(self._discarding, len(data)))
             data, self._discarding = data[count:], self._discarding - count
@@ -49,8 +51,8 @@ class MessageQueue:
         while position + HEADER.size <= size:
             kind, length = HEADER.unpack_from(data, position)
             end = position + 1 + length
-            if kind not in _KINDS or length < 4:
-                problem = f"message length {length}" if kind in _KINDS else f"frontend message type {kind}"
+            if kind not in KINDS or length < 4:
+                problem = f"message length {length}" if kind in KINDS else f"frontend message type {kind}"
                 self.messages.append((INVALID, SqlError("08P01", f"invalid {problem}")))
                 self._discarding = float("inf")
                 return
@@ -67,20 +69,13 @@ class MessageQueue:
         if position < size:
             self._partial += data[position:]
 
-    def take(self) -> Message:
-        """Remove the next message. The pieces of a COPY that follow each other become one."""
+    def take_copy_data(self) -> list[bytes]:
+        """Remove the pieces of a COPY that come next, and return them."""
         messages = self.messages
-        message = kind, body = messages.popleft()
-        if type(body) is not bytes:
-            return message
-        self._queued_bytes -= len(body) + MESSAGE_OVERHEAD_BYTES
-        if kind != COPY_DATA:
-            return message
-        pieces = [body]
+        pieces = []
         while messages and messages[0][0] == COPY_DATA and type(messages[0][1]) is bytes:
             pieces.append(messages.popleft()[1])
-            self._queued_bytes -= len(pieces[-1]) + MESSAGE_OVERHEAD_BYTES
-        return kind, b"".join(pieces)
+        return pieces
 
 
 def _refusal(length: int) -> SqlError:

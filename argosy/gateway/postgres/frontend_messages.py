@@ -2,10 +2,11 @@
 
 import struct
 from collections.abc import Callable
-from functools import wraps
+from functools import lru_cache, wraps
 from typing import Final, NamedTuple, TypeVar
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.text_formats.encodings import Encoding, decode_text
 
 T = TypeVar("T")
 
@@ -14,17 +15,22 @@ GSSENC_REQUEST: Final = 80877104
 CANCEL_REQUEST: Final = 80877102
 PROTOCOL_3_0: Final = 3 << 16
 
+_UNNAMED: Final = b"\0"
 _UINT16, _INT32 = struct.Struct("!H").unpack_from, struct.Struct("!i").unpack_from
 
 
 class Bind(NamedTuple):
     """A Bind message. The formats are as sent: none for all text, one for all, or one for each."""
 
-    portal: bytes
-    statement: bytes
+    portal: str
+    statement: str
     parameter_formats: tuple[int, ...]
     values: list[bytes | None]
     result_formats: tuple[int, ...]
+
+
+def _malformed() -> SqlError:
+    return SqlError("08P01", "invalid message format")
 
 
 def _checked(read: Callable[[bytes], T]) -> Callable[[bytes], T]:
@@ -33,17 +39,17 @@ def _checked(read: Callable[[bytes], T]) -> Callable[[bytes], T]:
         try:
             return read(body)
         except (ValueError, struct.error):
-            raise SqlError("08P01", "invalid message format") from None
+            raise _malformed() from None
 
     return checked
 
 
-@_checked
-def read_string(body: bytes) -> bytes:
-    """Return the text of a Query or a CopyFail."""
-    if body.index(0) != len(body) - 1:
-        raise ValueError
-    return body[:-1]
+def read_string(body: bytes, encoding: Encoding) -> str:
+    """Return a string that fills `body`, such as the text of a Query or a CopyFail."""
+    text, end, rest = body.partition(b"\0")
+    if rest or not end:
+        raise _malformed()
+    return decode_text(text, encoding)
 
 
 @_checked
@@ -53,51 +59,47 @@ def read_parse(body: bytes) -> tuple[bytes, bytes, tuple[int, ...]]:
     return name, text, struct.unpack(f"!{_UINT16(rest)[0]}I", rest[2:])
 
 
-def _read_formats(data: bytes, position: int) -> tuple[int, ...]:
-    (count,) = _UINT16(data, position)
-    if count < 2:
-        return _UINT16(data, position + 2) if count else ()
-    return struct.unpack_from(f"!{count}H", data, position + 2)
+@lru_cache(64)
+def _codes(count: int) -> struct.Struct:
+    """Return the layout of `count` format codes, which follow their number."""
+    return struct.Struct(f"!2x{count}H")
 
 
-@_checked
-def read_bind(body: bytes) -> Bind:
+def read_bind(body: bytes, encoding: Encoding) -> Bind:
     """Decode a Bind."""
-    portal, statement, rest = body.split(b"\0", 2)
-    parameter_formats = _read_formats(rest, 0)
-    position = 4 + 2 * len(parameter_formats)
     values: list[bytes | None] = []
-    for _ in range(_UINT16(rest, position - 2)[0]):
-        (size,) = _INT32(rest, position)
-        position += 4
-        if size >= 0:
-            values.append(rest[position : position + size])
-            position += size
-        elif size == -1:
-            values.append(None)
-        else:
-            raise ValueError
-    result_formats = _read_formats(rest, position)
-    if position + 2 + 2 * len(result_formats) != len(rest):
-        raise ValueError
-    return Bind(portal, statement, parameter_formats, values, result_formats)
+    try:
+        portal, statement, rest = body.split(b"\0", 2)
+        parameter_formats = _codes(*_UINT16(rest)).unpack_from(rest)
+        position = 4 + 2 * len(parameter_formats)
+        for _ in range(*_UINT16(rest, position - 2)):
+            (size,) = _INT32(rest, position)
+            position += 4
+            if size >= 0:
+                values.append(rest[position : position + size])
+                position += size
+            elif size == -1:
+                values.append(None)
+            else:
+                raise _malformed()
+        result_formats = _codes(*_UINT16(rest, position)).unpack(rest[position:])
+    except (ValueError, struct.error):
+        raise _malformed() from None
+    portal_name = decode_text(portal, encoding) if portal else ""
+    return Bind(portal_name, decode_text(statement, encoding), parameter_formats, values, result_formats)
 
 
-@_checked
-def read_target(body: bytes) -> tuple[bool, bytes]:
+def read_target(body: bytes, encoding: Encoding) -> tuple[bool, str]:
     """Return whether a Describe or a Close is for a portal rather than a statement, and its name."""
-    if body[:1] not in (b"P", b"S") or body.index(0) != len(body) - 1:
-        raise ValueError
-    return body[:1] == b"P", body[1:-1]
+    if body[:1] not in (b"P", b"S"):
+        raise _malformed()
+    return body[:1] == b"P", "" if body[1:] == _UNNAMED else read_string(body[1:], encoding)
 
 
-@_checked
-def read_execute(body: bytes) -> tuple[bytes, int]:
+def read_execute(body: bytes, encoding: Encoding) -> tuple[str, int]:
     """Return the portal of an Execute, and its row limit, which is 0 for none."""
-    end = body.index(0)
-    if end + 5 != len(body):
-        raise ValueError
-    return body[:end], max(_INT32(body, end + 1)[0], 0)
+    name = "" if body[:-4] == _UNNAMED else read_string(body[:-4], encoding)
+    return name, max(_INT32(body, -4)[0], 0)
 
 
 @_checked

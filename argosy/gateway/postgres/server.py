@@ -243,11 +243,11 @@ class _Server:
         logins = self._shared.logins
 
         def roles() -> list[Role]:
-            return [_role_of(each, logins.latest_rules) for each in logins.latest_rules.users]
+            return [_role_of(each, logins.follower.rules) for each in logins.follower.rules.users]
 
         if user is None:
             return Backend(roles=roles)
-        role = _role_of(user, logins.latest_rules)
+        role = _role_of(user, logins.follower.rules)
         return Backend(user_number=user.number, is_admin=role.is_admin, can_write=role.can_write, roles=roles)
 
     def _new_pid(self) -> bytes:

@@ -12,7 +12,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
-from argosy.sql.parser.parameters import OtherVersion
+from argosy.sql.parser.parameters import Kind, OtherVersion
 from argosy.sql.parser.pg_query.script import parse_script
 from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.utility import postgres_ast as pg
@@ -22,7 +22,7 @@ from argosy.sql.postgres.commands.explain import EXPLAIN_COLUMNS, explain_types,
 from argosy.sql.postgres.copying import CopyIn, start_copy_out
 from argosy.sql.postgres.cursors import Cursor, start_fetch
 from argosy.sql.postgres.engine import PostgresEngine
-from argosy.sql.postgres.errors import in_failed_transaction
+from argosy.sql.postgres.errors import in_failed_transaction, name_table
 from argosy.sql.postgres.portals import ATTACHED_PORTALS_MAX, NamedObjects, Portal
 from argosy.sql.postgres.settings.definitions import display_name
 from argosy.sql.postgres.state import PostgresState
@@ -37,8 +37,9 @@ from argosy.sql.postgres.statements import (
     undescribed,
 )
 from argosy.sql.postgres.templates import TemplateUse, plan_template
-from argosy.sql.postgres.transactions import Transactions
 from argosy.sql.session.result import Result
+from argosy.sql.session.session import Session
+from argosy.sql.session.transactions.records import IN_BLOCK, Phase
 from argosy.sql.session.utility import require_tables
 
 SHOW_ALL_COLUMNS = ("name", "setting", "description")
@@ -53,7 +54,7 @@ class Commands:
     """The statements of one session. Each handler gets the portal and the statement, and returns its rows, if any."""
 
     def __init__(
-        self, engine: PostgresEngine, transactions: Transactions, state: PostgresState, objects: NamedObjects
+        self, engine: PostgresEngine, transactions: Session, state: PostgresState, objects: NamedObjects
     ) -> None:
         self._transactions, self._state, self._objects = transactions, state, objects
         self._engine = engine
@@ -61,7 +62,7 @@ class Commands:
 
     def check_allowed(self, statement: Statement | None) -> None:
         """Raise 25P02 if the transaction has failed, unless the statement can end that state."""
-        if self._transactions.in_error and statement is not None:
+        if self._transactions.phase is Phase.IN_ERROR and statement is not None:
             ends = isinstance(statement, ast.TransactionStmt) and statement.action != "begin"
             if not ends and not isinstance(statement, ast.RollbackTo):
                 raise in_failed_transaction()
@@ -94,37 +95,36 @@ class Commands:
                 source = self._objects.statements.by_name.get(name)
         return (None, ()) if source is None else (source.columns, source.column_types)
 
-    def start(self, portal: Portal, last: bool) -> Coro[None]:
-        """Execute a portal's statement up to its first rows. Unless it is the `last`, it opens a transaction."""
-        transactions, statement = self._transactions, portal.prepared.parsed.statement
-        if self._state.temporary_schema:
-            yield from self._state.temporary.prepare_statement(transactions.state is None)
-        self._is_alone = last and transactions.state is None
+    def start(self, portal: Portal, last: bool) -> Coro[Result | None]:
+        """Return the coroutine that executes a portal's statement. Unless it is the `last`, it opens a transaction."""
+        statement = portal.prepared.parsed.statement
+        self._is_alone = last and self._transactions.state is None
         if not last and not _runs_outside_blocks(statement):
-            transactions.open()
+            self._transactions.open()
         portal.epoch = self._objects.epoch
-        self._objects.on_undo(portal.reset)
         handler = _HANDLERS.get(type(statement))
-        result: Result | None
         if handler is None:
-            result = yield from self._run_in_engine(portal, portal.prepared, portal.values)
-        else:
-            result = yield from handler(self, portal, statement)
-        portal.cursor = Cursor(result or Result(()), self._engine.workspace)
-        if self._state.notices:
-            self._state.drop_unwanted_notices(transactions.state)
+            return self._run_in_engine(portal, portal.prepared, portal.values)
+        return handler(self, portal, statement)
 
     def _run_in_engine(self, portal: Portal, prepared: Prepared, values: Row) -> Coro[Result]:
         parsed, objects = prepared.parsed, self._objects
-        is_query, locks_version = isinstance(parsed.statement, ast.Query), self._state.locks.version
+        is_query, locks_version = parsed.kind is Kind.QUERY, self._state.locks.version
         if len(objects.portals.by_name) > 1 or portal is not objects.portals.by_name.get(""):
             # A portal must not see the writes that follow its start.
             yield from objects.detach_portals(ATTACHED_PORTALS_MAX - 1 if is_query else 0)
         is_explain = isinstance(parsed.statement, ast.Explain)
         check = prepared.check_columns if prepared.is_described and not is_explain else None
-        result = yield from self._transactions.run(parsed, values, check)
+        is_first = self._transactions.is_fresh and self._transactions.state is not None
+        try:
+            result = yield from self._transactions.execute_parsed(parsed, values, check)
+        except SqlError as error:
+            _name_target(error, parsed.statement)
+            raise
         if self._state.locks.version != locks_version:
             objects.forget_mark()
+            if is_first and result.count < 0:  # Later statements must see the writes of the lock's previous holder.
+                self._transactions.renew_if_unread()
         if is_explain and parsed.statement.as_json:
             result = plan_as_json(parsed.statement, result)
         if result.columns or is_query:
@@ -133,22 +133,20 @@ class Commands:
         return result
 
     def _run_template(self, portal: Portal, statement: TemplateUse) -> Coro[Result]:
-        template, state = statement.template, self._transactions.state
-        plan = template.plans.get(path := self._state.path_inputs(state))
+        template = statement.template
+        plan = template.plans.get(path := self._state.settings.path_inputs)
         if plan is None or plan.version != self._engine.schemas.latest.version:
             plan = yield from self._transactions.within(partial(plan_template, template, self._engine))
             template.keep(path, plan)
         prepared = plan.prepared
         values: Row | None = tuple(statement.values)
         if plan.quoted:
-            values = plan.decode(statement.values, self._state.text_style(state).zone)
+            values = plan.decode(statement.values, self._state.settings.zone)
         if prepared is not None and values is not None:
             try:
                 return (yield from self._run_in_engine(portal, prepared, values))
             except OtherVersion:
                 template.plans.pop(path, None)
-                if self._transactions.state is None:  # The next run is another transaction, and would wait for these.
-                    yield from self._transactions.release_locks()
             except SqlError as error:
                 error.offset = None  # It refers to the template.
                 raise
@@ -167,28 +165,40 @@ class Commands:
         self._objects.end_transaction(committed=True)
 
     def _control_transaction(self, portal: Portal, statement: ast.TransactionStmt) -> Coro[None]:
-        transactions, state, read_only = self._transactions, self._transactions.state, statement.read_only
+        transactions = self._transactions
+        read_only = statement.read_only
         isolation = statement.isolation
         deferrable = statement.deferrable
         if statement.action != "begin":
             if statement.chain:
-                self._require_block(f"{statement.action.upper()} AND CHAIN", transactions.explicit)
-                assert state is not None, "a transaction block is open"
-                read_only, isolation = state.read_only, state.setting("transaction_isolation")
-                deferrable = state.setting("transaction_deferrable") == "on"
+                self._require_block(f"{statement.action.upper()} AND CHAIN", transactions.phase in IN_BLOCK)
+                settings = self._state.settings
+                read_only = settings.read_only
+                isolation = settings.isolation
+                deferrable = settings.value("transaction_deferrable") == "on"
             yield from self._end_transaction(portal, statement.action == "commit")
-        elif transactions.explicit:
+        elif transactions.phase in IN_BLOCK:
             self._state.warn("there is already a transaction in progress", "25001")
         if statement.action == "begin" or statement.chain:
-            transactions.open()
-            transactions.explicit = True
-            transactions.set_modes(read_only, isolation, deferrable)
+            transactions.open(Phase.EXPLICIT)
+            self._set_modes(read_only, isolation, deferrable)
+
+    def _set_modes(self, read_only: bool | None, isolation: str, deferrable: bool | None) -> None:
+        """Apply the modes of a transaction that are given. Raises 25001 if it is too late for one."""
+        transactions = self._transactions
+        if deferrable is not None:
+            self._state.assign("transaction_deferrable", "on" if deferrable else "off", True, transactions.state)
+        if isolation:
+            self._state.set_config("transaction_isolation", isolation, True, transactions.state)
+        if read_only is False and self._state.settings.read_only and not transactions.is_fresh:
+            raise SqlError("25001", "transaction read-write mode must be set before any query")
+        transactions.set_access_mode(read_only)
 
     def _end_transaction(self, portal: Portal, commit: bool) -> Coro[None]:
         transactions = self._transactions
-        if not transactions.explicit:
+        if transactions.phase not in IN_BLOCK:
             self._state.warn("there is no transaction in progress", "25P01")
-        if not commit or transactions.in_error:
+        if not commit or transactions.phase is Phase.IN_ERROR:
             portal.command = "ROLLBACK"
             transactions.rollback()
             self._objects.end_transaction(committed=False)
@@ -199,9 +209,23 @@ class Commands:
 
     def _use_savepoint(self, _: Portal, statement: ast.Savepoint | ast.Release | ast.RollbackTo) -> Coro[None]:
         transactions = self._transactions
-        self._require_block(_SAVEPOINT_COMMANDS[type(statement)], transactions.explicit)
-        yield from transactions.use_savepoint(statement)
-        self._objects.end_savepoints(transactions.savepoint_count, isinstance(statement, ast.RollbackTo))
+        self._require_block(_SAVEPOINT_COMMANDS[type(statement)], transactions.phase in IN_BLOCK)
+        if isinstance(statement, ast.Release) and self._state.settings.read_only:
+            self._restore_access_mode(statement.name)
+        try:
+            remaining = yield from transactions.use_savepoint(statement)
+        except SqlError as error:
+            missing = f'savepoint "{statement.name}" does not exist' if error.state == "3B001" else ""
+            raise error.for_postgres(missing) from None
+        self._objects.end_savepoints(remaining, isinstance(statement, ast.RollbackTo))
+
+    def _restore_access_mode(self, savepoint: str) -> None:
+        """Undo a SET TRANSACTION READ ONLY since a savepoint. Unlike other settings, it does not outlast RELEASE."""
+        saved = next((each for each in reversed(self._transactions.savepoints) if each.name == savepoint), None)
+        if saved is not None:
+            mode = saved.modes.settings.get("transaction_read_only")
+            default = self._state.settings.read_only_by_default
+            self._transactions.set_access_mode(default if mode is None else mode == "on")
 
     def _set_transaction(self, _: Portal, statement: ast.SetTransaction) -> Coro[None]:
         yield from ()
@@ -219,17 +243,17 @@ class Commands:
             return
         if self._is_alone:
             self._state.warn("SET TRANSACTION can only be used in transaction blocks", "25P01")
-        self._transactions.set_modes(statement.read_only, statement.isolation, statement.deferrable)
+        self._set_modes(statement.read_only, statement.isolation, statement.deferrable)
 
     def _set_constraints(self, portal: Portal, _: ast.SetConstraints) -> Coro[None]:
         if self._is_alone:
             self._state.warn("SET CONSTRAINTS can only be used in transaction blocks", "25P01")
             self._transactions.open()
-        yield from self._transactions.run(portal.prepared.parsed, ())
+        yield from self._transactions.execute_parsed(portal.prepared.parsed, ())
 
     def _lock_tables(self, portal: Portal, _: ast.LockTables) -> Coro[None]:
         self._require_block(portal.command, not self._is_alone)
-        yield from self._transactions.run(portal.prepared.parsed, ())
+        yield from self._transactions.execute_parsed(portal.prepared.parsed, ())
 
     def _require_block(self, command: str, is_in_block: bool) -> None:
         if not is_in_block:
@@ -256,11 +280,11 @@ class Commands:
 
     def _show(self, portal: Portal, statement: ast.ShowSetting) -> Coro[Result]:
         yield from ()
-        state, rows = self._transactions.state, list[Row]()
+        rows = list[Row]()
         if statement.name == "all":
-            rows += [(name, value, "") for name, value, _ in self._state.listing(state)]
+            rows += [(name, value, "") for name, value, _ in self._state.listing()]
         else:
-            rows.append((self._state.current_setting(statement.name, False, state),))
+            rows.append((self._state.current_setting(statement.name, False),))
         portal.columns, portal.column_types = self.columns_of(statement)
         return Result((), first_batch=rows)
 
@@ -279,7 +303,7 @@ class Commands:
     def _execute(self, portal: Portal, statement: pg.Execute) -> Coro[Result | None]:
         prepared = self._objects.statement(statement.name)
         types, values = prepared.parameter_types, Row()
-        if type(prepared.parsed.statement) in _HANDLERS or prepared.is_empty:
+        if type(prepared.parsed.statement) in _HANDLERS or prepared.parsed.statement is None:
             raise SqlError("0A000", f"EXECUTE of {prepared.tag or 'an empty statement'} is not supported")
         if len(types) != len(statement.arguments):
             error = SqlError("42601", f'wrong number of parameters for prepared statement "{statement.name}"')
@@ -294,7 +318,7 @@ class Commands:
             query = cached_statement(
                 text, ast.Select(tuple(casts), None, dialect=Dialect.POSTGRES), portal.prepared.parameter_types
             )
-            result = yield from self._transactions.run(query, portal.values)
+            result = yield from self._transactions.execute_parsed(query, portal.values)
             (values,) = result.next_nowait() or Rows()
         portal.command = prepared.tag
         try:
@@ -318,7 +342,7 @@ class Commands:
         self._transactions.open()
         prepared = Prepared(replace(portal.prepared.parsed, statement=statement.query), "SELECT", None, from_sql=True)
         cursor = Portal(prepared, portal.values)
-        cursor.savepoints, cursor.epoch = self._transactions.savepoint_count, self._objects.epoch
+        cursor.savepoints, cursor.epoch = len(self._transactions.savepoints), self._objects.epoch
         cursor.holds, cursor.binary = statement.hold, statement.binary
         result = yield from self._run_in_engine(cursor, prepared, portal.values)
         cursor.cursor = Cursor(result, self._engine.workspace, scroll=statement.scroll is not False)
@@ -326,8 +350,10 @@ class Commands:
 
     def _fetch(self, portal: Portal, statement: pg.Fetch) -> Coro[Result | None]:
         source = self._objects.portal(statement.name, "cursor")
-        if source.cursor is None and planned_part(source.prepared.parsed.statement) is source.prepared.parsed.statement:
-            yield from self.start(source, last=False)
+        query = source.prepared.parsed.statement
+        if source.cursor is None and (source.done or planned_part(query) is query):
+            result = None if source.done else (yield from self.start(source, last=False))
+            source.cursor = Cursor(result or Result(()), self._engine.workspace)
         if source.cursor is None or source.columns is None:
             raise SqlError("55000", f'portal "{statement.name}" cannot be run')
         self._objects.note_read(source)
@@ -365,11 +391,15 @@ class Commands:
 
     def _copy(self, portal: Portal, statement: pg.Copy) -> Coro[Result | None]:
         self._transactions.open()
-        style, text = self._state.text_style(self._transactions.state), portal.prepared.parsed.text
+        style, text = self._state.settings.text_style, portal.prepared.parsed.text
         if statement.is_from or not isinstance(statement.query, ast.Query | None):
             yield from self._objects.detach_portals()
         if not statement.is_from:
-            portal.copy, result = yield from start_copy_out(statement, text, style, self._transactions)
+            try:
+                portal.copy, result = yield from start_copy_out(statement, text, style, self._transactions)
+            except SqlError as error:
+                _name_target(error, statement.query)
+                raise
             return result
         self._objects.forget_mark()
         portal.copy = copy = CopyIn(statement, text, style, self._transactions, self._is_alone)
@@ -385,7 +415,7 @@ class Commands:
     def _change_databases(self, portal: Portal, statement: pg.CreateDatabase | pg.DropDatabase) -> Coro[None]:
         self._refuse_block(portal.command)
         self._objects.forget_mark()
-        yield from self._transactions.run_standalone(partial(change_databases, statement, self._engine))
+        yield from self._transactions.change_schema(partial(change_databases, statement, self._engine))
 
     def _alter_database(self, _: Portal, statement: pg.AlterDatabase) -> Coro[None]:
         return self._transactions.within(partial(alter_database, statement, self._state.backend), writes=True)
@@ -397,6 +427,11 @@ class Commands:
     def _refuse(self, _: Portal, statement: pg.Refused) -> Coro[None]:
         yield from ()
         raise statement.error.with_traceback(None)
+
+
+def _name_target(error: SqlError, statement: Statement | None) -> None:
+    if isinstance(statement, ast.Insert | ast.Update):
+        name_table(error, statement.table.name)
 
 
 def _runs_outside_blocks(statement: Statement | None) -> bool:

@@ -125,7 +125,7 @@ class Evaluator:
         self._use(schema)
 
     def _use(self, schema: Schema) -> None:
-        key = self.state.session.plan_key(("", self.program), self.state)
+        key = self.state.session.settings.plan_key(("", self.program))
         cache: dict[Hashable, object] | None = schema.plans.get(key)
         if cache is None or len(cache) > ENTRIES_MAX:
             cache = schema.cache_plan(key, {})

@@ -200,7 +200,7 @@ class Interpreter(Evaluator):
         shown = to_result(Constant(value, kind.type, kind.declared))
         if isinstance(shown, Operation) and shown.function:
             value = shown.function(value)
-        return self.state.session.shown_value(value, kind, self.state)
+        return self.state.session.shown_value(value, kind)
 
     def _raise(self, step: pl.Raise) -> Coro[None]:
         if not step.level and self._handled is not None:

@@ -22,7 +22,7 @@ from argosy.sql.parser.statement import Definition
 from argosy.sql.parser.utility.postgres_ast import Listen, NoEffect, Notify, Refused
 from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_planned
 from argosy.sql.session.resources import EngineResources
-from argosy.sql.session.result import Result, translate_errors
+from argosy.sql.session.result import Result, sql_error
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.temporary import require_writable_targets
 from argosy.sql.session.utility import execute_utility
@@ -61,17 +61,12 @@ def inside(body: Callable[[TransactionState], Coro[T]], state: TransactionState,
     try:
         return (yield from run_statement(body, state))
     except LockTimeout as error:  # A handler can catch this one.
-        return (yield from translate_errors(_raising(error)))
+        raise sql_error(error) from error
     finally:
         state.kept_reads = kept_reads
         if attempt.is_read_committed and not attempt.finished:
             next_snapshot(transaction)
             attempt.move_snapshot(outer_ts)
-
-
-def _raising(error: Exception) -> Coro[T]:
-    yield from ()
-    raise error
 
 
 def execute_inside(

@@ -78,7 +78,7 @@ def _settings_of(routine: Routine, state: TransactionState) -> Iterator[None]:
     finally:
         own = {name for name, _ in routine.settings}
         kept = {name: value for name, value in state.modes.settings.items() if name not in own}
-        state.modes = replace(state.modes, settings=kept | {name: before[name] for name in own if name in before})
+        state.set_modes(replace(state.modes, settings=kept | {name: before[name] for name in own if name in before}))
 
 
 class Runner:

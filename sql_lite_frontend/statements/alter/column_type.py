@@ -143,7 +143,7 @@ def _in_session_zone(context: SchemaContext, old: Column, new: Column) -> Value:
     conversion, value = find_conversion(pg_type_of(old), pg_type_of(new)), column_default(old).value
     if conversion is None or conversion.function is None or not conversion.zoned or value is None:
         return None
-    return conversion.function(context.state.session.zone(context.state), value)
+    return conversion.function(context.state.session.settings.zone, value)
 
 
 def _retyped(table: Table, index: Index) -> Index:

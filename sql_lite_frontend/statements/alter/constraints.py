@@ -145,7 +145,7 @@ def set_deferrable(context: SchemaContext, table: Table, action: changes.SetDefe
 def add_check_constraint(context: SchemaContext, table: Table, definition: ast.CheckDef, validate: bool) -> Coro[Table]:
     """Add a CHECK constraint. Raises 42710 or 23514."""
     require_new_constraint(table, definition.name, definition.location)
-    zone = context.state.session.zone(context.state)
+    zone = context.state.session.settings.zone
     check = replace(add_check(table, definition, zone).checks[-1], validated=validate)
     if validate:
         yield from _validate_check(context, table, check)

@@ -94,7 +94,7 @@ def with_default(
     if find_nodes(default, ast.Call):
         routines = yield from load_binder(schema, state.transaction, (yield from state.search_path(schema)))
     value, is_constant = _bind_default(column, default, text, location, routines)
-    if (fixed := with_offsets(text, value, state.session.zone(state))) != text:
+    if (fixed := with_offsets(text, value, state.session.settings.zone)) != text:
         text = fixed
         value, is_constant = _bind_default(column, parse_stored_expression(text), text, location, routines)
     if is_constant and not (column.domain and compile_scalar(value)(()) is None):  # NULL overrides a domain's default.

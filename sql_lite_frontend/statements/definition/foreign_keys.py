@@ -156,5 +156,5 @@ def set_constraints(statement: ast.SetConstraints, schema: Schema, state: Transa
             if statement.deferred and not deferrable:
                 raise SqlError("42809", f"constraint {name} is not deferrable", hint="declare it DEFERRABLE")
         modes = {**state.modes.deferred_constraints, **dict.fromkeys(statement.names, statement.deferred)}
-    state.modes = replace(state.modes, deferred_constraints=modes)
+    state.set_modes(replace(state.modes, deferred_constraints=modes))
     yield from run_deferred_checks(schema, state, at_commit=False)

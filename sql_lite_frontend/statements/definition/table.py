@@ -33,7 +33,7 @@ def create_table(statement: ast.CreateTable, state: TransactionState, rng: Rng, 
     for each in statement.indexes:
         table = yield from add_index(table, each, transaction, constraint=True)
     for check in statement.checks:
-        table = add_check(table, check, state.session.zone(state))
+        table = add_check(table, check, state.session.settings.zone)
     for key in statement.foreign_keys:
         table = yield from add_foreign_key(table, key, state)
     put_table(table, transaction, rng)

@@ -67,6 +67,6 @@ def _domain(context: SchemaContext, statement: CreateType, type_id: int, name: s
         if wanted in checks:
             raise SqlError("42710", f'constraint "{wanted}" for domain "{name}" already exists')
         generated = (f"{bare_name(name)}_check{number or ''}" for number in count())
-        text = with_offsets(text, bind_domain_check(domain, text)[1], context.state.session.zone(context.state))
+        text = with_offsets(text, bind_domain_check(domain, text)[1], context.state.session.settings.zone)
         checks[wanted or next(each for each in generated if each not in checks)] = text
     return replace(domain, checks=tuple(checks.items()))

@@ -4,8 +4,6 @@ Lower a budget when a count has fallen. Raise one only for work that the operati
 not use must cost nothing. The calls have a few percent of room, because Python's versions differ slightly.
 """
 
-import pytest
-
 from argosy.bench.results.environment import IS_COMPILED
 from argosy.bench.scenarios.cost.meter import Cost
 from argosy.bench.scenarios.cost.run import run

@@ -99,7 +99,7 @@ def test_limit_stops_a_query_before_it_locks_further_rows(pg):
 
 
 def entry_of(pg):
-    (hold,) = pg.session._state.locks.holds.values()
+    (hold,) = pg.session.state.locks.holds.values()
     return hold.contender.entry
 
 

@@ -20,7 +20,7 @@ def test_types_are_known_before_any_value(pg):
     for name, text, state in (("s", "SELECT 1", "42P05"), ("", "SELECT 1; SELECT 2", "42601")):
         with pytest.raises(SqlError, match=state):
             pg.prepare(name, text)
-    assert pg.prepare("", " -- nothing").is_empty
+    assert pg.prepare("", " -- nothing").parsed.statement is None
 
 
 def test_dialects_do_not_share_plans(pg, run):

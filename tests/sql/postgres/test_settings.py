@@ -64,7 +64,11 @@ def test_settings_roll_back_and_local_ones_end_with_the_transaction(pg):
 def test_startup_options_are_reported_and_restored_by_reset(pg):
     pg = pg.connect(options=r"-c statement_timeout=2s --application-name=a\ b", TimeZone="Asia/Tokyo")
     first = pg.session.changed_parameters()
-    assert (first["TimeZone"], first["application_name"], pg.session.statement_timeout) == ("Asia/Tokyo", "a b", 2.0)
+    assert (first["TimeZone"], first["application_name"], pg.session.state.settings.statement_timeout) == (
+        "Asia/Tokyo",
+        "a b",
+        2.0,
+    )
     pg("BEGIN; SET TIME ZONE 'UTC'; SET idle_in_transaction_session_timeout = 1500")
     assert (pg.session.changed_parameters(), pg.session.idle_timeout()[0]) == ({"TimeZone": "UTC"}, 1.5)
     pg("COMMIT")

@@ -9,6 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.key_encoding import NEXT_ID_KEY, VERSION_KEY
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
@@ -116,14 +117,17 @@ def test_drop_commits_even_if_cleanup_fails(table, purging, monkeypatch, error):
 
 @pytest.mark.parametrize("later", ["BEGIN; COMMIT", "INSERT INTO t VALUES (-1, 'z')"])
 def test_failed_statement_discards_its_follow_up_work(table, monkeypatch, later):
-    def fail(body, seconds=None):
-        yield from body(table.engine.database.begin())
+    def fail(transaction, find_conflict):
         raise Aborted("conflict with another transaction")
+
+    def give_up(retries, transaction, error):
+        raise error
 
     monkeypatch.setattr("argosy.sql.statements.index.BACKFILL_BATCH_ROWS", 2)
     table.execute_many("INSERT INTO t VALUES (?, 'a')", [(k,) for k in range(5)])
     with monkeypatch.context() as patch:
-        patch.setattr(table.engine.database, "run", fail)
+        patch.setattr(table.engine.database, "commit_resolving", fail)
+        patch.setattr(RetryLoop, "prepare_retry", give_up)
         assert error_state(table, "CREATE INDEX i ON t (v)") == "40001"
     for text in later.split("; "):
         table(text)

@@ -23,12 +23,12 @@ class Scope(NamedTuple):
     database: str
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, weakref_slot=True)
 class Entry:
     """The counters of one statement. `usage` holds the decayed weight of the first `weighed_calls` calls."""
 
     scope: Scope
-    text: str
+    statement: Fingerprint
     counted_since: float
     extremes_since: float
     calls: int = 0
@@ -41,6 +41,7 @@ class Entry:
     longest: float = 0.0
     usage: float = 0.0
     weighed_calls: int = 0
+    is_listed: bool = True  # A prepared statement may still refer to an entry that has left the table.
 
     def add(self, seconds: float, earlier_seconds: float, rows: int, requests: int, retries: int) -> None:
         """Count a call. With `earlier_seconds`, this is a further part of a call that has already taken that long."""
@@ -74,9 +75,9 @@ class StatementTable:
             for each in entries.values():
                 each.usage, each.weighed_calls = each.usage * USAGE_DECAY + each.calls - each.weighed_calls, each.calls
             for key in nsmallest(int(STATEMENTS_MAX * EVICTED_SHARE), entries, key=lambda key: entries[key].usage):
-                del entries[key]
+                entries.pop(key).is_listed = False
             self._evictions += 1
-        entry = entries[scope.user, scope.database_id, statement.query_id] = Entry(scope, statement.text, now, now)
+        entry = entries[scope.user, scope.database_id, statement.query_id] = Entry(scope, statement, now, now)
         return entry
 
     def reset(self, request: ResetStatements, now: float) -> None:
@@ -86,7 +87,7 @@ class StatementTable:
             if all(each in (None, part) for each, part in zip(wanted, key, strict=True)):
                 entry.shortest, entry.longest, entry.extremes_since = inf, 0.0, now
                 if not request.only_extremes:
-                    del self.entries[key]
+                    self.entries.pop(key).is_listed = False
         if wanted == (None, None, None) and not request.only_extremes:
             self._evictions, self._reset_at = 0, now
 
@@ -99,7 +100,7 @@ class StatementTable:
             is_shown = user in (0, owner)
             yield StatementInfo(
                 owner, each.scope.user_name if is_shown else "", database_id, each.scope.database,
-                query_id if is_shown else 0, each.text if is_shown else "", each.calls, each.rows, each.requests,
-                each.retries, each.seconds, each.squares, each.shortest, each.longest, each.counted_since,
-                each.extremes_since,
+                query_id if is_shown else 0, each.statement.text if is_shown else "", each.calls, each.rows,
+                each.requests, each.retries, each.seconds, each.squares, each.shortest, each.longest,
+                each.counted_since, each.extremes_since,
             )  # fmt: skip

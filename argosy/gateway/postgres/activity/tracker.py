@@ -4,6 +4,7 @@ Every statement passes through here, so the hooks only note times and references
 """
 
 from typing import Final
+from weakref import ref
 
 from argosy.gateway.postgres.activity.monitor import Monitor
 from argosy.gateway.postgres.activity.statistics import Entry, Scope
@@ -50,7 +51,7 @@ class Tracker:
         self._idle_at: float | None = self._started_at
         self._query_at: float | None = None
         self._text, self._fingerprint = "", _UNKNOWN
-        self._portal: Portal | None = None  # the running statement
+        self.portal: Portal | None = None  # the running statement, which the backend sets
         self._awaited: type = type(None)  # the class of the last instruction
         self._parts: _RequestCounter | None = None
         self._requests = self._retries_seen = self._transactions_seen = self._finished = self._repeats = 0
@@ -66,10 +67,6 @@ class Tracker:
         if not self._is_repeating:
             self._query_at = self._since = self._now()
 
-    def start(self, portal: Portal) -> None:
-        """Note that a statement starts or continues."""
-        self._portal = portal
-
     def observe(self, instruction: object) -> object:
         """Count the requests of an instruction that the session has yielded, and return the one to execute."""
         kind = self._awaited = type(instruction)
@@ -82,13 +79,13 @@ class Tracker:
 
     def finish(self, portal: Portal, rows_sent: int) -> None:
         """Record a statement that has succeeded, or has sent as many rows as its client wanted."""
-        monitor, tracking = self._monitor, self._session.tracking
-        self._portal = None
+        monitor, tracking = self._monitor, self._session.state.settings.tracking
+        self.portal = None
         self._finished += 1
         if self._repeats:
             self._repeats -= 1
-            if tracking.has_statistics and (entry := self._find_entry(portal)) is not None:
-                entry.retries += 1
+            if tracking.has_statistics and (repeated := self._find_entry(portal)) is not None:
+                repeated.retries += 1
             return
         seconds, requests, retries = self._end_statement()
         rows, earlier = rows_sent if portal.count < 0 or portal.seconds else portal.count, portal.seconds
@@ -96,21 +93,25 @@ class Tracker:
         monitor.rows += rows
         monitor.durations.get(portal.command, monitor.other_durations).observe(seconds)
         if tracking.has_statistics:
-            entry = self._find_entry(portal)
-            if entry is None:
-                entry = monitor.statements.insert(self.scope, self._fingerprint, monitor.epoch() + self._since)
+            entry = portal.prepared.statistics and portal.prepared.statistics()
+            if not isinstance(entry, Entry) or not entry.is_listed:
+                entry = self._find_entry(portal) or monitor.statements.insert(
+                    self.scope, self._fingerprint, monitor.epoch() + self._since
+                )
+                portal.prepared.statistics = ref(entry)
+            self._fingerprint = entry.statement
             entry.add(seconds, earlier, rows, requests, retries)
         if seconds >= tracking.slow_seconds:
             self._log(portal, seconds, rows=rows, range_requests=requests, retries=retries)
 
     def fail(self, error: SqlError) -> None:
         """Count an error that the client gets, and end the running statement."""
-        portal, self._portal, self._repeats = self._portal, None, 0
+        portal, self.portal, self._repeats = self.portal, None, 0
         self._monitor.errors[error.state[:2]] += 1
         seconds, requests, retries = self._end_statement()
         if portal is not None:
             self._fingerprint = self._monitor.fingerprint_of(portal)
-            if seconds >= self._session.tracking.slow_seconds:
+            if seconds >= self._session.state.settings.tracking.slow_seconds:
                 self._log(portal, seconds, sqlstate=error.state, range_requests=requests, retries=retries)
 
     def mark(self) -> None:
@@ -151,7 +152,7 @@ class Tracker:
         session = self._session
         facts |= {"duration_ms": round(seconds * 1e3, 3), "pid": session.backend.process_id}
         facts |= {"user": session.backend.user, "application": session.application_name}
-        self._monitor.log_statement(portal, self.scope, session.tracking.value_bytes, facts)
+        self._monitor.log_statement(portal, self.scope, session.state.settings.tracking.value_bytes, facts)
 
     # -- The present state -------------------------------------------------------------------------------------------
 
@@ -159,7 +160,7 @@ class Tracker:
         """Return the session's row. `client_event` is the wait event if the session waits for its client."""
         monitor, session, idle_at = self._monitor, self._session, self._idle_at
         backend, epoch = session.backend, monitor.epoch()
-        found = self._fingerprint if self._portal is None else monitor.fingerprint_of(self._portal)
+        found = self._fingerprint if self.portal is None else monitor.fingerprint_of(self.portal)
         is_earlier = session.usage.transactions == self._transactions_seen and session.is_in_transaction
         transaction_at = self._transaction_at if is_earlier else self._since if idle_at is None else None
         wait_type, wait_event, blockers = ("Client", client_event, ()) if client_event else self._wait()

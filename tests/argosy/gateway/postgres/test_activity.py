@@ -122,7 +122,7 @@ def test_only_the_database_sets_the_tracking_of_other_users(database):  # noqa: 
     stored = LoginSettings(False, (("log_min_duration_statement", "5s"), ("log_parameter_max_length", "invalid")))
     options = {"options": "-c log_min_duration_statement=-1 -c pg_stat_statements.track=none"}
     session = PostgresSession(database[1], "user", "argosy", 1, options, Backend(is_admin=False), stored)
-    assert session.tracking == (True, 5.0, 0)
+    assert session.state.settings.tracking == (True, 5.0, 0)
     assert [each.severity for each in session.notices] == ["WARNING"] * 2
 
 

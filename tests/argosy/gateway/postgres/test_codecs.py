@@ -63,7 +63,7 @@ def test_refused_message_is_skipped_without_being_held(size, memory_until, state
     for start in range(0, len(stream), 1 << 16):
         queue.feed(stream[start : start + (1 << 16)], has_memory=start < memory_until)
         assert queue.size < 1 << 20
-    (kind, error), following = queue.take(), queue.take()
+    (kind, error), following = queue.messages.popleft(), queue.messages.popleft()
     assert (kind, error.state, following, queue.size) == (framing.BIND, state, (framing.SYNC, b""), 0)
 
 

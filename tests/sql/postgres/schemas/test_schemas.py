@@ -105,7 +105,7 @@ def test_a_session_that_has_lost_its_lease_loses_its_schema_and_ends(pg):
     pg("CREATE TABLE t AS SELECT 1 AS id")
     other = pg.connect()
     other("CREATE TEMP TABLE t (id int)")
-    pg.wait(other.session._state.temporary._lock.entry.remove())
+    pg.wait(other.session.state.temporary._lock.entry.remove())
     sweep(pg)
     assert pg.value(TEMPORARY) == 0
     assert other.error("DELETE FROM t").state == "57P01"
@@ -128,7 +128,7 @@ def test_a_session_that_does_not_know_of_its_loss_reaches_no_permanent_table(pg,
     pg("CREATE TABLE t AS SELECT 1 AS id")
     other = pg.connect()
     other("CREATE TEMP TABLE t (id int); DELETE FROM t")
-    pg.wait(other.session._state.temporary._lock.entry.remove())
+    pg.wait(other.session.state.temporary._lock.entry.remove())
     monkeypatch.setattr(Contender, "held", True)
     sweep(pg)
     assert other.error("DELETE FROM t").state == "57P01"

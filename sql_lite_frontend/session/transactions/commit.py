@@ -1,0 +1,69 @@
+"""The steps of a SQL transaction before and after the commit of its writes."""
+
+from functools import partial
+
+from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import APPLICATIONS_VERSION
+from argosy.sql.executor.references.enforcement import recheck_constraints, run_deferred_checks
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.session.resources import EngineResources
+from argosy.sql.session.statement_runs import run_statement
+from argosy.sql.session.temporary import prepare_temporary_commit
+from argosy.sql.session.transactions.records import (
+    Cancellation,
+)
+from argosy.sql.session.versions import require_postgres_version
+from argosy.sql.statements.index import run_backfill
+from argosy.sql.statements.table import purge_dropped
+from argosy.sql.storage.notifications import NotificationOutbox
+from argosy.txn.client.revalidation import next_snapshot
+
+
+def prepare_commit(state: TransactionState, engine: EngineResources) -> Coro[bool]:
+    """Run the deferred checks, and tell the commit what it has to validate. Returns whether there are writes."""
+    session = state.session
+    transaction = state.transaction
+    if state.deferred_checks:
+        yield from run_statement(_run_deferred_checks, state)
+    if session.temporary_schema:
+        yield from prepare_temporary_commit(state)
+    if state.is_read_committed:
+        next_snapshot(transaction)  # The last statement's own reads are no dependencies.
+        if state.rechecks:
+            state.catalog.recheck_constraints = partial(recheck_constraints, state)
+    if state.outbox is not None:
+        if state.outbox.notifications:
+            yield from require_postgres_version(engine, APPLICATIONS_VERSION)
+        yield from session.publish(state.outbox, transaction)
+    state.prepare_commit()
+    if transaction.loading is not None:
+        yield from transaction.loading.prepare_commit()
+    if not transaction.has_writes:
+        return False
+    for each in session.participants:
+        yield from each.before_commit(transaction.published)
+    return True
+
+
+def _run_deferred_checks(state: TransactionState) -> Coro[None]:
+    return (yield from run_deferred_checks((yield from state.current_schema()), state, at_commit=True))
+
+
+def adopt_outbox(outbox: NotificationOutbox, state: TransactionState) -> Coro[None]:
+    """Take over the notifications of a query. Apart from its reads, they cannot conflict with anything."""
+    yield from ()
+    state.outbox = outbox
+
+
+def finish_schema_change(state: TransactionState, engine: EngineResources, cancellation: Cancellation) -> Coro[None]:
+    """Do the work that follows a committed schema change: purge dropped data and backfill a new index."""
+    pending = state.pending
+    session = state.session
+    if pending.backfill is not None:  # It can be cancelled, and the same statement resumes it.
+        cancellation.is_committing = False
+    if pending.needs_cleanup:
+        yield from purge_dropped(engine.database, session.progress, pending.dropped_storage)
+    if pending.backfill is not None:
+        yield from run_backfill(
+            pending.backfill, engine.database, session.locker, engine.schemas, engine.rng, session.progress
+        )

@@ -1,0 +1,116 @@
+"""The phases of a session, and the records of its state machine."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from enum import IntEnum, auto
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.session_state import DrawnValues
+from argosy.sql.executor.transaction_state import Modes
+from argosy.sql.session.loading import Body, StorageAttempts
+from argosy.sql.storage.versions import POSTGRES_VERSION
+from argosy.txn.client.retries.loop import RetryLoop
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted
+
+T = TypeVar("T")
+
+
+class Phase(IntEnum):
+    """The place of a session in its transactions. Argosy's dialect uses only IDLE and EXPLICIT."""
+
+    IDLE = auto()  # Each statement is a transaction of its own.
+    IMPLICIT = auto()  # A transaction is open until the next Sync.
+    EXPLICIT = auto()  # BEGIN has opened a block.
+    IN_ERROR = auto()  # The block accepts only its end, or ROLLBACK TO.
+
+
+IN_BLOCK: Final = (Phase.EXPLICIT, Phase.IN_ERROR)
+
+
+class Rules(NamedTuple):
+    """The points in which the transactions of the two dialects differ."""
+
+    survives_deadlock: bool  # whether a savepoint can undo the statement that a deadlock has failed
+    retries_blocks: bool  # whether a block may begin again, and its commit looks up an unknown outcome
+    write_version: int  # the cluster version that writes need
+
+
+ARGOSY_RULES: Final = Rules(survives_deadlock=False, retries_blocks=False, write_version=0)
+# Any REAL column could get NaN from a PostgreSQL client.
+POSTGRES_RULES: Final = Rules(survives_deadlock=True, retries_blocks=True, write_version=POSTGRES_VERSION)
+
+
+class Start(NamedTuple):
+    """The state of a session whose transaction has produced no result yet, from which that can begin again."""
+
+    phase: Phase
+    drawn: DrawnValues
+    modes: Modes
+    savepoints: tuple[tuple[str, Modes], ...]
+
+
+class Conflict(NamedTuple):
+    """An aborted attempt of a block."""
+
+    transaction: KvTransaction
+    error: Aborted
+
+
+@dataclass(slots=True)
+class Work(Generic[T]):
+    """A statement, or a step of one, for `Transactions.run`.
+
+    1. A read-only transaction refuses work that `writes`. Outside a transaction, the work is committed and retried if
+       it `writes` or `commits`, and can create storage if it has `storage`.
+    2. `params` is None unless the client gets the result. `check` can refuse the result before any commit.
+    3. `run` sets `start` if the work can be retried, and `retries` if it commits by itself.
+    """
+
+    body: Body[T]
+    text: str = ""
+    writes: bool = False
+    commits: bool = False
+    storage: StorageAttempts | None = None
+    params: tuple[object, ...] | None = None
+    check: Callable[[T], None] | None = None
+    start: Start | None = None
+    retries: RetryLoop | None = None
+
+
+@dataclass(slots=True)
+class Usage:
+    """The number of transaction blocks that a session has opened, explicit or not, and of attempts that it repeated."""
+
+    transactions: int = 0
+    retries: int = 0
+
+
+@dataclass(slots=True)
+class Cancellation:
+    """The `error` with which a client wants its running statement to end.
+
+    `is_committing` is true from the start of a commit until it is aborted or the next statement starts, except while
+    it waits for a lock. The coroutine must not be closed then, because the client would be told that a committed
+    transaction was cancelled.
+    """
+
+    error: SqlError | None = None
+    is_committing: bool = False
+
+    def enter(self, is_committing: bool) -> None:
+        """Note whether a commit is under way from now on. Raises the error if it could not stop the coroutine."""
+        if (error := self.error) is not None:
+            self.clear()
+            raise error
+        self.is_committing = is_committing
+
+    def on_commit_wait(self, is_waiting: bool) -> None:
+        """Let a commit be cancelled while it waits for a lock, also by a request that came during its last attempt."""
+        self.enter(is_committing=not is_waiting)
+
+    def clear(self) -> None:
+        """Forget the commit, and any request that came too late for it."""
+        self.error = None
+        self.is_committing = False

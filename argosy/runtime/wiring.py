@@ -142,7 +142,6 @@ def build_store(
     services[PollWatches] = WatchEndpoint(lambda: store, resolver.resolve, watch_limits or limits_for(retention, scale))
     hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
-    hooks.try_timestamps = partial(_local_timestamps, store, router)
     _start_tasks(store, sources, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
     return store
 
@@ -175,7 +174,9 @@ def _store_hooks(
         **MonitoringEndpoint(store, sources).services(),
         **GatewayRelay(store, router.range_cache).services(),
     }
-    hooks = StoreHooks(make_machine, services, router.get_timestamps, lambda count: None, router.range_cache)
+    hooks = StoreHooks(
+        make_machine, services, router.get_timestamps, partial(_local_timestamps, store, router), router.range_cache
+    )
     hooks.create_authority = lambda: _start_authority(store(), router)
     hooks.versions = versions
     versions.sizes_version, versions.oversized_part = SIZES_VERSION, oversized_in_request
@@ -267,8 +268,9 @@ def _placement_leader_task(controller: OperatorController, safe_point_tracker: S
     return run_as_leader
 
 
-def _local_timestamps(store: Store, router: Router, count: int) -> int | None:
+def _local_timestamps(get_store: Callable[[], Store], router: Router, count: int) -> int | None:
     """Allocate timestamps locally if this node holds the placement driver's lease, otherwise return None."""
+    store = get_store()
     catalog = store.local_reader.leased_machine(PD_GROUP_ID)
     timestamp = catalog.allocate_timestamps(count, store.now) if isinstance(catalog, ClusterCatalog) else None
     if timestamp is not None:

@@ -49,6 +49,7 @@ OUTSIDE = {
     "INTERSECT_BINDS_*": "sqlglot's parser reads it",
     "include_trailing_comments": "sqlglot's parser passes it",
     **dict.fromkeys(("_selector", "_clock_resolution", "_process_events", "_write_to_self"), "asyncio's loop uses it"),
+    **dict.fromkeys(("client_calls", "node_calls"), "`argosy bench cost` prints all fields by name"),
     "connection_made": "asyncio calls it",
     "connection_lost": "asyncio calls it",
     "data_received": "asyncio calls it",

@@ -11,6 +11,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 
 ROWS = 10
+KEY_WARM_UP_ROWS = 40  # Generated keys are reserved in growing blocks. After these rows, a reservation is rare.
 TPCC_SIZE = Size(warehouses=1, scale=0.004)  # A district has at least ROWS customers.
 ORDER_LINES = tuple(Line(item, supplier=1, quantity=5) for item in range(1, ROWS + 1))
 SETUP = (
@@ -51,6 +52,9 @@ class Operations:
             yield from self._put(number)
         for text in SETUP:
             yield from self._sql.unprepared(text)
+        for _ in range(KEY_WARM_UP_ROWS):
+            yield from self._sql.prepared("INSERT INTO pgbench_history (tid) VALUES (1)")
+            yield from self._sql.prepared("INSERT INTO users (name) VALUES ('name')")
         tables = {name: rows for part in Population(TPCC_SIZE, seed=1).parts() for name, rows in part.items()}
         for name in ("item", "warehouse", "district", "customer", "stock"):
             yield from self._sql.unprepared(f"INSERT INTO {name} VALUES {', '.join(map(repr, tables[name][:ROWS]))}")

@@ -9,15 +9,15 @@ from argosy.bench.scenarios.cost.meter import Cost
 from argosy.bench.scenarios.cost.run import run
 
 BUDGETS = {
-    "put": Cost(client_calls=37, node_calls=148, requests=1, log_entries=1, syncs=1),
-    "get": Cost(client_calls=33, node_calls=55, requests=1, log_entries=0, syncs=0),
-    "transfer": Cost(client_calls=168, node_calls=268, requests=3, log_entries=1, syncs=1),
-    "select-only": Cost(client_calls=200, node_calls=55, requests=1, log_entries=0, syncs=0),
-    "simple-update": Cost(client_calls=1_979, node_calls=735, requests=9, log_entries=2, syncs=2),
-    "tpcb-like": Cost(client_calls=2_811, node_calls=971, requests=11, log_entries=2, syncs=2),
-    "new-order": Cost(client_calls=14_059, node_calls=3_394, requests=38, log_entries=1, syncs=1),
-    "orm-select": Cost(client_calls=388, node_calls=93, requests=2, log_entries=0, syncs=0),
-    "orm-insert": Cost(client_calls=1_333, node_calls=658, requests=8, log_entries=2, syncs=2),
+    "put": Cost(client_calls=36, node_calls=149, requests=1, log_entries=1, syncs=1),
+    "get": Cost(client_calls=32, node_calls=56, requests=1, log_entries=0, syncs=0),
+    "transfer": Cost(client_calls=170, node_calls=267, requests=3, log_entries=1, syncs=1),
+    "select-only": Cost(client_calls=197, node_calls=56, requests=1, log_entries=0, syncs=0),
+    "simple-update": Cost(client_calls=1_273, node_calls=328, requests=3, log_entries=1, syncs=1),
+    "tpcb-like": Cost(client_calls=1_910, node_calls=476, requests=5, log_entries=1, syncs=1),
+    "new-order": Cost(client_calls=11_573, node_calls=2_547, requests=36, log_entries=1, syncs=1),
+    "orm-select": Cost(client_calls=372, node_calls=94, requests=2, log_entries=0, syncs=0),
+    "orm-insert": Cost(client_calls=998, node_calls=567, requests=6, log_entries=2, syncs=2),
 }
 
 

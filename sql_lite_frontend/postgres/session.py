@@ -14,6 +14,7 @@ from argosy.sql.base.memory import HeldMemory
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.parser.parameters import Kind
 from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Refused
 from argosy.sql.postgres.advisory import lock_lost
@@ -284,9 +285,14 @@ class PostgresSession:
         self._transactions.cancellation.error = error
         return not self._transactions.cancellation.is_committing
 
-    def mark(self) -> bool:
-        """Remember the present state for `retry`, and return True, if the transaction has no results yet."""
+    def mark(self, last: Portal | None = None) -> bool:
+        """Remember the present state for `retry`, and return True, if the transaction has no results yet.
+
+        `last` is the portal that runs next, if a Sync follows it. One that is its whole transaction needs no mark.
+        """
         transactions = self._transactions
+        if transactions.state is None and last is not None and last.prepared.parsed.kind in (Kind.QUERY, Kind.WRITE):
+            return False
         if not transactions.is_fresh or transactions.phase is Phase.IN_ERROR:
             return False
         if transactions.state is not None and len(transactions.state.savepoints) > MARKED_SAVEPOINTS_MAX:

@@ -38,7 +38,6 @@ _COPY_MESSAGES: Final = frozenset((framing.COPY_DATA, framing.COPY_DONE, framing
 # A client keeps sending data until it notices that its COPY has failed.
 _ORDINARY: Final = (framing.KINDS | {_STATEMENT, _END_OF_QUERY, _READY}) - _COPY_MESSAGES - {framing.TERMINATE}
 _SKIPPING: Final = frozenset((framing.SYNC,))  # after an error in the extended protocol
-_WORKING: Final = (framing.EXECUTE, _STATEMENT, framing.PARSE)  # Only these begin transactions or can take long.
 _DATA_COMMANDS: Final = ("SELECT", "INSERT", "UPDATE", "DELETE")
 
 
@@ -149,9 +148,16 @@ class Backend:
                 step = (_NOTIFY, b"")
             else:
                 return
-            if step[0] in self._accepted:
+            kind, body = step
+            if kind in self._accepted:
+                self._running = kind
+                self.is_ready = False
+                if self._replay is not None and kind != framing.QUERY:
+                    self._record(self._replay, step)
                 try:
-                    if (waiting := self._start(step)) is not None:
+                    if isinstance(body, SqlError):
+                        raise body
+                    if (waiting := self._handlers[kind](body)) is not None:
                         yield from waiting
                 except Exception as error:
                     yield from self._recover(error)
@@ -182,24 +188,22 @@ class Backend:
     def _end_with(self, error: SqlError) -> None:
         self._output, self._must_flush = self.farewell(error), True
 
-    def _start(self, step: Message) -> Coro[None] | None:
-        """Run a step. Returns the coroutine of the rest if it may have to wait."""
+    def _record(self, replay: list[Message], step: Message) -> None:
         kind, body = step
-        session = self._session
-        self._running, self.is_ready = kind, False
-        if isinstance(body, SqlError):
-            raise body
-        if kind in _WORKING and session.mark():
-            self._replay, self._replay_position, self._replay_bytes = [], len(self._output), 0
-            self._tracker.mark()
-        if self._replay is not None and kind != framing.QUERY:
-            self._replay.append(step)
+        replay.append(step)
+        if not isinstance(body, SqlError):
             self._replay_bytes += len(body[0].text if kind == _STATEMENT else body)
-            if self._replay_bytes > REPLAY_BYTES_MAX:
-                self._replay = None
-        if kind in _WORKING and (seconds := session.state.settings.statement_timeout):
+        self._replay = replay if self._replay_bytes <= REPLAY_BYTES_MAX else None
+
+    def _begin_work(self, step: Message, last: Portal | None) -> None:
+        """Prepare for a step that can begin a transaction or take long. `last` is its portal if a Sync follows."""
+        if self._session.mark(last):
+            self._replay_position = len(self._output)
+            self._replay_bytes = 0
+            self._record([], step)
+            self._tracker.mark()
+        if seconds := self._session.state.settings.statement_timeout:
             self._set_timer(seconds)
-        return self._handlers[kind](body)
 
     def _set_timer(self, seconds: float) -> None:
         self._is_timed = bool(seconds)
@@ -310,6 +314,7 @@ class Backend:
     def _statement(self, body: tuple[Any, bool]) -> Coro[None]:
         statement, is_last = body
         portal = self._session.open(statement)
+        self._begin_work((_STATEMENT, body), portal if is_last else None)
         return self._run_portal(portal, 0, is_last, is_simple=True)
 
     def _function_call(self, _: bytes) -> None:
@@ -329,6 +334,7 @@ class Backend:
     # -- The extended protocol ---------------------------------------------------------------------------------------
 
     def _parse(self, body: bytes) -> Coro[None]:
+        self._begin_work((framing.PARSE, body), None)
         name, data, type_oids = frontend.read_parse(body)
         text = decode_text(data, self._formats.encoding)
         self._tracker.begin(text)
@@ -359,6 +365,7 @@ class Backend:
         following = self._steps or self.input.messages
         is_last = bool(following) and following[0][0] == framing.SYNC
         portal = self._session.portal(name)
+        self._begin_work((framing.EXECUTE, body), portal if is_last else None)
         self._tracker.begin(portal.prepared.parsed.text)
         return self._run_portal(portal, limit, is_last, is_simple=False)
 

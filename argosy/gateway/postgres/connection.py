@@ -82,6 +82,7 @@ class Connection:
         self._counted_bytes = 0
         self._disconnected = trio.Event()
         self._is_paused = False  # Reading has stopped until the worker has caught up.
+        self._spawn = shared.gateway.spawn if client.user is None else self._spawn_as_user
         self._access = shared.logins.follower
         self._rules: object = None  # the access rules that last admitted the client
 
@@ -107,7 +108,7 @@ class Connection:
             self._nursery = None
             self._stop_worker()
             self._shared.input_bytes -= self._counted_bytes
-            self._shared.gateway.spawn(self._as_user(self._session.close()))
+            self._spawn(self._session.close())
 
     def terminate(self, error: SqlError) -> None:
         """End the connection, and tell the client why."""
@@ -199,15 +200,15 @@ class Connection:
 
     # -- The worker --------------------------------------------------------------------------------------------------
 
-    def _as_user(self, coroutine: Coro[None]) -> Coro[None]:
-        return coroutine if self._client.user is None else act_as(self._client.name, coroutine)
+    def _spawn_as_user(self, coroutine: Coro[None]) -> None:
+        self._shared.gateway.spawn(act_as(self._client.name, coroutine))
 
     def _start_worker(self) -> None:
         if self._on_timeout is not None and self._backend.is_ready and self._backend.input.messages:
             self._set_timer(inf, None)
         if self._worker is None and self._backend.has_work:
             self._worker = self._work()
-            self._shared.gateway.spawn(self._as_user(self._worker))
+            self._spawn(self._worker)
 
     def _on_notifications(self) -> None:
         if (error := self._session.listener.error) is None:

@@ -7,6 +7,7 @@ from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.rows import Rows
+from argosy.sql.base.types import Type
 from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
@@ -35,6 +36,7 @@ class RowEncoder:
         self._layout = table.layout
         self.old_keys = table.row_keys
         self._new_keys = table.key_encoder(table.primary_index, table.primary_key)
+        self._can_have_long_keys = any(table.columns[each].type is not Type.INTEGER for each in table.primary_key)
         self._indexes: list[_Entries] = []
         for index in indexes:
             of_new = compile_entries(table, index)
@@ -66,7 +68,8 @@ class RowEncoder:
         keys = self._new_keys(new_rows)
         values = self._layout.encode_rows(new_rows)
         store.has_infinite_time |= infinities != Infinity.times_stored
-        require_short_key(max(keys, key=len))
+        if self._can_have_long_keys:
+            require_short_key(max(keys, key=len))
         is_in_place = bool(old_rows)
         if self._moves_rows and (old_keys := self.old_keys(old_rows)) != keys:
             is_in_place = False

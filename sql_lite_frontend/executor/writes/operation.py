@@ -51,6 +51,7 @@ class RowOperation:
         self.last_inserted: Row | None = None
         self._state = command.state
         self._changes = changes
+        self._frees_keys = frees_keys
         self._needs_links = frees_keys or bool(table.foreign_keys)
         self._triggers: dict[str, Triggers] = {}
         self._events: TableEvents | None = None
@@ -125,7 +126,7 @@ class RowOperation:
 
     def close(self) -> Coro[None]:
         """Pass the last rows to the transaction, and the events to the statement's queue."""
-        yield from self.keys.finish(self._refuse_changes_by_code)
+        yield from self.keys.finish(self._refuse_changes_by_code) if self._frees_keys else self.keys.pass_on()
         if self._events is None:
             return
         for event, triggers in reversed(self._triggers.items()):

@@ -98,7 +98,7 @@ class RowStore:
 
     def flush(self) -> Coro[None]:
         """Pass the batch on, and begin the next one. Raises 23505 or StaleSnapshot."""
-        yield from self._pass_on()
+        yield from self.pass_on()
         self.known_absent = set()
         self.conditional_deletes = {}
         self._puts = {}
@@ -106,12 +106,8 @@ class RowStore:
         self._new_keys = {}
         self._measured_puts = self._put_bytes = 0
 
-    def finish(self, check_rows: Callable[[Collection[bytes]], None]) -> Coro[None]:
-        """Pass on all that is left. `check_rows` gets the keys whose changes have waited. Raises like `flush`."""
-        return self._finish_removals(check_rows) if self._frees_keys else self._pass_on()
-
-    def _pass_on(self) -> Coro[None]:
-        """Lock and check the keys of the batch, and write them or set them aside."""
+    def pass_on(self) -> Coro[None]:
+        """Lock and check the keys of the batch, and write them or set them aside. Unlike `flush`, it keeps them."""
         transaction = self._transaction
         if not (self._puts or self._deletes):
             return
@@ -132,7 +128,8 @@ class RowStore:
             self._handle.put_count += len(self._puts)
             yield from self._write(self._deletes | self._puts if self._deletes else self._puts)
 
-    def _finish_removals(self, check_rows: Callable[[Collection[bytes]], None]) -> Coro[None]:
+    def finish(self, check_rows: Callable[[Collection[bytes]], None]) -> Coro[None]:
+        """End a write that `frees_keys`. `check_rows` gets the keys whose changes have waited. Raises like `flush`."""
         yield from self.flush()
         if not self._has_removed:
             self._handle.removals -= 1

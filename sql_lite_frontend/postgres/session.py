@@ -288,7 +288,7 @@ class PostgresSession:
     def mark(self, last: Portal | None = None) -> bool:
         """Remember the present state for `retry`, and return True, if the transaction has no results yet.
 
-        `last` is the portal that runs next, if a Sync follows it. One that is its whole transaction needs no mark.
+        `last` is the portal that runs next, if it may commit. One that is its whole transaction needs no mark.
         """
         transactions = self._transactions
         if transactions.state is None and last is not None and last.prepared.parsed.kind in (Kind.QUERY, Kind.WRITE):

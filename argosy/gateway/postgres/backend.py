@@ -196,7 +196,7 @@ class Backend:
         self._replay = replay if self._replay_bytes <= REPLAY_BYTES_MAX else None
 
     def _begin_work(self, step: Message, last: Portal | None) -> None:
-        """Prepare for a step that can begin a transaction or take long. `last` is its portal if a Sync follows."""
+        """Prepare for a step that can begin a transaction or take long. `last` is its portal if that may commit."""
         if self._session.mark(last):
             self._replay_position = len(self._output)
             self._replay_bytes = 0
@@ -314,8 +314,7 @@ class Backend:
     def _statement(self, body: tuple[Any, bool]) -> Coro[None]:
         statement, is_last = body
         portal = self._session.open(statement)
-        self._begin_work((_STATEMENT, body), portal if is_last else None)
-        return self._run_portal(portal, 0, is_last, is_simple=True)
+        return self._run_portal((_STATEMENT, body), portal, 0, is_last)
 
     def _function_call(self, _: bytes) -> None:
         raise SqlError("0A000", "the FunctionCall message is not supported", hint="call the function with SELECT")
@@ -365,9 +364,8 @@ class Backend:
         following = self._steps or self.input.messages
         is_last = bool(following) and following[0][0] == framing.SYNC
         portal = self._session.portal(name)
-        self._begin_work((framing.EXECUTE, body), portal if is_last else None)
         self._tracker.begin(portal.prepared.parsed.text)
-        return self._run_portal(portal, limit, is_last, is_simple=False)
+        return self._run_portal((framing.EXECUTE, body), portal, limit, is_last)
 
     def _close(self, body: bytes) -> None:
         is_portal, name = frontend.read_target(body, self._formats.encoding)
@@ -376,16 +374,19 @@ class Backend:
 
     # -- Results -----------------------------------------------------------------------------------------------------
 
-    def _run_portal(self, portal: Portal, limit: int, is_last: bool, is_simple: bool) -> Coro[None]:
+    def _run_portal(self, step: Message, portal: Portal, limit: int, is_last: bool) -> Coro[None]:
         """Send up to `limit` rows of a portal, or all if that is 0."""
+        is_simple = step[0] == _STATEMENT
+        # A write must not commit by itself if its result may turn out to have no form in the client's encoding.
+        may_fail_later = self._formats.encoding.codec != UTF8.codec and portal.command in _DATA_COMMANDS
+        may_commit = is_last and not may_fail_later
+        self._begin_work(step, portal if may_commit else None)
         if portal.prepared.parsed.statement is None:
             self._output += out.EMPTY_QUERY
             return
         session = self._session
         self._tracker.portal = portal
-        # A write must not commit by itself if its result may turn out to have no form in the client's encoding.
-        may_fail_later = self._formats.encoding.codec != UTF8.codec and portal.command in _DATA_COMMANDS
-        rows = yield from session.execute(portal, limit, is_last and not may_fail_later)
+        rows = yield from session.execute(portal, limit, may_commit)
         copy = portal.copy
         if copy is None and portal.columns is None and portal.done:
             count = 0

@@ -162,6 +162,7 @@ class Commands:
         """Commit the open transaction."""
         yield from self._objects.prepare_commit()
         yield from self._transactions.commit()
+        self._objects.forget_mark()  # A later conflict must never repeat this transaction.
         self._objects.end_transaction(committed=True)
 
     def _control_transaction(self, portal: Portal, statement: ast.TransactionStmt) -> Coro[None]:

@@ -1,9 +1,11 @@
 """The decisions that a prepared statement keeps must follow the settings, the schema and the statistics."""
 
+import pytest
+
 from argosy.gateway.postgres import formats
 from argosy.txn.activity.messages import ResetStatements
 from tests.argosy.gateway.postgres.test_activity import counted, peer  # noqa: F401
-from tests.argosy.gateway.postgres.test_backend import ADD, database  # noqa: F401
+from tests.argosy.gateway.postgres.test_backend import ADD, Peer, database  # noqa: F401
 from tests.argosy.gateway.postgres.wire import SYNC, bind, describe, execute, parse, query
 
 # ruff: noqa: F811
@@ -74,3 +76,26 @@ def test_only_the_features_in_use_follow_the_transactions(peer):
     assert state.participants == []
     peer(query("LISTEN news"), query("UNLISTEN news"))
     assert state.participants == [state.listener]
+
+
+@pytest.mark.parametrize(
+    ("messages", "answer", "inserted"),
+    [
+        (bind("add") + execute() + SYNC, "2CZ", "0"),
+        (query(f"BEGIN; INSERT INTO t SELECT max(id) + 1, 0 FROM t; COMMIT; {ADD}"), "CCCCZ", "1"),
+    ],
+    ids=["alone", "after a commit"],
+)
+def test_conflict_of_a_last_write_repeats_only_that_write(peer, database, monkeypatch, messages, answer, inserted):
+    peer(query("SET client_encoding = 'LATIN1'"), parse(ADD, "add"), SYNC)  # The write then commits only at the Sync.
+    other = Peer(*database)
+
+    def sync_after_a_conflicting_write():
+        monkeypatch.undo()
+        other.backend.input.feed(query(ADD))
+        yield from other.backend.process()
+        yield from peer.session.sync()
+
+    monkeypatch.setattr(peer.session, "sync", sync_after_a_conflicting_write)
+    assert peer(messages) == answer
+    assert peer.values("SELECT n FROM t WHERE id = 1; SELECT count(*) FROM t WHERE id > 2") == ["2", inserted]

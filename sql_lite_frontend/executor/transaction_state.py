@@ -118,7 +118,7 @@ class TransactionState:
         catalog: CatalogDependency,
     ) -> None:
         self.catalog = transaction.state.revalidation = catalog
-        self.is_read_committed = self.has_begun = False
+        self.is_read_committed = self.has_begun = self.has_ended = False
         self.rechecks: list[object] = []
         self.kept_reads: tuple[bytes, ...] = ()
         self.workspace, self.table_sizes = workspace, table_sizes
@@ -278,7 +278,8 @@ class TransactionState:
     def set_modes(self, modes: Modes) -> None:
         """Replace `modes`, and put their settings into effect."""
         self.modes = modes
-        self.session.use_local_settings(modes.settings)
+        if not self.has_ended:  # An interrupted statement may unwind only after the next transaction has begun.
+            self.session.use_local_settings(modes.settings)
 
     def require_writable(self, name: str = "") -> None:
         """Raise 25006 if the transaction is read-only, unless `name` is that of a temporary table or sequence."""

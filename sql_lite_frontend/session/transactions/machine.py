@@ -286,6 +286,7 @@ class Transactions:
         """Roll back whatever an attempt has not committed. A query without locks stays open for its further rows."""
         if state.commits or state.transaction.has_locks:
             state.transaction.rollback()
+        state.has_ended = True
         if self.state is state:
             self.state = None
         if self.state is None and state.modes is not DEFAULT_MODES:

@@ -365,3 +365,15 @@ def test_error_in_prefetch_key_is_deferred_to_execution(table):
     assert error_state(table, "SELECT v FROM t WHERE k = 1 / ?", (0,)) == "22012"
     table("CREATE TABLE u (k TEXT PRIMARY KEY, v TEXT)")
     assert [table("SELECT v FROM u WHERE k = ?", (text,)) for text in ("a", "b" * 1_000)] == [[], []]
+
+
+def test_statement_that_is_closed_after_its_rollback_leaves_the_settings_alone(table):
+    insert = "INSERT INTO t VALUES (?, 'a')"
+    table("BEGIN")
+    table(insert, (1,))
+    interrupted = table.session.execute(insert, (2,))
+    next(interrupted)
+    table.session.rollback()
+    table("BEGIN READ ONLY")
+    interrupted.close()  # After a second Ctrl-C, the caller no longer waits for this.
+    assert error_state(table, insert, (3,)) == "25006"

@@ -9,6 +9,7 @@ import gc
 import os
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache
 
 from argosy.node.base.clock import ClockPort
 
@@ -105,7 +106,13 @@ def keep_no_large_blocks() -> None:
 def trim_heap() -> None:
     """Return malloc's free pages to the system."""
     with suppress(AttributeError, OSError):  # The C library may not be glibc.
-        ctypes.CDLL(None).malloc_trim(0)
+        _c_library().malloc_trim(0)
+
+
+@cache
+def _c_library() -> ctypes.CDLL:
+    """Load the library once. Each handle defines a class, which only a garbage collection would free."""
+    return ctypes.CDLL(None)
 
 
 def _reset_thresholds() -> None:
@@ -115,6 +122,6 @@ def _reset_thresholds() -> None:
 
 def _set_thresholds(mmap_bytes: int, trim_bytes: int) -> None:
     with suppress(AttributeError, OSError):  # The C library may not be glibc.
-        mallopt = ctypes.CDLL(None).mallopt
+        mallopt = _c_library().mallopt
         mallopt(_MMAP_THRESHOLD, mmap_bytes)
         mallopt(_TRIM_THRESHOLD, trim_bytes)

@@ -132,6 +132,6 @@ def idle(store: LargeStore) -> ResultRow:
     store.reopen("--retention-seconds", str(SHORT_RETENTION_SECONDS))
     store.progress("waiting for the retention period to pass")
     time.sleep(2 * SHORT_RETENTION_SECONDS)
-    store.wait_until_quiet()
+    is_quiet = store.wait_until_quiet()
     store.progress("measuring the idle node")
-    return {"cpu_percent": round(100 * store.cores_used(store.seconds), 1)}
+    return {"cpu_percent": round(100 * store.cores_used(store.seconds), 1), "quiet": is_quiet}

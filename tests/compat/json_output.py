@@ -19,7 +19,7 @@ from tests.compat.contract import Contract
 
 JSON_TYPES = {bool: "boolean", int: "number", float: "number", str: "string", list: "array", dict: "object"}
 # These keys depend on the machine, or on what happened to occur during a short run.
-UNSTABLE = (".versions.commit", ".versions.etcd", ".failed[]")
+UNSTABLE = (".versions.commit", ".versions.etcd", ".failed[]", ".errors[]")
 
 SHORT = "--seconds 0.3 --runs 1"
 BENCH_QUICK = {
@@ -38,6 +38,8 @@ BENCH_SLOW = {
     "events": "events --per-second 50 --calm 2",
     "idle": "idle --ranges 10 --seconds 0.1",
     "failover": "failover --trials 1",
+    "endurance": "endurance --minutes 0.2 --keys 128 --clients 1 --output {folder}/endurance",
+    "large": "large --mib 1 --value-bytes 1000 --seconds 1",
 }
 
 
@@ -133,8 +135,11 @@ def _recovery_files(folder: Path, data: Path) -> dict[str, Any]:
 
 def describe_bench(name: str, folder: Path) -> Contract:
     """Run one benchmark at its smallest size. The results of "embedded" also go through `bench compare`."""
-    output = _bench(*(BENCH_QUICK | BENCH_SLOW)[name].split())
-    contract = {path: types for line in output.splitlines() for path, types in _row_keys(name, json.loads(line))}
+    output = _bench(*[each.format(folder=folder) for each in (BENCH_QUICK | BENCH_SLOW)[name].split()])
+    contract: Contract = {}
+    for line in output.splitlines():
+        for path, types in _row_keys(name, json.loads(line)):
+            contract[path] = types or contract.get(path, [])  # A figure may be null in some rows.
     if name == "embedded":
         results = folder / "results.json"
         results.write_text(output)

@@ -2,6 +2,7 @@
 
 import ast
 import re
+from itertools import product
 from pathlib import Path
 
 import click
@@ -10,6 +11,12 @@ import pytest
 from argosy import bench
 from tests.compat import json_output, message_formats, public_api
 from tests.compat.contract import load, violations
+
+# The source joins these keys from two parts.
+JOINED_KEYS = {
+    "endurance": list(product(("update", "queue", "scan"), ("_per_second", "_p99_ms"))),
+    "large": list(product(("later_",), ("per_second", "cpu_us_per_request", "p99_ms"))),
+}
 
 
 def test_public_names_and_flags() -> None:
@@ -41,6 +48,7 @@ def test_json_keys_of_a_slow_benchmark_are_spelled_in_the_source(name: str) -> N
             match node:
                 case ast.Constant(str(word)) | ast.keyword(str(word)) | ast.AnnAssign(ast.Name(word)) | ast.arg(word):
                     spelled.add(word)
+    spelled |= {"".join(parts) for parts in JOINED_KEYS.get(name, ()) if spelled.issuperset(parts)}
     keys = {key for path in json_output.entries_of(load("bench_json"), name) for key in re.findall(r"\.(\w+)", path)}
     assert keys
     assert keys - spelled == set()

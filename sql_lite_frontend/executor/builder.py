@@ -6,6 +6,7 @@ from functools import partial
 from typing import assert_never
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.user_types import nested_types
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.executable import CompiledInitPlan, Executable
@@ -158,7 +159,7 @@ def _first_row(prepared: plan.PreparedPlan) -> FirstRow | None:
     while isinstance(node, plan.Project):
         node = node.source
     if isinstance(node, plan.Scan) and node.index.is_primary:
-        return FirstRow(node.table, mode=None, is_only_read=not prepared.runs_code)
+        return FirstRow(node.table, mode=None, is_only_read=not _uses_unlocked_objects(prepared))
     if isinstance(node, plan.Update | plan.Delete):
         mode = ROW_MODES["update" if isinstance(node, plan.Delete) else "no key update"]
     elif isinstance(node, plan.Lock) and node.limit is None and [each.policy for each in node.targets] == ["wait"]:
@@ -172,7 +173,13 @@ def _first_row(prepared: plan.PreparedPlan) -> FirstRow | None:
     if not isinstance(scan, plan.Scan) or not is_plain or mode == ROW_MODES["key share"]:
         return None
     checks_other_rows = isinstance(node, plan.Delete) or (isinstance(node, plan.Update) and _changes_a_key(node))
-    return FirstRow(scan.table, mode, is_only_read=not (checks_other_rows or prepared.runs_code))
+    return FirstRow(scan.table, mode, is_only_read=not (checks_other_rows or _uses_unlocked_objects(prepared)))
+
+
+def _uses_unlocked_objects(prepared: plan.PreparedPlan) -> bool:
+    """Return whether a plan depends on stored code or on a user's type, which the lock of a row does not protect."""
+    columns = [column for table in prepared.tables for column in table.columns]
+    return prepared.runs_code or prepared.names_user_type or any(any(nested_types(each.declared)) for each in columns)
 
 
 def _changes_a_key(update: plan.Update) -> bool:

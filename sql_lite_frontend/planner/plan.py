@@ -734,6 +734,7 @@ class PreparedPlan:
     targets: tuple[Table, ...] = ()  # the table of each of its writes
     calls_table_function: bool = False  # whether it calls a volatile function that may use tables
     calls_stable_reader: bool = False  # whether it calls any other function that may do so
+    names_user_type: bool = False  # whether a cast or a parameter has an enum type, a composite type or a domain
 
     @property
     def write(self) -> Write:

@@ -1,6 +1,7 @@
 """Execution of queries, INSERT, UPDATE and DELETE through cached plans."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -325,7 +326,7 @@ def prepare_statement(
             prepared = yield from compute(plan, is_long)
     except RecursionError:
         raise SqlError("54001", "statement has too many joins in nested queries", hint="split it up") from None
-    return prepared
+    return replace(prepared, names_user_type=True) if has_types else prepared
 
 
 def _is_outdated(prepared: PreparedPlan, state: TransactionState) -> Coro[bool]:

@@ -136,3 +136,20 @@ def test_locked_row_is_read_through_a_view_on_a_new_snapshot(both):
     both.send("a", "BEGIN")
     both.send("a", LOCK)
     assert traced(both, "SELECT v FROM shown WHERE id = 1") == ("10", ["ReadRequest"])
+
+
+@pytest.mark.parametrize(
+    ("column", "expression"), [("text DEFAULT 'glad'", "m::mood"), ("mood DEFAULT 'sad'", "enum_last(m)")]
+)
+def test_locked_row_is_read_with_the_present_labels_of_an_enum(both, cluster, column, expression):
+    both.send("a", "CREATE TYPE mood AS ENUM ('sad')")
+    both.send("a", f"ALTER TABLE t ADD m {column}")
+    text = f"SELECT {expression} FROM t WHERE id = 1"
+    cache_plans(both, LOCK, text)
+    both.send("a", "BEGIN")
+    both.send("a", LOCK)
+    router = cluster.core.router
+    seen_ts = router.latest_ts
+    assert both.send("b", "ALTER TYPE mood ADD VALUE 'glad'") == "ALTER TYPE"
+    router.latest_ts = seen_ts  # Real gateways share no router, so the first has not noticed the end of its pin.
+    assert both.send("a", text) == "glad"

@@ -298,9 +298,13 @@ class KvDatabase:
                 finally:
                     transaction.rollback()
                 yield from retries.prepare_retry(transaction, aborted)
-        except Exception:
-            yield from retries.leave_queues()
-            raise
+        except Exception as raised:
+            failure = raised
+        try:
+            yield from retries.leave_queues()  # Compiled code must not wait inside a handler.
+            raise failure
+        finally:
+            del failure  # Its traceback refers to this frame, and the cycle would keep the transaction's memory.
 
     def bulk_load(self, rows: Iterable[Row]) -> Coro[int]:
         """Write many rows in parallel batches and return their number. Rows in key order load fastest.

@@ -154,13 +154,16 @@ class Backend:
                 self.is_ready = False
                 if self._replay is not None and kind != framing.QUERY:
                     self._record(self._replay, step)
+                recovery: Coro[None] | None = None
                 try:
                     if isinstance(body, SqlError):
                         raise body
                     if (waiting := self._handlers[kind](body)) is not None:
                         yield from waiting
                 except Exception as error:
-                    yield from self._recover(error)
+                    recovery = self._recover(error)
+                if recovery is not None:  # Compiled code must not wait inside a handler.
+                    yield from recovery
                 self._running = None
                 if self._is_timed and self._copy is None:
                     self._set_timer(0.0)

@@ -7,6 +7,8 @@ from operator import call
 from typing import Any, Final
 from weakref import ref
 
+from mypy_extensions import mypyc_attr
+
 from argosy.gateway.postgres.backend_messages import COPY_DONE, copy_response, message, row_description
 from argosy.sql.base.datatypes.builtin.arrays import NULL_FIELD
 from argosy.sql.base.datatypes.definition import Sender, Writer
@@ -21,7 +23,7 @@ from argosy.sql.postgres.portals import Portal
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.statements import Prepared
 
-CACHED_COLUMNS_MAX: Final = 4_096  # the parameters and columns of all statements in one connection's cache
+CACHED_COLUMNS_MAX = 4_096  # the parameters and columns of all statements in one connection's cache
 _ROW_HEADER, _LENGTH = struct.Struct("!ciH").pack, struct.Struct("!i").pack
 
 Decoder = Callable[[bytes | None], Value]
@@ -29,7 +31,8 @@ Codes = tuple[int, ...]
 Types = tuple[TypeInfo, ...]
 
 
-@dataclass(frozen=True, slots=True, weakref_slot=True)
+@mypyc_attr(weakrefs=True)
+@dataclass(frozen=True)
 class RowFormat:
     """The RowDescription of a result, and the function that returns the DataRow of a row."""
 
@@ -39,7 +42,8 @@ class RowFormat:
     encode: Callable[[Row], bytes]
 
 
-@dataclass(frozen=True, slots=True, weakref_slot=True)
+@mypyc_attr(weakrefs=True)
+@dataclass(frozen=True)
 class _ParameterFormat:
     generation: int
     codes: Codes

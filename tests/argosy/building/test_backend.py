@@ -1,5 +1,6 @@
 """Tests of the build backend for compiled wheels."""
 
+import ast
 import inspect
 import pkgutil
 import subprocess
@@ -41,6 +42,20 @@ def test_the_level_of_optimization_can_be_chosen() -> None:
     assert run_with_backend("print(backend.optimization_level({'optimize': '3'}))") == ["3"]
     with pytest.raises(AssertionError, match="optimize must be one of 0, 1, 2, 3, not 'fast'"):
         run_with_backend("backend.optimization_level({'optimize': 'fast'})")
+
+
+def test_no_compiled_coroutine_waits_while_it_handles_an_error() -> None:
+    """mypyc keeps that error in the thread, where the next coroutine would replace it."""
+    mistakes = [
+        f"{path}:{node.lineno}"
+        for path in run_with_backend("print(*modules)")
+        for statement in ast.walk(ast.parse((ROOT / path).read_text("utf-8")))
+        if isinstance(statement, ast.Try)
+        for part in (*statement.handlers, *statement.finalbody)
+        for node in ast.walk(part)
+        if isinstance(node, ast.Yield | ast.YieldFrom | ast.Await)
+    ]
+    assert not mistakes
 
 
 def test_no_interpreted_class_derives_from_a_compiled_one_that_forbids_it() -> None:

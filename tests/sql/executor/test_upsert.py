@@ -225,7 +225,7 @@ def test_conflicts_are_detected_across_batches(run):
 
 def test_building_index_is_not_a_conflict_target(table, monkeypatch):
     monkeypatch.setattr("argosy.sql.statements.index.BACKFILL_BATCH_ROWS", 1)
-    monkeypatch.setattr("argosy.sql.session.session.run_backfill", lambda *_: iter(()))
+    monkeypatch.setattr("argosy.sql.session.transactions.commit.run_backfill", lambda *_: iter(()))
     table("CREATE UNIQUE INDEX slow ON t (n)")
     assert expect_error(table, "INSERT INTO t (k) VALUES (1) ON CONFLICT (n) DO NOTHING").state == "42P10"
     assert upsert(table, "(5, 50, 'q', 1)", "DO NOTHING") == 0

@@ -80,17 +80,17 @@ def test_second_ctrl_c_cancels_commit_with_unknown_outcome(shell):
 
 
 def test_cancelled_drop_reports_the_remaining_cleanup(shell):
-    run = shell.engine.database.run
+    commit = shell.engine.database.commit_resolving
 
-    def interrupted(body):
-        result = yield from run(body)
+    def interrupted(transaction, find_conflict):
+        result = yield from commit(transaction, find_conflict)
         signal.raise_signal(signal.SIGINT)
         return result
 
-    shell.engine.database.run = interrupted
+    shell.engine.database.commit_resolving = interrupted
     assert not execute_ok(shell, "DROP TABLE t")
     stderr = shell.screen.err.getvalue()
     assert "57014" in stderr and "the next DROP deletes its remaining rows" in stderr
-    shell.engine.database.run = run
+    shell.engine.database.commit_resolving = commit
     assert not execute_ok(shell, "SELECT k FROM t")
     assert "42P01" in shell.screen.err.getvalue()

@@ -54,21 +54,21 @@ def five_batches(shell, monkeypatch):
     monkeypatch.setattr(line_reader, "BATCH_ROWS", 2)
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY)")
     database = shell.engine.database
-    original, batches = database.run, iter(range(1, 100))
+    original, batches = database.commit_resolving, iter(range(1, 100))
 
     def fail_third_batch(failure, committed):
-        def run(body):
+        def commit(transaction, find_conflict):
             third = next(batches) == 3
             if third and not committed:
                 raise failure
-            result = yield from original(body)
+            result = yield from original(transaction, find_conflict)
             if third and isinstance(failure, Exception):
                 raise failure
             if third:
                 signal.raise_signal(failure)
             return result
 
-        monkeypatch.setattr(database, "run", run)
+        monkeypatch.setattr(database, "commit_resolving", commit)
 
     return "k\n" + "".join(f"{each}\n" for each in range(10)), fail_third_batch
 

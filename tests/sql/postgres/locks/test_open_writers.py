@@ -115,7 +115,7 @@ def test_a_backfill_waits_for_a_writer_of_a_unique_entry(connect, cluster, monke
     monkeypatch.setattr("argosy.sql.statements.index.BACKFILL_BATCH_ROWS", 1)
     both = connect()
     with monkeypatch.context() as patch:
-        patch.setattr("argosy.sql.session.session.run_backfill", lambda *_: iter(()))
+        patch.setattr("argosy.sql.session.transactions.commit.run_backfill", lambda *_: iter(()))
         both.send("b", "CREATE UNIQUE INDEX by_v ON t (v)")
     both.send("a", f"BEGIN ISOLATION LEVEL {level}; UPDATE t SET v = 21 WHERE id = 2")
     assert both.send("b", "CREATE UNIQUE INDEX by_v ON t (v)", 2 * cluster.core.timeout) == "waits"

@@ -167,6 +167,11 @@ class RangeLeaderState:
         self._older, self._recent = self._recent, {}
         self._older_extra_weight, self._extra_weight = self._extra_weight, 0
 
+    def expire_reads(self, write_floor: int) -> None:
+        """Evict the older generation of keys if that cannot push a write, so that memory follows the recent reads."""
+        if self.cached_keys() and max(self._older.values(), default=0) <= write_floor:
+            self.evict_older_reads()
+
     def cached_keys(self) -> int:
         """Return the weight of the keys in both generations."""
         return len(self._recent) + self._extra_weight + len(self._older) + self._older_extra_weight

@@ -57,6 +57,7 @@ class RaiseWriteFloor(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.RAISE
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
         """Stop admitting the writes of transactions that began at or below the timestamp."""
+        machine.active_leader_state.expire_reads(self.timestamp)
         if machine.active_leader_state.in_flight:
             return Answer(Refused(f"range {machine.group_id} has writes in flight"))
         machine.write_floor = max(machine.write_floor, self.timestamp)

@@ -197,3 +197,12 @@ def test_release_wakes_the_requests_parked_on_a_key_once() -> None:
 def test_release_of_an_unregistered_write_fails_an_assertion() -> None:
     with pytest.raises(AssertionError, match="never registered"):
         RangeLeaderState().release_write(b"k", 1)
+
+
+def test_reads_expire_behind_the_write_floor_without_pushing_a_write():
+    state = RangeLeaderState()
+    for ts in range(100, 1_000):
+        state.record_read(b"%d" % ts, ts)
+        state.expire_reads(write_floor=ts - 50)
+        assert state.cached_keys() <= 100 and state.low_water_mark <= ts - 50
+    assert all(state.max_read_ts(b"%d" % ts) >= ts for ts in range(100, 1_000))

@@ -8,6 +8,7 @@ import pytest
 from argosy.node.base.errors import DiskError
 from argosy.sql.shell.transfer.reading import lines as line_reader
 from argosy.sql.shell.transfer.reading.csv_reader import CsvReader
+from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 from tests.sql.shell.import_output import import_succeeded, rejected_lines
 
@@ -54,11 +55,11 @@ def five_batches(shell, monkeypatch):
     monkeypatch.setattr(line_reader, "BATCH_ROWS", 2)
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY)")
     database = shell.engine.database
-    original, batches = database.commit_resolving, iter(range(1, 100))
+    original, begin, batches = database.commit_resolving, RetryLoop.begin, []
 
     def fail_third_batch(failure, committed):
         def commit(transaction, find_conflict):
-            third = next(batches) == 3
+            third = len(batches) == 3
             if third and not committed:
                 raise failure
             result = yield from original(transaction, find_conflict)
@@ -69,6 +70,7 @@ def five_batches(shell, monkeypatch):
             return result
 
         monkeypatch.setattr(database, "commit_resolving", commit)
+        monkeypatch.setattr(RetryLoop, "begin", lambda loop: batches.append(loop) or begin(loop))
 
     return "k\n" + "".join(f"{each}\n" for each in range(10)), fail_third_batch
 

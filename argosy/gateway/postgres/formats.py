@@ -4,7 +4,7 @@ import struct
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from operator import call
-from typing import Any, Final
+from typing import Any
 from weakref import ref
 
 from mypy_extensions import mypyc_attr

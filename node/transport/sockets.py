@@ -3,6 +3,7 @@
 import os
 import socket
 import sys
+from builtins import object  # noqa: UP029 - mypyc looks up the type of a field among the globals
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, NamedTuple

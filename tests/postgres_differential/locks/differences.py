@@ -5,7 +5,7 @@ Each function of `DIFFERENCES` gets a run, and a statement with different outcom
 
 import re
 from dataclasses import replace
-from itertools import pairwise
+from itertools import pairwise, takewhile
 
 from tests.sql.support.interleavings import WAITS
 
@@ -92,6 +92,11 @@ def child_that_is_updated_twice(run, statement):
 
 def parent_that_is_not_committed(run, statement):
     """A child waits for a transaction that gives a parent its key, where PostgreSQL raises 23503."""
+    if statement.theirs == "23503" and "|" in statement.ours and _is(statement, "^INSERT INTO c"):
+        # Both have waited for the deletion of the parent, which was inserted again meanwhile.
+        meanwhile = takewhile(lambda each: each is not statement, reversed(run.history))
+        key = statement.ours.split("|")[2]
+        return statement.has_waited and any(_is(each, rf"^INSERT INTO p .*VALUES \({key},") for each in meanwhile)
     return (statement.ours, statement.theirs) == (WAITS, "23503") and (
         _table(statement) == "c" and _held(run, statement, f"{REMOVES_PARENT}|^INSERT INTO p")
     )

@@ -12,12 +12,12 @@ BUDGETS = {
     "put": Cost(client_calls=36, node_calls=149, requests=1, log_entries=1, syncs=1),
     "get": Cost(client_calls=32, node_calls=56, requests=1, log_entries=0, syncs=0),
     "transfer": Cost(client_calls=170, node_calls=267, requests=3, log_entries=1, syncs=1),
-    "select-only": Cost(client_calls=197, node_calls=56, requests=1, log_entries=0, syncs=0),
-    "simple-update": Cost(client_calls=1_273, node_calls=328, requests=3, log_entries=1, syncs=1),
-    "tpcb-like": Cost(client_calls=1_910, node_calls=476, requests=5, log_entries=1, syncs=1),
-    "new-order": Cost(client_calls=11_573, node_calls=2_547, requests=36, log_entries=1, syncs=1),
-    "orm-select": Cost(client_calls=372, node_calls=94, requests=2, log_entries=0, syncs=0),
-    "orm-insert": Cost(client_calls=998, node_calls=567, requests=6, log_entries=2, syncs=2),
+    "select-only": Cost(client_calls=102, node_calls=56, requests=1, log_entries=0, syncs=0),
+    "simple-update": Cost(client_calls=830, node_calls=328, requests=3, log_entries=1, syncs=1),
+    "tpcb-like": Cost(client_calls=1_278, node_calls=476, requests=5, log_entries=1, syncs=1),
+    "new-order": Cost(client_calls=7_815, node_calls=2_547, requests=36, log_entries=1, syncs=1),
+    "orm-select": Cost(client_calls=264, node_calls=94, requests=2, log_entries=0, syncs=0),
+    "orm-insert": Cost(client_calls=815, node_calls=565, requests=6, log_entries=2, syncs=2),
 }
 
 

@@ -5,7 +5,7 @@ suffix. The prefix is the range key in an order-preserving encoding. The suffix 
 version, its commit timestamp. Row values are defined in `ranges/state/mvcc.py`.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from struct import Struct
 from typing import Final
 
@@ -105,8 +105,15 @@ def key_weight(key: bytes) -> int:
     return 1 + 4 * (len(key) // HEAVY_KEY_BYTES)
 
 
-def count_fitting(keys: Iterable[bytes], weight_max: int) -> int:
+def total_weight(keys: Sequence[bytes]) -> int:
+    """Return the sum of the `key_weight` of the keys."""
+    return len(keys) if max(map(len, keys), default=0) < HEAVY_KEY_BYTES else sum(map(key_weight, keys))
+
+
+def count_fitting(keys: Sequence[bytes], weight_max: int) -> int:
     """Return how many of the first keys fit into a total `key_weight`. That is at least one, if there is one."""
+    if total_weight(keys) <= weight_max:
+        return len(keys)
     count = 0
     for key in keys:
         weight_max -= key_weight(key)

@@ -6,10 +6,11 @@ L2).
 """
 
 from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
 from typing import Any
 
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
-from argosy.ranges.base.keys import HEAVY_KEY_BYTES, PINNABLE_END, PINNABLE_START, is_pinnable, key_weight
+from argosy.ranges.base.keys import HEAVY_KEY_BYTES, PINNABLE_END, PINNABLE_START, is_pinnable, key_weight, total_weight
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.state.large_txns import Liveness
 from argosy.ranges.state.observer import WriteGate
@@ -160,6 +161,15 @@ class RangeLeaderState:
             recent[key] = read_ts
             if len(recent) + self._extra_weight > TS_CACHE_KEYS_MAX:
                 self.evict_older_reads()
+
+    def record_reads(self, keys: Sequence[bytes], read_ts: int) -> None:
+        """Record a read of each of the keys."""
+        recent = self._recent
+        added = [key for key in keys if key not in recent]
+        self._extra_weight += total_weight(added) - len(added)
+        recent.update({key: read_ts for key in keys if read_ts > recent.get(key, 0)})
+        if len(recent) + self._extra_weight > TS_CACHE_KEYS_MAX:
+            self.evict_older_reads()
 
     def evict_older_reads(self) -> None:
         """Evict the older generation of keys, which needs no bookkeeping per read. The low-water mark covers them."""

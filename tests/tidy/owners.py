@@ -67,7 +67,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "alembic": ("argosy/sqlalchemy/migrations.py",),
     "airportsdata": ("bench/*",),
     "psycopg": ("bench/harness/*",),
-    "mypy_extensions": ("node/*", "ranges/*", "txn/*"),
+    "mypy_extensions": ("node/*", "ranges/*", "txn/*", "argosy/gateway/*"),
     "setuptools": ("argosy/building/*",),
     "mypyc": ("argosy/building/*",),
     "matplotlib": ("bench/suite/plots/*", "bench/suite/section.py"),

@@ -1,7 +1,7 @@
 """Deletion of the keys in a span, by scanning them and deleting each one (rule K5)."""
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.keys import key_weight
+from argosy.ranges.base.keys import total_weight
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 
@@ -55,5 +55,5 @@ class BatchedDelete:
             keys = [key for key, _ in page.rows]
             transaction.write_many(dict.fromkeys(keys))
             count, pages, resume_key = count + len(keys), pages + 1, page.resume_key
-            limit -= sum(map(key_weight, keys)) - len(keys)
+            limit -= total_weight(keys) - len(keys)
         return count, resume_key

@@ -12,7 +12,7 @@ from sortedcontainers import SortedDict
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.config import READ_KEYS_MAX
-from argosy.ranges.base.keys import MAX_KEY, key_weight
+from argosy.ranges.base.keys import MAX_KEY, key_weight, total_weight
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.batching import send_to_leaders
 from argosy.ranges.routing.range_cache import KeyRoute
@@ -287,7 +287,7 @@ class TxnState:
         range_keys = [keyspace.range_key(key) for key in keys]
         value_by_key = self.find_writes(range_keys) if earlier is None else earlier.find(range_keys)
         missing = sorted({key for key in range_keys if key not in value_by_key})
-        is_direct = self._leader_reads and sum(map(key_weight, missing)) <= READ_KEYS_MAX
+        is_direct = self._leader_reads and total_weight(missing) <= READ_KEYS_MAX
         routes = self._router.range_cache.route_keys(missing) if is_direct else []
         if len(routes) > 1:
             yield from self.ensure_start_ts()

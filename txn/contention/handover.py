@@ -5,7 +5,7 @@ from itertools import islice
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Send
-from argosy.ranges.base.keys import count_fitting, key_weight
+from argosy.ranges.base.keys import count_fitting, total_weight
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.contention.lock_messages import (
     BLOCKERS_MAX,
@@ -41,7 +41,7 @@ def hand_over(table: LockTable, message: TakeOverLocks, now: float) -> LocksHand
         keys = [key for key, modes in found if not modes & PREFIX_MODES]
         if keys:
             table.release(owner, keys, 0, now)
-        removed += sum(map(key_weight, keys))
+        removed += total_weight(keys)
         if removed >= CHECK_KEYS_MAX:
             return LocksHandedOver(tuple(locks), True)
     return LocksHandedOver(tuple(locks), False)
@@ -85,7 +85,7 @@ def list_locks(table: LockTable, message: ListLocks, now: float) -> LocksListed:
                 )
 
     locks = tuple(islice((each for each in rows() if each.modes != TURN), LISTED_LOCKS_MAX))
-    return LocksListed(locks[: count_fitting((each.key for each in locks), LISTED_LOCKS_MAX)])
+    return LocksListed(locks[: count_fitting([each.key for each in locks], LISTED_LOCKS_MAX)])
 
 
 def list_waits(table: LockTable) -> LockWaitList:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from operator import ge
 from typing import Any, cast
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
@@ -84,7 +85,7 @@ class ChunkBuffer:
         ordered = tuple([chunks[chunk_index] for chunk_index in range(request.chunk_count)])
         txn = new_commit_state(request, self._now() + request.timeout, ordered)
         keys = txn.keys
-        if any(keys[index] >= keys[index + 1] for index in range(len(keys) - 1)):
+        if any(map(ge, keys, keys[1:])):
             return Refused("commit not started: the writes are not in key order")
         if len(keys) > TRANSACTION_KEYS_MAX:
             return Refused(f"commit not started: a transaction can write at most {TRANSACTION_KEYS_MAX} keys")

@@ -77,13 +77,14 @@ class CheckKeys(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.CHECK_KE
         if min(self.since_ts) < machine.read_floor:
             return Answer(BelowSafePoint(machine.read_floor))
         request.keys_scanned = len(self.keys)
+        for key in filter(leader_state.in_flight.__contains__, self.keys):
+            if leader_state.is_blocked(key, read_ts):
+                return machine.wait_for_write(key)
+        leader_state.record_reads(self.keys, read_ts)
         settled: list[bool | None] = [None] * len(self.keys)
         if len(self.keys) >= SORTED_WRITES_MIN:
             settled = machine.mvcc.settled_presence(self.keys, min(read_ts, *self.since_ts))
         for key, since_ts, is_present in zip(self.keys, self.since_ts, settled, strict=True):
-            if leader_state.is_blocked(key, read_ts):
-                return machine.wait_for_write(key)
-            leader_state.record_read(key, read_ts)
             if is_present is not None:
                 states.append(PRESENT if is_present else 0)
                 continue

@@ -7,6 +7,7 @@ accesses the store through `LocalReplicas`.
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from itertools import islice
 from math import exp
 from typing import Any, NamedTuple
 
@@ -263,7 +264,9 @@ class HeartbeatSender:
         self._sample()
         changes = self._collect_changes()
         while True:
-            count = count_fitting(map(_longest_bound, changes.values()), RANGES_PER_HEARTBEAT_MAX)
+            count = count_fitting(
+                list(map(_longest_bound, islice(changes.values(), RANGES_PER_HEARTBEAT_MAX))), RANGES_PER_HEARTBEAT_MAX
+            )
             batch = dict(list(changes.items())[:count])
             try:
                 reply = yield from self._call_pd(self._build_heartbeat(batch), NODE_HEARTBEAT_TIMEOUT_SECONDS)

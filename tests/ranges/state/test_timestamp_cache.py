@@ -206,3 +206,14 @@ def test_reads_expire_behind_the_write_floor_without_pushing_a_write():
         state.expire_reads(write_floor=ts - 50)
         assert state.cached_keys() <= 100 and state.low_water_mark <= ts - 50
     assert all(state.max_read_ts(b"%d" % ts) >= ts for ts in range(100, 1_000))
+
+
+def test_a_page_of_reads_is_recorded_like_single_reads():
+    paged, single = RangeLeaderState(), RangeLeaderState()
+    keys = [b"a", b"b" * 3_000, b"c", b"d" * 3_000]
+    for page, ts in ((keys[:2], 7), (keys, 5), (keys[1:3], 9)):
+        paged.record_reads(page, ts)
+        for key in page:
+            single.record_read(key, ts)
+    assert list(map(paged.max_read_ts, keys)) == [7, 9, 9, 5]
+    assert paged.cached_keys() == single.cached_keys() > len(keys)

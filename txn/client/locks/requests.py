@@ -195,7 +195,7 @@ def renew(router: Router, template: LockKeys, locks: Mapping[bytes, Lock], prefi
 
     def send(descriptor: RangeDescriptor, keys: list[bytes]) -> Coro[bool]:
         call = partial(router.call, descriptor.start, timeout=BRIEF_SECONDS, follow_range_change=False)
-        expected = len(list(filter(held, keys)))
+        expected = len([key for key in keys if key in locks and locks[key].held])
         reply = (yield from call(RenewLocks(template.owner_id, descriptor.start))).reply
         if type(reply) is LocksRenewed and reply.count < expected:
             for modes in sorted(set(map(held, keys)) - {NO_MODES}):

@@ -243,6 +243,8 @@ class MvccModel:
 
     def _on_aborted(self, request: Request, _: Any) -> None:
         message: Any = request.message
+        if isinstance(message, LockedCommit):
+            message = message.commit
         if type(message) is not LargeRefresh:  # An attempt at an earlier timestamp may still commit (rule B5).
             self._record_outcome(message.txn_id, 0)
 

@@ -148,7 +148,7 @@ _SPACE = " \t\n\r\v\f"
 _NEEDS_QUOTES = re.compile(rf'[{{}},"\\{_SPACE}]|\A(?:null)?\Z', re.IGNORECASE)
 _BOUNDS = re.compile(r"\s*\[([+-]?[0-9]{1,10})(?::([+-]?[0-9]{1,10}))?\]", re.ASCII)
 _TOKEN = re.compile(
-    r'\s*+(?:([{},])|"((?:[^"\\]++|\\.)*+)"|((?:[^{},"\\\s]++|\\.|\s++(?=[^{},"]))++))', re.ASCII | re.DOTALL
+    r'\s*+(?:([{},])|"((?>[^"\\]++|\\.)*+)"|((?>[^{},"\\\s]++|\\.|\s++(?=[^{},"]))++))', re.ASCII | re.DOTALL
 )
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
 

@@ -15,7 +15,7 @@ from argosy.sql.base.rows import Value
 DEPTH_MAX = 100
 EXPONENT_MAX = 1_000  # A number is written without an exponent, so this bounds its length.
 NULL = "null"
-_STRING_OR_NUMBER = re.compile(r'"(?:[^"\\]++|\\.)*+"|(-?[0-9]++)(\.[0-9]++)?')
+_STRING_OR_NUMBER = re.compile(r'"(?>[^"\\]++|\\.)*+"|(-?[0-9]++)(\.[0-9]++)?')
 
 
 def _read_number(text: str) -> Decimal:

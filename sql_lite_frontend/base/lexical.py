@@ -14,8 +14,8 @@ ESCAPE_STRING_START = r"(?<![\w$])[eE]'"
 _MAY_HAVE_QUOTING = re.compile(r"[\[$`]|(?<!\w)[eEnN]'")
 _TOKEN = re.compile(
     r"""'[^']*'|"[^"]*"|--[^\r\n]*|(?P<comment>/\*)"""
-    rf"|(?P<brackets>{BRACKETED_NAME})|(?P<backticks>`(?:[^`]|``)*+`)|(?P<dollars>{DOLLAR_QUOTE})"
-    rf"|(?P<escaped>{ESCAPE_STRING_START}(?:[^'\\]|''|\\.)*+')|(?P<national>(?<![\w$])[nN]'(?:[^']|'')*+')"
+    rf"|(?P<brackets>{BRACKETED_NAME})|(?P<backticks>`(?>[^`]|``)*+`)|(?P<dollars>{DOLLAR_QUOTE})"
+    rf"|(?P<escaped>{ESCAPE_STRING_START}(?>[^'\\]|''|\\.)*+')|(?P<national>(?<![\w$])[nN]'(?>[^']|'')*+')"
     rf"|(?P<open>['\"`]|{ESCAPE_STRING_START})",
     re.DOTALL,
 )

@@ -54,10 +54,10 @@ class RowDecoder:
         self._expects_header, self._ended = bool(options.header), False
         delimiter, quote, escape = map(re.escape, (options.delimiter, options.quote, options.escape))
         self._escaped = re.compile(f"{escape}([{quote}{escape}])")
-        self._quoted = re.compile(f"{quote}((?:{escape}[{quote}{escape}]|[^{quote}])*+){quote}")
-        self._balanced = re.compile(f"(?:[^{quote}]++|{self._quoted.pattern})*+")
+        self._quoted = re.compile(f"{quote}((?>{escape}[{quote}{escape}]|[^{quote}])*+){quote}")
+        self._balanced = re.compile(f"(?>[^{quote}]++|{self._quoted.pattern})*+")
         part = f"[^{delimiter}{quote}]++|{self._quoted.pattern}" if options.is_csv else rf"[^{delimiter}\\]++|\\."
-        self._field = re.compile(f"(?:{part})*+", re.DOTALL)
+        self._field = re.compile(f"(?>{part})*+", re.DOTALL)
         self._escaped_separator = re.compile(rf"\\[\r\n{delimiter}]")
 
     def feed(self, text: str) -> Iterator[Row]:

@@ -19,15 +19,15 @@ HEAD_CHARS_MAX = 20_000
 _SPACE = r"[ \t\r\n]"
 # The text up to the first row. The general parser checks it.
 _HEAD = re.compile(
-    rf"""(?:{_SPACE}|--[^\r\n]*+)*+(?:INSERT|REPLACE){_SPACE}(?:"[^"]*"|\[[^\]]*\]|[\w.,()]|{_SPACE})*?"""
+    rf"""(?>{_SPACE}|--[^\r\n]*+)*+(?:INSERT|REPLACE){_SPACE}(?:"[^"]*"|\[[^\]]*\]|[\w.,()]|{_SPACE})*?"""
     rf"\bVALUES{_SPACE}*\(",
     re.IGNORECASE,
 )
 # A value and what follows it: a comma, the start of the next row, or the end of the statement.
 _CELL = re.compile(
-    rf"{_SPACE}*+(?:(?P<text>[Nn]?'(?:[^']++|'')*+')|(?P<integer>-?[0-9]{{1,18}})"
+    rf"{_SPACE}*+(?:(?P<text>[Nn]?'(?>[^']++|'')*+')|(?P<integer>-?[0-9]{{1,18}})"
     r"|(?P<decimal>-?[0-9]{1,40}(?:\.[0-9]{1,40}(?:[eE][+-]?[0-9]{1,3})?|[eE][+-]?[0-9]{1,3}))"
-    r"|(?P<blob>[xX]'(?:[0-9a-fA-F]{2})*+')|(?P<word>(?ai:NULL|TRUE|FALSE)))"
+    r"|(?P<blob>[xX]'(?>[0-9a-fA-F]{2})*+')|(?P<word>(?ai:NULL|TRUE|FALSE)))"
     rf"{_SPACE}*+(?:,|\){_SPACE}*+(?:,{_SPACE}*+\(|;?{_SPACE}*+\Z))"
 )
 _WORDS = {

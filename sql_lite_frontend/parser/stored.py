@@ -14,7 +14,7 @@ from argosy.sql.base.lexical import quote_text
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.block_ast import Program
 
-_EMBEDDED = re.compile(r"(\(\s*)?postgres\s*\(\s*'((?:[^']|'')*+)'\s*\)(?(1)\s*\))", re.IGNORECASE)
+_EMBEDDED = re.compile(r"(\(\s*)?postgres\s*\(\s*'((?>[^']|'')*+)'\s*\)(?(1)\s*\))", re.IGNORECASE)
 
 
 def embed_postgres(source: str, bracketed: bool = False) -> str:

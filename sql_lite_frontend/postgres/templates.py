@@ -39,10 +39,10 @@ PATHS_MAX = 64  # the search paths for which one template keeps a plan
 LIST_ITEMS_MAX = 16  # A longer IN list is faster as a set of constants.
 
 _STATEMENT = re.compile(r"\s*+(?:SELECT|INSERT|UPDATE|DELETE)\b", re.IGNORECASE)
-_NUMBER = r"(?<![\w.])[0-9]{1,18}+(?:\.[0-9]{1,18}+)?+(?![\w.])"
+_NUMBER = r"(?<![\w.])[0-9]{1,18}+(?>\.[0-9]{1,18}+)?+(?![\w.])"
 # The text up to the next literal, and that literal. An unterminated quote takes the rest of the text.
 _PART = re.compile(
-    rf"""((?:[^'"0-9]++|"[^"]*+"|(?!{_NUMBER})[0-9]++)*+)(?:('(?:[^']++|'')*+'|{_NUMBER})|(['"].*)|\Z)""", re.DOTALL
+    rf"""((?>[^'"0-9]++|"[^"]*+"|(?!{_NUMBER})[0-9]++)*+)(?:('(?>[^']++|'')*+'|{_NUMBER})|(['"].*)|\Z)""", re.DOTALL
 )
 # Syntax that makes the end of a string depend on its context: comments, dollar quotes, prefixes and continuations.
 _IRREGULAR = re.compile(r"--|/\*|\$|[\w&]\Z|\A\s*\Z")

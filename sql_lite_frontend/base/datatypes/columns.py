@@ -40,16 +40,16 @@ def _plain_form(kind: DataType) -> tuple[str, Callable[[list[str]], Iterator[Val
     if kind is BOOLEAN:
         return "[tf]", partial(map, "t".__eq__)
     if kind is REAL:
-        return r"-?\d{1,30}+(?:\.\d{1,30}+)?+", partial(map, float)
+        return r"-?\d{1,30}+(?>\.\d{1,30}+)?+", partial(map, float)
     if type(kind) is Numeric and not kind.digits:
-        return _NO_NEGATIVE_ZERO + r"\d{1,18}+(?:\.\d{1,18}+)?+", partial(map, Decimal)
+        return _NO_NEGATIVE_ZERO + r"\d{1,18}+(?>\.\d{1,18}+)?+", partial(map, Decimal)
     if type(kind) is Numeric and kind.scale < kind.digits <= NUMERIC_DIGITS_MAX:
-        places = rf"(?:\.\d{{1,{kind.scale}}}+)?+" if kind.scale else ""
+        places = rf"(?>\.\d{{1,{kind.scale}}}+)?+" if kind.scale else ""
         return rf"{_NO_NEGATIVE_ZERO}\d{{1,{kind.digits - kind.scale}}}+{places}", partial(_with_places, kind.scale)
     if kind == PLAIN_TYPES[Type.DATE]:
         return _DATE, partial(map, date.fromisoformat)
     if kind == PLAIN_TYPES[Type.TIMESTAMP]:
-        return _DATE + r"[ T][0-2]\d:\d\d:\d\d(?:\.\d{1,6}+)?+", partial(map, datetime.fromisoformat)
+        return _DATE + r"[ T][0-2]\d:\d\d:\d\d(?>\.\d{1,6}+)?+", partial(map, datetime.fromisoformat)
     return None
 
 
@@ -62,7 +62,7 @@ def column_reader(kind: DataType, zone: tzinfo) -> ColumnReader:
     read, form = kind.reader(zone), _plain_form(kind)
     if form is None:
         return lambda texts: list(map(read, texts))
-    pattern, convert = re.compile(f"(?:{form[0]}\n)*+", re.ASCII), form[1]
+    pattern, convert = re.compile(f"(?>{form[0]}\n)*+", re.ASCII), form[1]
 
     def read_column(texts: list[str]) -> list[Value]:
         joined = "\n".join(texts) + "\n"

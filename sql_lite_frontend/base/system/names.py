@@ -30,7 +30,7 @@ KEYWORDS = {
     for category, words in (("R", _RESERVED), ("T", _TYPE_OR_FUNCTION_NAMES), ("C", _COLUMN_NAMES))
     for word in words.split()
 }
-_PART = r'\s*+("(?:[^"]|"")++"|[^".\s]++)\s*+'
+_PART = r'\s*+("(?>[^"]|"")++"|[^".\s]++)\s*+'
 _QUALIFIED = re.compile(rf"(?:(?:{_PART}\.)?{_PART}\.)?{_PART}")
 
 
@@ -56,4 +56,4 @@ def _unquote(part: str) -> str:
 
 def split_types(text: str) -> list[str]:
     """Return the types in the text that follows the opening parenthesis of a signature."""
-    return [each.strip() for each in re.findall(r"(?:[^,()]|\([^()]*+\))++", text) if each.strip()]
+    return [each.strip() for each in re.findall(r"(?>[^,()]|\([^()]*+\))++", text) if each.strip()]

@@ -15,7 +15,7 @@ TEMPORARY = "pg_temp"  # In a statement, this stands for the session's own tempo
 TEMPORARY_PREFIX = "pg_temp_"
 SYSTEM_SCHEMAS = (PG_CATALOG, INFORMATION_SCHEMA)
 PATH_ITEMS_MAX = 64
-_PATH_ITEM = re.compile(r'\s*+(?:"((?:[^"]|"")*+)"|([^\s,"][^\s,]*+))\s*+(?:,(?!\s*\Z)|\Z)')
+_PATH_ITEM = re.compile(r'\s*+(?:"((?>[^"]|"")*+)"|([^\s,"][^\s,]*+))\s*+(?:,(?!\s*\Z)|\Z)')
 
 
 def written_name(schema: str, name: str) -> str:

@@ -15,8 +15,8 @@ OID_LIMIT = 1 << 32
 # A float is written with an exponent if it has more digits than this before the point.
 _DOUBLE_DIGITS, _SINGLE_DIGITS = 15, 6
 
-_DIGITS = r"[0-9]++(?:_[0-9]++)*+"
-_INTEGER = re.compile(rf"[+-]?(?:({_DIGITS})|0x(?:_?[0-9a-f])++|0o(?:_?[0-7])++|0b(?:_?[01])++)", re.IGNORECASE)
+_DIGITS = r"[0-9]++(?>_[0-9]++)*+"
+_INTEGER = re.compile(rf"[+-]?(?:({_DIGITS})|0x(?>_?[0-9a-f])++|0o(?>_?[0-7])++|0b(?>_?[01])++)", re.IGNORECASE)
 _DECIMAL = re.compile(rf"[+-]?({_DIGITS}(?:\.(?:{_DIGITS})?)?|\.{_DIGITS})(?:e[+-]?[0-9]+)?", re.IGNORECASE)
 _SPECIAL = {sign + word: float(sign + "inf") for sign in ("", "+", "-") for word in ("inf", "infinity")} | {"nan": NAN}
 

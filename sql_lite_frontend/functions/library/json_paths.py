@@ -19,7 +19,7 @@ Step = str | int
 Path = Sequence[Step]
 
 _SQLITE_STEP = re.compile(r'\."([^"]*)"|\.([^."\[][^.\[]*)|\[(#|#-[0-9]{1,18}|[0-9]{1,18})\]')
-_ARRAY_ELEMENT = re.compile(r'\s*+(?:"((?:[^"\\]|\\.)*+)"|([^,{}"]++))\s*+(?:,(?!\Z)|\Z)', re.DOTALL)
+_ARRAY_ELEMENT = re.compile(r'\s*+(?:"((?>[^"\\]|\\.)*+)"|([^,{}"]++))\s*+(?:,(?!\Z)|\Z)', re.DOTALL)
 _INDEX = re.compile(r"-?[0-9]{1,18}")
 _SEPARATORS = re.compile(r"[\s,:]*")
 

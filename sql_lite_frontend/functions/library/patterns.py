@@ -29,7 +29,7 @@ _POSIX_CLASSES = {
     "xdigit": "0-9a-fA-F",
 }
 _WORD_BOUNDARIES = {r"\y": r"\b", r"\Y": r"\B", r"\m": r"\b(?=\w)", r"\M": r"\b(?<=\w)"}
-_BRACKETS = r"\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*+\]"
+_BRACKETS = r"\[\^?\]?(?>\[:\w+:\]|\\.|[^\]\\])*+\]"
 _REGEX_TOKEN = re.compile(rf"\\.|{_BRACKETS}|\$", re.DOTALL)
 _SIMILAR_TOKEN = re.compile(rf"\\.|{_BRACKETS}|[%_.^$]", re.DOTALL)
 _GLOB_TOKEN = re.compile(r"\[(\^?+)(.[^\]]*+)\]|.", re.DOTALL)

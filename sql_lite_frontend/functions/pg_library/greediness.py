@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from regex import Match, Pattern
 
-BRACKETS = r"\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*+\]"
+BRACKETS = r"\[\^?\]?(?>\[:\w+:\]|\\.|[^\]\\])*+\]"
 _ESCAPE = r"\\(?:x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-9]{1,3}|.)"
 TOKEN = re.compile(
     rf"{_ESCAPE}|\[\[:[<>]:\]\]|{BRACKETS}|\{{([0-9]{{1,9}})(?:,([0-9]{{0,9}}))?\}}|\(\?(?:<?[=!]|[:#])?|.", re.DOTALL

@@ -18,15 +18,15 @@ REREAD_CHARS_MAX = 20_000_000
 
 _OPERATOR_RUN = re.compile(r"[-+*/<>=~!@#%^&|`?]{32,}")
 _LETTER = r"A-Za-z_\x80-\U0010ffff"
-_ESCAPED = r"'(?:[^'\\]++|''|\\.)*+'"
+_ESCAPED = r"'(?>[^'\\]++|''|\\.)*+'"
 # Two strings that only white space with a line break separates are one, and the second inherits the first one's E.
-_CONTINUATION = r"(?:[ \t\f\v]|--[^\r\n]*+)*+[\r\n](?:[ \t\r\n\f\v]|--[^\r\n]*+)*+"
+_CONTINUATION = r"(?>[ \t\f\v]|--[^\r\n]*+)*+[\r\n](?>[ \t\r\n\f\v]|--[^\r\n]*+)*+"
 _TOKEN = re.compile(
-    r"(?:[ \t\r\n\f\v]++|--[^\r\n]*+)*+(?:(?P<punctuation>[,()\[\];])"
-    rf"|(?P<string>'(?:[^']++|'')*+'|[eE]{_ESCAPED}(?:{_CONTINUATION}{_ESCAPED})*+)"
+    r"(?>[ \t\r\n\f\v]++|--[^\r\n]*+)*+(?:(?P<punctuation>[,()\[\];])"
+    rf"|(?P<string>'(?>[^']++|'')*+'|[eE]{_ESCAPED}(?>{_CONTINUATION}{_ESCAPED})*+)"
     r"|(?P<number>[0-9][0-9_]*+(?:\.[0-9_]*+)?(?:[eE][-+]?[0-9]++)?)"
     rf"|(?P<word>[{_LETTER}][{_LETTER}0-9$]*+)"
-    r'|(?P<name>"(?:[^"]++|"")*+")|(?P<parameter>\$[0-9]++)'
+    r'|(?P<name>"(?>[^"]++|"")*+")|(?P<parameter>\$[0-9]++)'
     rf"|(?P<dollars>\$(?:[{_LETTER}][{_LETTER}0-9]*+)?\$)|(?P<comment>/\*)|(?P<symbol>::|.)|\Z)",
     re.DOTALL,
 )

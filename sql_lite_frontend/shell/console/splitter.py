@@ -36,7 +36,7 @@ DUMP_START = "-- Argosy SQL dump"
 DUMP_END = "-- End of Argosy SQL dump"
 COPY_END = "\\."
 COPY_BLOCK_CHARS = 1 << 16
-_SPACE = re.compile(r"(?:\s+|--[^\r\n]*)*+")
+_SPACE = re.compile(r"(?>\s+|--[^\r\n]*)*+")
 _COPY_FROM_STDIN = re.compile(r"""\\?COPY(?=[\s"])(?>"[^"]*"|--.*|[^"'])*?\bFROM\s+STDIN\b""", re.IGNORECASE)
 # A trigger of SQLite or a function of PostgreSQL, up to the start of a body that has semicolons outside quotes.
 _BODY_START = re.compile(

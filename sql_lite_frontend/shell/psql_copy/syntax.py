@@ -19,7 +19,7 @@ from argosy.sql.shell.console.errors import ShellError
 USAGE = "TABLE|(QUERY) FROM|TO FILE [OPTIONS]"
 OPTIONS = "FORMAT text|csv, HEADER, DELIMITER, NULL, ENCODING, QUOTE, ESCAPE, FORCE_QUOTE, FORCE_NOT_NULL, FORCE_NULL"
 USAGE_HINT = f"usage: \\copy {{TABLE [(COLUMN, …)] | (QUERY)}} {{FROM | TO}} 'FILE' [WITH] (OPTION, …), with {OPTIONS}"
-TOKEN = re.compile(r"""[eE]'(?:[^'\\]|\\.|'')*+'|'(?:[^']|'')*+'|"(?:[^"]|"")*+"|[^\s(),'"]+|\S""")
+TOKEN = re.compile(r"""[eE]'(?>[^'\\]|\\.|'')*+'|'(?>[^']|'')*+'|"(?>[^"]|"")*+"|[^\s(),'"]+|\S""")
 QUERY_TOKEN = re.compile(r"""'[^']*'|"[^"]*"|/\*.*?\*/|[()]""")
 
 

@@ -14,13 +14,13 @@ REDACTED: Final = " <redacted>"
 OMITTED_ITEMS: Final = " /*, ... */"
 
 _ITEM: Final = (
-    r"\s*+(?:'(?:[^']++|'')*+'|[-+$]?[0-9][0-9.]*+(?:e[-+]?[0-9]++)?|(?:null|true|false|default)\b)"
+    r"\s*+(?:'(?>[^']++|'')*+'|[-+$]?[0-9][0-9.]*+(?:e[-+]?[0-9]++)?|(?:null|true|false|default)\b)"
     r"(?:::[\w ]++(?:\[\])?)?\s*+"
 )
 # The scanner makes several tokens of a number with a sign, a leading point or another base.
 _NUMBER: Final = re.compile(r"-?(?:0[box]\w++|\.?[0-9][0-9_.]*+(?:e[-+]?[0-9]++)?)", re.IGNORECASE)
-_MORE_ITEMS: Final = re.compile(rf"\s*+(?:,{_ITEM})++(?=[)\]])", re.IGNORECASE)
-_MORE_ROWS: Final = re.compile(rf"(?:\s*+,\s*+\({_ITEM}(?:,{_ITEM})*+\))++", re.IGNORECASE)
+_MORE_ITEMS: Final = re.compile(rf"\s*+(?>,{_ITEM})++(?=[)\]])", re.IGNORECASE)
+_MORE_ROWS: Final = re.compile(rf"(?>\s*+,\s*+\({_ITEM}(?>,{_ITEM})*+\))++", re.IGNORECASE)
 _LIST_STARTS: Final = (("in", "("), ("array", "["))
 _CONSTANT_KINDS: Final = ("string", "number", "parameter")
 _BEFORE_OPERAND: Final = frozenset((

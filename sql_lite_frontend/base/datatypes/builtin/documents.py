@@ -28,7 +28,7 @@ from argosy.sql.base.text_formats.encodings import Encoding, decode_text, encode
 from argosy.sql.base.types import JSON_TYPES, NUMBER_LIKE_TYPES, Type
 from argosy.sql.base.values import normalize_numeric
 
-_JSON_NUL = re.compile(r"(?<!\\)(?:\\\\)*+\\u0000")
+_JSON_NUL = re.compile(r"(?<!\\)(?>\\\\)*+\\u0000")
 _JSONB_VERSION = b"\x01"
 _NULL, _STRING, _NUMBER, _BOOLEAN, _ARRAY, _OBJECT = range(6)
 

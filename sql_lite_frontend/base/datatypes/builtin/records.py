@@ -21,8 +21,8 @@ from argosy.sql.base.types import STORAGE_TYPES, Type
 RECORD = Type("RECORD")
 TEXT_MAX = 64 << 20  # Each level of nesting doubles the quotes.
 _NEEDS_QUOTES = re.compile(r'[(),"\\\s]|\A\Z', re.ASCII)
-_FIELD = re.compile(r'((?:[^,)"\\]++|\\.|"(?:[^"\\]++|\\.)*+")*+)([,)])', re.DOTALL)
-_PART = re.compile(r'\\(.)|"((?:[^"\\]++|\\.|"")*+)"', re.DOTALL)
+_FIELD = re.compile(r'((?>[^,)"\\]++|\\.|"(?>[^"\\]++|\\.)*+")*+)([,)])', re.DOTALL)
+_PART = re.compile(r'\\(.)|"((?>[^"\\]++|\\.|"")*+)"', re.DOTALL)
 _ESCAPE = re.compile(r'[\\"](.)', re.DOTALL)
 _SPACE = " \t\n\r\f\v"
 

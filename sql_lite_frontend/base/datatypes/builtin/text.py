@@ -31,7 +31,7 @@ CHAR_LENGTH_MAX = 1 << 20
 VARCHAR_LENGTH_MAX = 10 << 20
 NAME_BYTES_MAX = 63
 STRINGS = ("text", "varchar", "bpchar", "name")
-_ESCAPED_BYTES = re.compile(r"(?:[^\\]++|\\\\|\\[0-3][0-7]{2})*+")
+_ESCAPED_BYTES = re.compile(r"(?>[^\\]++|\\\\|\\[0-3][0-7]{2})*+")
 
 
 class Text(DataType):

@@ -35,7 +35,7 @@ from argosy.sql.storage.catalog import Column
 BLOB_PATTERN = re.compile(r"[xX]'((?:[0-9a-fA-F]{2})*)'|\\x((?:[0-9a-fA-F]{2})*)")
 # In a column with missing values, pandas writes 1 as 1.0. Three zeros do not match, because 1.000 may mean 1000.
 ZERO_FRACTION = re.compile(r"(?<=[0-9])\.(?:00?|0{4,})\Z")
-ISO_TIMESTAMPS = re.compile(r"(?:[0-9]{4}-[0-9]{2}-[0-9]{2}[ T].*+\n)*+")
+ISO_TIMESTAMPS = re.compile(r"(?>[0-9]{4}-[0-9]{2}-[0-9]{2}[ T].*+\n)*+")
 BOOLEAN_WORDS = dict.fromkeys(("true", "t", "yes", "y", "on", "1", "1.0"), True) | dict.fromkeys(
     ("false", "f", "no", "n", "off", "0", "0.0"), False
 )

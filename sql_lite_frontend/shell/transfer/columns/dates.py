@@ -33,9 +33,9 @@ TIME = re.compile(
     r" ?(?P<zone>Z|UTC|GMT|(?:UTC|GMT)?(?P<sign>[+-])(?P<hours>\d\d)(?::?(?P<minutes>[0-5]\d))?)?\Z",
     re.IGNORECASE | re.ASCII,
 )
-ISO_DATES = re.compile(r"(?:\d{4}-\d\d-\d\d\n)*+", re.ASCII)
+ISO_DATES = re.compile(r"(?>\d{4}-\d\d-\d\d\n)*+", re.ASCII)
 ISO_TIMESTAMPS = re.compile(
-    r"(?:\d{4}-\d\d-\d\d[ T]\d\d:\d\d(?::\d\d(?:\.\d{1,6})?)?(?:Z|\+00(?::?00)?)?\n)*+", re.ASCII
+    r"(?>\d{4}-\d\d-\d\d[ T]\d\d:\d\d(?::\d\d(?:\.\d{1,6})?)?(?:Z|\+00(?::?00)?)?\n)*+", re.ASCII
 )
 # The other forms that `datetime.fromisoformat` may be given. It would read 1701011200 as a day of the year 1701.
 ISO_START = re.compile(r"\d{4}-(?:\d\d-\d\d|W\d\d(?:-\d)?)(?:[ Tt_]|\Z)|\d{4}(?:\d{4}|W\d{2,3})(?:[ Tt_]|\Z)", re.ASCII)

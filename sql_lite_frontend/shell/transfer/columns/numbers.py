@@ -30,7 +30,7 @@ def _number_pattern(mark: str) -> re.Pattern[str]:
 
 NUMBER_PATTERNS = {mark: _number_pattern(mark) for mark in ".,"}
 NOT_A_DIGIT = re.compile("[^0-9]")
-PLAIN_NUMBERS = re.compile(r"(?:(?!-0\n)-?(?:0|[1-9][0-9]{0,14}+)(?:\.[0-9]++)?\n)*+")
+PLAIN_NUMBERS = re.compile(r"(?>(?!-0\n)-?(?:0|[1-9][0-9]{0,14}+)(?:\.[0-9]++)?\n)*+")
 TWO_READINGS = re.compile(r"^-?[1-9][0-9]{0,2}\.[0-9]{3}$", re.MULTILINE)
 THREE_PLACES = re.compile(r"\.[0-9]{3}\n")  # Quicker to search for than `TWO_READINGS`.
 ONE_READING = re.compile(r"^(?!-?[1-9][0-9]{0,2}\.[0-9]{3}$).*\..*$", re.MULTILINE)

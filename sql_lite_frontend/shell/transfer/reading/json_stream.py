@@ -19,7 +19,7 @@ VALUE_CHARACTERS_MAX = RECORD_CHARS_MAX
 TOKEN_CHARACTERS_MAX = 16  # A syntax error this close to the end of the buffer may be a token that was cut off.
 # Comments and Markdown fences are not JSON, but people add them.
 COMMENT_PREFIXES = ("//", "```")
-SPACE = re.compile(r"(?:\s++|(?://|```)[^\r\n]*+)*+")
+SPACE = re.compile(r"(?>\s++|(?://|```)[^\r\n]*+)*+")
 
 
 def _parse_fraction(text: str) -> float | Decimal:

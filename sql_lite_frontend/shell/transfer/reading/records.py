@@ -48,7 +48,7 @@ class Dialect:
         delimiter, quote, escape = map(re.escape, (self.delimiter, self.quote, self.escape))
         content = rf"[^{quote}{escape}]++|{quote}{quote}" + (rf"|{escape}(?s:.|\Z)" if escape else "")
         start = rf"(?<![^{delimiter}\r\n]){' *+' if self.trim else ''}"
-        return re.split(rf"{start}({quote}(?:{content})*+(?:{quote}|\Z))", text)
+        return re.split(rf"{start}({quote}(?>{content})*+(?:{quote}|\Z))", text)
 
     def columns(self, lines: list[str], width: int) -> Sequence[Sequence[str]] | None:
         """Return the columns if every line is a record of `width` fields, and otherwise None. This is the fast path."""

@@ -226,9 +226,12 @@ class StateReader(MemtableStack):
 
     def _stored_value(self, cursor: Any, key: bytes) -> bytes:
         """Return the unchecked row under a cursor. The pages of a huge one are requested together."""
-        if key in self._read_ahead.huge_rows:
+        is_known = key in self._read_ahead.huge_rows
+        if is_known:
             self._read_ahead.fetch_huge_row(key)
         stored: bytes = cursor.value()
+        if len(stored) >= HUGE_ROW_BYTES and not is_known:
+            self._read_ahead.note_huge_row(key)
         return stored
 
     def _check_row(self, cursor: Any, key: bytes) -> None:

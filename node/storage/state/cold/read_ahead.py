@@ -33,7 +33,7 @@ class ReadAhead:
     """The read-ahead of one state store, whose data file is open as `fd`.
 
     LMDB's binding touches all pages of a value before it reveals the size. `huge_rows` therefore has the keys of the
-    latest huge rows that were written or verified. Each maps to its place in the file once that has been looked up.
+    latest huge rows that were written, verified or read. Each maps to its place in the file once that is known.
     """
 
     def __init__(self, fd: int) -> None:

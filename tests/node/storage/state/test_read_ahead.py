@@ -75,3 +75,11 @@ def test_huge_row_is_requested_whole_once_it_was_verified_or_written(state, requ
     state.commit_batch(1, 2, None)
     state.wait_flushed()
     assert state.get(b"z", b"\3") in requested
+
+
+def test_huge_row_of_a_verified_store_is_known_from_its_first_read(state, requested):
+    state.verify(b"", b"\xff", 1_000)
+    state._read_ahead.huge_rows.clear()  # A store stays verified across a clean restart.
+    state.get(b"z", b"\3")
+    assert not requested
+    assert state.get(b"z", b"\3") in requested

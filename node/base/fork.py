@@ -4,6 +4,7 @@ A forked child shares its parent's sockets, files and locks, but has only the th
 such resources add themselves to `fork_registry`.
 """
 
+import gc
 import logging  # noqa: F401  (a fork must wait for `fork_lock` before the handler of logging takes that module's lock)
 import os
 import sys
@@ -44,13 +45,23 @@ def holds_fork_lock() -> bool:
     return bool(cast(Any, fork_lock)._is_owned())
 
 
+def _is_codec_running() -> bool:
+    # In Python 3.11, reading a frame can start a collection, during which the frame's thread can run and free it.
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        frames = sys._current_frames()
+        del frames[threading.get_ident()]
+        return any(find_frame(each, CODEC_FUNCTIONS.__contains__) for each in frames.values())
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
 def _wait_for_codec() -> None:
     """Wait until no other thread is in cbor2, which can hold a lock that the child would never see released."""
-    current_thread, is_codec = threading.get_ident(), CODEC_FUNCTIONS.__contains__
     for _ in range(POLLS_MAX):
-        if not any(
-            find_frame(frame, is_codec) for thread, frame in sys._current_frames().items() if thread != current_thread
-        ):
+        if not _is_codec_running():
             return
         threading.Event().wait(POLL_SECONDS)
 

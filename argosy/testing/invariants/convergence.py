@@ -27,7 +27,7 @@ from argosy.testing.sim.world import SimWorld
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.coordinator.intent_resolver import IntentResolver
-from argosy.txn.gc.collector import led_ranges
+from argosy.txn.gc.collector import SCANNED_BYTES_PER_DEAD_BYTE, SMALL_RANGE_BYTES, led_ranges
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
@@ -85,6 +85,13 @@ def run_full_gc(router: Router) -> Coro[int]:
         if ts is not None and (yield from GcWorker(router, IntentResolver(router)).advance(ts)):
             return ts
         yield Sleep(RETRY_SECONDS)
+
+
+def has_deferred_garbage(nodes: Sequence[SimNode], gc_ts: int) -> bool:
+    """Return whether a large range has so little garbage that its collection waits for further safe points."""
+    ranges = [each.mvcc.statistics for node in nodes if node.up for each in led_ranges(node.store)]
+    summaries = [each.summary() for each in ranges if each.may_have_expired(gc_ts)]
+    return any(each.size > max(SMALL_RANGE_BYTES, each.dead_bytes * SCANNED_BYTES_PER_DEAD_BYTE) for each in summaries)
 
 
 def is_collected(nodes: Iterable[SimNode], safe_point: int) -> bool:

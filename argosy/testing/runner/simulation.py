@@ -32,6 +32,7 @@ from argosy.testing.invariants.convergence import (
     check_garbage_collected,
     check_queues_drained,
     check_replicas_caught_up,
+    has_deferred_garbage,
     is_collected,
     run_full_gc,
     wait_for_quiescence,
@@ -52,6 +53,7 @@ from argosy.txn.client.connection.client import Client
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc.collector import CHECK_SECONDS, DEFERRED_SAFE_POINTS_MAX
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, TXN_LIVENESS_SECONDS, Retention
@@ -268,6 +270,11 @@ class Simulation:
         """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
         router = self.admin_client.client.router
         gc_ts = self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
+        for _ in range(DEFERRED_SAFE_POINTS_MAX):
+            if not has_deferred_garbage(self.cluster.nodes, gc_ts):
+                break
+            self.world.run(CHECK_SECONDS)
+            self._run_until_done("a further GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
         self.world.run(GC_TIMEOUT_SECONDS, lambda: is_collected(self.cluster.nodes, gc_ts))
         if self.world.network.layout is not None:
             check_spread(self.cluster, self.world.network.layout.leader_preferences)

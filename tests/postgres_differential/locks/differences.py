@@ -102,6 +102,15 @@ def parent_that_is_not_committed(run, statement):
     )
 
 
+def change_of_a_key_that_waits(run, statement):
+    """An UPDATE of a key holds its row FOR NO KEY UPDATE while it waits for a holder of FOR KEY SHARE."""
+    row = re.search(r" WHERE id = \d+ ", statement.text)
+    if row is None or _table(statement) != "p" or statement.ours not in HELD_UP:
+        return False
+    waiting = [each for each in run.active if each.name != statement.name and each.theirs == WAITS]
+    return any(_is(each, f"^UPDATE p SET (id|u) .*{row[0]}") for each in waiting)
+
+
 def duplicate_keys(run, statement):
     """A duplicate waits for any conflicting lock of its key, and for nothing else. DO NOTHING does not wait at all."""
     if statement.theirs == DUPLICATE and statement.ours in (WAITS, DEADLOCK):
@@ -190,6 +199,7 @@ DIFFERENCES = (
     duplicate_keys,
     child_that_is_updated_twice,
     parent_that_is_not_committed,
+    change_of_a_key_that_waits,
     for_update_and_share_mode,
     tables_without_locked_rows,
     two_index_builds,

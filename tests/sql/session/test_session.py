@@ -377,3 +377,22 @@ def test_statement_that_is_closed_after_its_rollback_leaves_the_settings_alone(t
     table("BEGIN READ ONLY")
     interrupted.close()  # After a second Ctrl-C, the caller no longer waits for this.
     assert error_state(table, insert, (3,)) == "25006"
+
+
+@pytest.mark.parametrize(
+    ("text", "attempts"), [("ALTER TABLE t ADD CHECK (k > 0)", 2), ("CREATE TABLE u (k INTEGER PRIMARY KEY)", 1)]
+)
+def test_only_a_change_that_scans_a_table_gets_more_time_and_only_once(table, monkeypatch, text, attempts):
+    failures = []
+
+    def fail(retries, transaction):
+        raise Aborted("conflict with another transaction")
+
+    def give_up(retries, transaction, error):
+        failures.append(error)
+        raise error
+
+    table("INSERT INTO t VALUES (1, 'a')")
+    loop = type("ExpiredLoop", (RetryLoop,), {"commit": fail, "prepare_retry": give_up})
+    monkeypatch.setattr("argosy.sql.session.transactions.machine.RetryLoop", loop)
+    assert (error_state(table, text), len(failures)) == ("40001", attempts)

@@ -19,6 +19,7 @@ from argosy.txn.protocol import replies
 from argosy.txn.protocol.replies import RefreshResume
 from argosy.txn.requests import read
 from argosy.txn.requests.follower_read import FollowerQuery
+from argosy.txn.requests.gc import RaiseWriteFloor
 from argosy.txn.requests.read import (
     SHORT_READ_KEYS_MAX,
     CheckTxnStatus,
@@ -369,3 +370,11 @@ def test_query_of_few_keys_is_not_long() -> None:
     assert not ReadRequest((key("b"),), NOW).is_long
     assert not Refresh(TXN_1, TIMESTAMP_STEP, TIMESTAMP_STEP, NOW, (key("b"),), ()).is_long
     assert Refresh(TXN_1, TIMESTAMP_STEP, TIMESTAMP_STEP, NOW, (), ((key("b"), key("x")),)).is_long
+
+
+def test_a_read_leaves_the_timestamp_cache_once_collection_has_passed_it():
+    machine = leader("b")
+    machine.leader_state.record_read(key("b"), NOW)
+    for floor, cached in ((NOW - 2, 1), (NOW - 1, 1), (NOW, 0)):
+        query(machine, RaiseWriteFloor(floor))
+        assert (machine.leader_state.cached_keys(), machine.leader_state.max_read_ts(key("b"))) == (cached, NOW)

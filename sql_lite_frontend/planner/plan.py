@@ -75,12 +75,23 @@ class Span:
 
 
 @dataclass(frozen=True, slots=True)
+class InvertedLookup:
+    """A search of a GIN index for the primary keys of the rows that may satisfy all `conjuncts`."""
+
+    index: Index
+    conjuncts: tuple[Expression, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Scan:
     """A scan that produces the rows of a table that satisfy `condition`, in the order of `index` or its reverse.
 
     `limit_hint` estimates how many rows are needed, and sets the size of the first page. `original_condition` is the
     condition before part of it was turned into `span`. `index_expressions` holds the expressions of the index.
     `table_rows` is the estimated size of the table, or 0 if the plan does not depend on it.
+
+    With `key_sources`, a scan of the whole primary index reads only the rows whose keys one of them finds. They only
+    save work, since `condition` is complete.
     """
 
     table: Table
@@ -94,6 +105,7 @@ class Scan:
     original_condition: Expression | None = None
     index_expressions: tuple[Expression, ...] = ()
     table_rows: int = 0
+    key_sources: "tuple[Scan | InvertedLookup, ...]" = ()
 
     def key_expression(self, position: int) -> Expression:
         """Return the field or expression at one of `index.entry_columns`. No field may have been pruned yet."""

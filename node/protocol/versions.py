@@ -20,6 +20,7 @@ ROUTINES_VERSION: Final = 9  # the one that has schemas, temporary tables, funct
 NORMALIZED_KEYS_VERSION: Final = 10  # the one that has normalized keys for jsonb, and the collations of columns
 SUMMARIES_VERSION: Final = 10  # the one in which ranges store their summaries, and each node collects its garbage
 WARMING_VERSION: Final = 10  # the one whose heartbeats say that a node is still verifying its rows
+PLANS_VERSION: Final = 12  # the one that has the statistics of tables, and GIN indexes with entries
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments
@@ -41,7 +42,7 @@ class VersionRange(NamedTuple):
 
 # Each range must include the highest version of the previous release.
 WIRE_VERSIONS: Final = VersionRange(1, 2)
-CLUSTER_VERSIONS: Final = VersionRange(1, 11)
+CLUSTER_VERSIONS: Final = VersionRange(1, 12)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

@@ -15,6 +15,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.base.footprint import Footprint
 from argosy.node.raft.messages import Configuration
 
+BLOCK_ROWS: Final = 128
 HEAD_END: Final = Struct(">1sI")
 HEAD_SUFFIX: Final = slice(None, -HEAD_END.size)
 HEAD_FIRST_BYTE: Final = -HEAD_END.size
@@ -55,6 +56,13 @@ class StateView(Protocol):
 
     def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Yield (prefix, suffix, value) for `start <= prefix < end`, in ascending order."""
+        ...
+
+    def block_bounds(self, start: bytes, end: bytes, limit: int) -> list[bytes]:
+        """Return the first `limit` ascending positions that divide a span into blocks of about BLOCK_ROWS rows.
+
+        This reads no rows. A position need not be a prefix, and replicas have different ones.
+        """
         ...
 
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:

@@ -383,6 +383,12 @@ class Tag:
     # txn/requests/locked_commit.py
     LOCKED_COMMIT: Final = 590
 
+    # txn/requests/sample.py
+    CHOOSE_BLOCKS: Final = 800
+    CHOSEN_BLOCKS: Final = 801
+    READ_BLOCKS: Final = 802
+    BLOCK_CONTENTS: Final = 803
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

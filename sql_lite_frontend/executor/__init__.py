@@ -18,6 +18,7 @@ locks.py         the locks of rows and tables
 references/      foreign keys
 stored_code.py   the interface to functions and triggers
 generation/      generated keys, and the functions of sequences
+statistics/      the upkeep of the statistics of tables
 system/          PostgreSQL's system tables and functions
 session_state.py  the state of a session, and the features that take part in its transactions
 transaction_state.py  the state of a transaction, and savepoints

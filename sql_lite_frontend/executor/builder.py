@@ -44,6 +44,7 @@ from argosy.sql.planner.query.outputs import with_result_types
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.with_writes import plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.txn.client.transaction import KvTransaction
 
 
@@ -52,18 +53,18 @@ def prepare(
     tables: Tables,
     param_types: Sequence[TypeInfo],
     param_positions: Mapping[str, int],
-    table_sizes: Mapping[bytes, int] | None = None,
+    statistics: Mapping[bytes, TableStatistics] | None = None,
     routines: RoutineBinder | None = None,
     for_client: bool = True,
 ) -> plan.PreparedPlan:
-    """Plan and optimize a query, INSERT, UPDATE or DELETE for the known sizes of tables. Raises SqlError."""
+    """Plan and optimize a query, INSERT, UPDATE or DELETE for the known statistics of tables. Raises SqlError."""
     if any(each.type is Type.UNKNOWN for each in param_types):
         inferred = list(param_types)  # This plan is discarded, because it may have used a parameter before its type.
         _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query, routines), for_client)
         param_types = [TypeInfo(Type.TEXT, True) if each.type is Type.UNKNOWN else each for each in inferred]
     context = PlanContext(tables, param_types, param_positions, plan_query, routines)
     query_plan = _plan_statement(statement, context, for_client)
-    table_rows = TableRows(table_sizes or {})
+    table_rows = TableRows(statistics or {})
     root = optimize(query_plan.root, table_rows)
     init_plans = tuple(replace(each, query=optimize(each.query, table_rows)) for each in context.init_plans)
     parts = (*(each.query for each in init_plans), root)

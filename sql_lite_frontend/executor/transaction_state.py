@@ -18,6 +18,7 @@ from argosy.sql.executor.locks import StaleSnapshot
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.spill.workspace import Workspace
+from argosy.sql.executor.statistics.cache import StatisticsCache
 from argosy.sql.executor.writes.numbers import CommandNumbers
 from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.parser import ast
@@ -26,7 +27,6 @@ from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.counters import Counter
 from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
 from argosy.sql.storage.notifications import NotificationOutbox
-from argosy.sql.storage.table_sizes import TableSizes
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.locks.locker import PATIENCE_SECONDS
 from argosy.txn.client.savepoint import Savepoint
@@ -114,14 +114,15 @@ class TransactionState:
         sources: Sources,
         session: SessionState,
         workspace: Workspace,
-        table_sizes: TableSizes,
+        statistics: StatisticsCache,
         catalog: CatalogDependency,
     ) -> None:
         self.catalog = transaction.state.revalidation = catalog
         self.is_read_committed = self.has_begun = self.has_ended = False
         self.rechecks: list[object] = []
         self.kept_reads: tuple[bytes, ...] = ()
-        self.workspace, self.table_sizes = workspace, table_sizes
+        self.workspace = workspace
+        self.statistics = statistics
         self.transaction = SqlTransaction(transaction)
         self.autocommit = autocommit
         self.session = session

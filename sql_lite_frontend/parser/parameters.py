@@ -12,7 +12,7 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.ast import Explain, Parameter
 from argosy.sql.parser.utility.block_ast import Program
-from argosy.sql.parser.utility.postgres_ast import Listen, Notify
+from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify
 
 Parameters = Sequence[Value] | Mapping[str, Value]
 
@@ -66,7 +66,9 @@ class Kind(IntEnum):
     CONTROL = auto()  # It concerns transaction blocks, savepoints or settings.
 
 
-_UTILITIES = ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck | ast.LockTables | Listen | Notify
+_UTILITIES = (
+    ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck | ast.LockTables | Listen | Notify | Maintenance
+)
 _WRITES = ast.Write | ast.WithWrites
 _CONTROLS = ast.TransactionStmt | ast.SubtransactionStmt | ast.SettingStmt
 

@@ -16,6 +16,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.storage.catalog import Check, Index, Table
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
+from argosy.sql.storage.statistics.model import TableStatistics
 
 NULL = Constant(None, Type.NULL)  # As a value of a span, it selects the rows in which the column is NULL.
 # The name of the operation that represents all values of an IN subquery, or all elements of an array, in a span.
@@ -727,7 +728,7 @@ class PreparedPlan:
 
     `init_plans` are evaluated first. `extra_params` is the number of internal parameters that follow the caller's.
     `environment` is the position of the one that holds the `Environment`, if the plan reads the clock or is random.
-    `table_sizes` holds the estimated numbers of rows for which the plan was chosen. `uses_session` means that it calls
+    `statistics` holds those for which the plan was chosen, or None if unknown. `uses_session` means that it calls
     `nextval` or another function of the session. `param_types` includes the types inferred for UNKNOWN parameters.
     """
 
@@ -736,7 +737,7 @@ class PreparedPlan:
     init_plans: tuple[InitPlan, ...]
     extra_params: int
     environment: int | None = None
-    table_sizes: tuple[tuple[Table, int], ...] = ()
+    statistics: tuple[tuple[Table, TableStatistics | None], ...] = ()
     uses_session: bool = False
     param_types: tuple[TypeInfo, ...] = ()
     takes_locks: bool = False  # whether it has a locking clause

@@ -75,7 +75,7 @@ def execute_planned(
                 return result
     schema = yield from state.current_schema()
     compiled: Executable | None = schema.plans.get(cache_key)
-    if compiled is None or (compiled.prepared.table_sizes and (yield from _is_outdated(compiled.prepared, state))):
+    if compiled is None or (compiled.prepared.statistics and (yield from _is_outdated(compiled.prepared, state))):
         if parsed.only_version not in (None, schema.version):
             raise OtherVersion
         if (yield from _writes_sqlite_sequence(parsed.statement, schema, state)):
@@ -118,7 +118,7 @@ def _run_presumed(
             state.allow_row_locks()
         if compiled.first_lock and state.is_read_committed and (key := compiled.first_key(params)) is not None:
             yield from lock_and_read(transaction, key, *compiled.first_lock)
-        if not (prepared.table_sizes and (yield from _is_outdated(prepared, state))):
+        if not (prepared.statistics and (yield from _is_outdated(prepared, state))):
             result = yield from _run(compiled, params, schema, state)
         if not transaction.start_ts:
             yield from transaction.ensure_start_ts()
@@ -305,9 +305,8 @@ def prepare_statement(
         tables = yield from load_tables(statement, schema, state.transaction)
 
     def plan() -> PreparedPlan:
-        return prepare(
-            statement, tables, param_types, param_spec.positions, state.table_sizes.rows, routines, for_client
-        )
+        known = state.statistics.known(tables.values())
+        return prepare(statement, tables, param_types, param_spec.positions, known, routines, for_client)
 
     prepared, routines, has_types = None, None, False
     try:
@@ -322,7 +321,7 @@ def prepare_statement(
             except UnboundCallError:
                 if routines or not (routines := (yield from load_binder(schema, state.transaction, path))):
                     raise
-        if (yield from _is_outdated(prepared, state)):  # Only planning shows which sizes matter.
+        if (yield from _is_outdated(prepared, state)):  # Only planning shows which statistics matter.
             prepared = yield from compute(plan, is_long)
     except RecursionError:
         raise SqlError("54001", "statement has too many joins in nested queries", hint="split it up") from None
@@ -330,4 +329,4 @@ def prepare_statement(
 
 
 def _is_outdated(prepared: PreparedPlan, state: TransactionState) -> Coro[bool]:
-    return state.table_sizes.have_changed(prepared.table_sizes, state.transaction)
+    return state.statistics.have_changed(prepared.statistics, state.transaction)

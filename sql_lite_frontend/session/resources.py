@@ -8,6 +8,7 @@ from argosy.ranges.routing.router import Router
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.executor.spill.workspace import Workspace
+from argosy.sql.executor.statistics.cache import StatisticsCache
 from argosy.sql.parser.ast import ParsedStatement
 from argosy.sql.parser.literal_rows import parse_literal_insert
 from argosy.sql.parser.parameters import CachedStatement, parameter_spec
@@ -16,7 +17,6 @@ from argosy.sql.session.sources import SYSTEM_SOURCES
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.counters import Counters
 from argosy.sql.storage.key_encoding import VERSION_KEY
-from argosy.sql.storage.table_sizes import TableSizes
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.reads.pinned import PinnedKey
@@ -37,7 +37,7 @@ class EngineResources:
         self.catalog_version = PinnedKey(self.database, SQL_SPACE + VERSION_KEY)
         self.schemas = SchemaCache()
         self.workspace = Workspace()
-        self.table_sizes = TableSizes(self.now)
+        self.statistics = StatisticsCache(self.now, lambda: self.workspace)
         self.rng = router.rng
         self.ended_leases: list[bytes] = []  # unpublished storage that may have to be reclaimed
         self.cluster_version = 0  # the highest that a schema change has seen

@@ -28,7 +28,7 @@ from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, CreateType, TypeChange
 from argosy.sql.parser.schema.namespaces import CreateSchema
 from argosy.sql.parser.schema.routines import CreateFunction, CreateTrigger
-from argosy.sql.parser.utility.postgres_ast import Listen, NoEffect, Notify
+from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.planned import parameter_types, prepare_statement
@@ -38,6 +38,7 @@ from argosy.sql.session.schema_changes import change_schema
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
 from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
+from argosy.sql.statements.maintenance import maintain
 from argosy.sql.statements.schema.spelling import respelled_text
 from argosy.sql.statements.schema.writers import lock_changed_tables
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
@@ -80,8 +81,8 @@ def execute_utility(
         case ast.SetConstraints() as statement:
             yield from set_constraints(statement, schema, state)
             return Result(())
-        case NoEffect() as statement:
-            yield from require_tables(statement, state)
+        case Maintenance() as statement:
+            yield from maintain(statement, state)
             return Result(())
         case ast.LockTables() as statement:
             yield from _lock_tables(statement, schema, state)
@@ -130,14 +131,6 @@ def _use_channel(statement: Listen | Notify, engine: EngineResources, state: Tra
     else:
         state.listen(statement.channel, statement.listens)
     return Result(())
-
-
-def require_tables(statement: NoEffect, state: TransactionState) -> Coro[None]:
-    """Raise 42P01 unless the tables of a statement such as ANALYZE exist."""
-    schema = yield from state.current_schema()
-    for each in statement.tables:
-        if not (yield from schema.kind_of(state.transaction, (yield from state.resolve(schema, each)).name)):
-            raise SqlError("42P01", f'relation "{each.name}" does not exist')
 
 
 def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionState) -> Coro[None]:

@@ -10,6 +10,7 @@ reflection/  descriptions of the schema, as SQL and as JSON
 table.py     the purge of dropped data
 index.py     CREATE INDEX and the online index backfill
 reindex.py   REINDEX
+maintenance.py  ANALYZE and VACUUM
 explain.py   EXPLAIN and EXPLAIN ANALYZE
 show.py      SHOW for the schema, the nodes and the ranges
 settings.py  SET, RESET and PRAGMA

@@ -55,6 +55,7 @@ from argosy.sql.storage.catalog_writes import Rng, mark_dropped, put_table, unre
 from argosy.sql.storage.index_entries import IndexEncoder
 from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import compile_decoder
+from argosy.sql.storage.statistics.sampling import estimate_rows
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction
@@ -141,9 +142,7 @@ def _wait_for_writers(context: SchemaContext, table: Table) -> Coro[None]:
 
 
 def _is_large(context: SchemaContext, table: Table) -> Coro[bool]:
-    sizes = context.state.table_sizes
-    yield from sizes.have_changed(((table, 0),), context.transaction)
-    return sizes.rows.get(table.prefix, 0) > context.loading.limits.online_index_rows
+    return (yield from estimate_rows(table, context.transaction)) > context.loading.limits.online_index_rows
 
 
 def _can_resume(existing: Index, wanted: Index) -> bool:

@@ -20,5 +20,6 @@ row_decoder.py          generated functions that decode and filter stored rows
 index_entries.py        the keys and values of secondary index entries
 long_keys.py            the keys of index entries whose values are too long for a key
 transaction.py          the transaction of a SQL session, over published and unpublished storage
+statistics/             the samples and statistics of tables
 unpublished/            the storage that a transaction fills before its commit publishes it
 """

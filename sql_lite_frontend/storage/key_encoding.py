@@ -5,6 +5,7 @@ collide with keys of the key-value API.
 
     storage id, index id, value, value, …      a row (index 1) or an entry of a secondary index
     storage id, 0                              the counter of a table's generated keys
+    storage id, 0, 0                           the statistics of a table
     0, 0                                       the catalog version, on which every statement depends
     0, 1                                       the next table id
     0, 2, name                                 a table descriptor
@@ -187,6 +188,11 @@ DROPPED_PREFIX = index_prefix(CATALOG_TABLE_ID, 3)
 def table_prefix(table_id: int) -> bytes:
     """Return the prefix of all keys of a table, including those of its indexes."""
     return encode_integer(table_id)
+
+
+def statistics_key(storage_id: int) -> bytes:
+    """Return the key of a table's statistics."""
+    return index_prefix(storage_id, 0) + encode_integer(0)
 
 
 def dropped_key(prefix: bytes) -> bytes:

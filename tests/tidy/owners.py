@@ -184,6 +184,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         SHELL,
     ),
     "random": (
+        "txn/requests/sample.py",  # These two seed their generators from a request or a key.
+        "txn/client/sampling.py",
         "argosy/runtime/local_node.py",
         "argosy/runtime/embedded.py",
         "argosy/runtime/remote.py",

@@ -14,6 +14,7 @@
 - `revalidation`: moves to a newer snapshot, and the commit of a transaction with locks or several snapshots.
 - `retries`: the retry loop of aborted transactions, and its turns on contended keys.
 - `reads`: snapshot timestamps, follower reads, and scans that read ahead.
+- `sampling`: random samples of a span.
 - `cluster_version`: the query for the cluster version, which gates new stored bytes.
 - `interception`: wraps a coroutine to see or replace all its requests.
 - `connection`: the I/O-free connection to a cluster.

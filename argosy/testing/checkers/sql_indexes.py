@@ -19,6 +19,7 @@ from argosy.sql.storage.key_encoding import (
     LEASES_PREFIX,
     prefix_end,
     row_counter_key,
+    statistics_key,
     table_prefix,
 )
 from argosy.sql.storage.row_decoder import compile_decoder
@@ -39,7 +40,7 @@ def find_keyspace_error(transaction: KvTransaction) -> Coro[str]:
         known += _with_prefix(stored, decode_plain(lease)[1])
     for table in tables:
         rows = _with_prefix(stored, table.prefix)
-        known += [*rows, row_counter_key(table.storage_id)]
+        known += [*rows, row_counter_key(table.storage_id), statistics_key(table.storage_id)]
         for index in table.indexes:
             entries = _with_prefix(stored, table.index_prefix(index))
             error = _compare_index(table, index, rows, entries)

@@ -34,6 +34,7 @@ from argosy.testing.sim.disk import DiskLatency, DurableRow, ScheduleEvent, SimD
 from argosy.testing.sim.page_cache import SimPageCache
 
 ROWS_PER_CHUNK = 16  # small, so that snapshots have several chunks
+ROWS_PER_BLOCK = 32  # small, so that samples have several blocks
 PREFIXES_END = b"\xff" * 8  # sorts after every prefix
 
 RowMutation = tuple[bytes, bytes, bytes | None]  # prefix, suffix, value; None deletes the row
@@ -182,6 +183,11 @@ class MemoryStateStore:
     def span_contents(self, first: bytes, last: bytes) -> Any:
         """Return the rows of a span as one value, for comparison with another store."""
         return list(map(self._rows.__getitem__, self._prefixes.irange(first, last, (True, False))))
+
+    def block_bounds(self, start: bytes, end: bytes, limit: int) -> list[bytes]:
+        """Return the full key of every few rows of a span."""
+        rows = (row for prefix in self._prefixes.irange(start, end, (True, False)) for row in self._rows[prefix])
+        return [prefix + suffix for prefix, suffix, _ in islice(rows, 0, limit * ROWS_PER_BLOCK, ROWS_PER_BLOCK)]
 
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
         """Write one row, as part of the batch that the next `commit_batch` ends."""

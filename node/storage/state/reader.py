@@ -14,7 +14,7 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.base.spans import Span, SpanSet
-from argosy.node.protocol.state_machine import HEAD_END, HEAD_SUFFIX, row_head
+from argosy.node.protocol.state_machine import BLOCK_ROWS, HEAD_END, HEAD_SUFFIX, row_head
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS
 from argosy.node.storage.disk.page_cache import CachedFile
@@ -434,6 +434,19 @@ class StateReader(MemtableStack):
         prefixes = self.prefixes_descending(start, end) if reverse else self.prefixes(start, end)
         first = next(prefixes, None)
         return disk if first is None else self._merge_first_rows(disk, chain((first,), prefixes), reverse)
+
+    def block_bounds(self, start: bytes, end: bytes, limit: int) -> list[bytes]:
+        """Return the first `limit` of the starts of a span's segments and of evenly spaced prefixes in memory."""
+        try:
+            if self._transaction is None:
+                self._begin_read()
+            with self._verifier or StateVerifier(self._path, self._data_fd) as verifier:
+                bounds = list(islice(verifier.segment_starts(start, end), limit))
+        except CORRUPTION_ERRORS as error:
+            raise self._on_corruption(error) from None
+        for run in self._sorted_runs():
+            bounds += run[bisect_left(run, start) + BLOCK_ROWS : bisect_left(run, end) : BLOCK_ROWS]
+        return sorted(bounds)[:limit]
 
     def _scan_gaps(self, gaps: list[Span]) -> Iterator[Row]:
         for start, end in gaps:

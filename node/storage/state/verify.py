@@ -10,6 +10,7 @@ from argosy.node.storage.disk.integrity import ID_KEY
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeCursor, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError
 from argosy.node.storage.state.digests import (
+    KEY_PREFIX,
     DigestSegment,
     check_digest,
     compute_digest,
@@ -81,6 +82,11 @@ class StateVerifier:
             segment = find_segment(cursor, key, self._path)
             yield segment
             key = segment.end
+
+    def segment_starts(self, first: bytes, last: bytes) -> Iterator[bytes]:
+        """Yield the starts of the segments that begin in a span. Of a long key, only the first chunk is given."""
+        for key, _ in self._reader.rows(self._reader.tree(DIGESTS_TREE), KEY_PREFIX + first, KEY_PREFIX + last):
+            yield key[len(KEY_PREFIX) :]
 
     def _read_rows(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Return the rows of a span. The pages of the row on each side are checked too, since LMDB may land there."""

@@ -27,6 +27,7 @@ from argosy.sql.storage.databases import created_databases, databases_with_c_cty
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 from argosy.sql.storage.key_encoding import SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, prefix_end
 from argosy.sql.storage.namespaces import all_namespaces
+from argosy.sql.storage.statistics.sampling import estimate_rows
 from argosy.sql.system.context import CatalogCache, ShownLock, Size, SystemContext, TableRows
 from argosy.sql.system.functions.library import FUNCTIONS
 from argosy.sql.system.objects import CatalogObjects, Relation
@@ -173,11 +174,9 @@ class StatementContext(SystemContext):
             session.warn(f"{describe_silence(silent)}, so statistics may be missing")
 
     def _read_sizes(self, tables: Iterable[Relation]) -> Coro[None]:
-        estimates = self._state.table_sizes
         for relation in tables:
             table = relation.source
-            yield from estimates.have_changed(((table, 0),), self._state.transaction)
-            rows = estimates.rows.get(table.prefix, 0)
+            rows = yield from estimate_rows(table, self._state.transaction)
             self._sizes[relation.oid] = yield from self._sample(table.prefix, rows)
             for each in relation.indexes:  # The primary index has no entries besides the rows.
                 prefix = table.index_prefix(each.source)

@@ -167,7 +167,7 @@ class WritePlan:
 
     def _outcome(self, command: Command, count: int, returned: Rows, last_inserted: Row | None) -> Outcome:
         """Count the written rows towards the table's size, and return the outcome."""
-        command.state.table_sizes.note_write(self._table, count)
+        command.state.statistics.note_write(self._table, count)
         row_id = None if last_inserted is None or self._row_id is None else last_inserted[self._row_id]
         return Outcome(count, returned, row_id)
 

@@ -7,6 +7,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.optimizer.index_selection import best_access_path
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.statistics.model import TableStatistics
 
 EQUALITY, RANGE, OTHER = 0.1, 0.35, 0.5  # the share of rows that passes each kind of condition
 SELECTIVITIES = {"=": EQUALITY, "is_null": EQUALITY, "like": 0.15, "among": RANGE, "= any": RANGE, "<>": 1 - EQUALITY}
@@ -20,15 +21,15 @@ ROWS_MAX = 1e30  # This keeps the product of many tables finite.
 class TableRows:
     """The sizes of tables by key prefix. `used` records those that a plan depends on, known or not."""
 
-    def __init__(self, known: Mapping[bytes, int]) -> None:
+    def __init__(self, known: Mapping[bytes, TableStatistics]) -> None:
         self._known = known
-        self.used: dict[bytes, tuple[Table, int]] = {}
+        self.used: dict[bytes, tuple[Table, TableStatistics | None]] = {}
 
     def __call__(self, table: Table) -> int:
         """Return the estimated number of rows, which is at least 1."""
-        rows = max(1, self._known.get(table.prefix, 0))
-        self.used[table.prefix] = table, rows
-        return rows
+        known = self._known.get(table.prefix)
+        self.used[table.prefix] = table, known
+        return max(1, round(known.rows)) if known else 1
 
 
 def selectivity(condition: Expression | None) -> float:

@@ -230,11 +230,12 @@ def _copy_option(name: str, value: Node | None, location: int) -> str | tuple[st
 
 
 def _vacuum(translator: Translator, fields: Node) -> Tagged:
-    """Translate VACUUM or ANALYZE. Old versions are collected and tables are sampled without being asked."""
+    """Translate VACUUM or ANALYZE. A sample has whole rows, so lists of columns are ignored."""
     tables = tuple(translator.table_name(each["VacuumRelation"]["relation"]) for each in fields.get("rels", ()))
     if "is_vacuumcmd" in fields:
-        return postgres_ast.NoEffect(tables, refuses_blocks=True), "VACUUM"
-    return postgres_ast.NoEffect(tables), "ANALYZE"
+        analyzes = bool(_is_on(_options(fields.get("options")).get("analyze")))
+        return postgres_ast.Maintenance(tables, refuses_blocks=True, analyzes=analyzes), "VACUUM"
+    return postgres_ast.Maintenance(tables, analyzes=True), "ANALYZE"
 
 
 def _lock(translator: Translator, fields: Node) -> Tagged:
@@ -262,6 +263,6 @@ RULES: dict[str, Rule[Tagged]] = {
     "NotifyStmt": rule(_notify, "conditionname", "payload"),
     "ListenStmt": rule(_listen, "conditionname"),
     "UnlistenStmt": rule(_unlisten, "conditionname"),
-    "CheckPointStmt": rule(lambda *_: (postgres_ast.NoEffect(), "CHECKPOINT")),
+    "CheckPointStmt": rule(lambda *_: (postgres_ast.Maintenance(), "CHECKPOINT")),
     **databases.RULES,
 }

@@ -1,4 +1,4 @@
-"""Parsing of transaction control, savepoints and settings."""
+"""Parsing of transaction control, savepoints, settings and ANALYZE."""
 
 from collections.abc import Callable
 
@@ -6,6 +6,7 @@ from argosy.sql.base.settings import SETTINGS
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.tokens import TokenReader
+from argosy.sql.parser.utility.postgres_ast import Maintenance
 from argosy.sql.parser.utility.session_ast import TABLE_LOCK_MODES
 
 ISOLATION_LEVELS = ("SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED")
@@ -88,6 +89,18 @@ def _lock(reader: TokenReader) -> ast.LockTables:
     return ast.LockTables(tables, mode, reader.accept("NOWAIT"))
 
 
+def _analyze(reader: TokenReader) -> Maintenance | None:
+    def table() -> ast.TableName:
+        name = reader.table_name()
+        if reader.at("("):
+            reader.bracketed(reader.name)  # A sample has whole rows.
+        return name
+
+    if not reader.accept_any("ANALYZE", "VACUUM ANALYZE"):
+        return None
+    return Maintenance(() if reader.at_end else reader.separated(table), analyzes=True)
+
+
 def _set(reader: TokenReader) -> ast.Set | ast.SetTransaction | ast.SetConstraints:
     reader.expect("SET")
     location = reader.location
@@ -160,6 +173,7 @@ def _pragma(reader: TokenReader) -> ast.Pragma | ast.ForeignKeyCheck:
 _READERS: dict[str, Callable[[TokenReader], Statement | None]] = {
     **dict.fromkeys(("BEGIN", "START"), _begin),
     **dict.fromkeys(("COMMIT", "END", "ROLLBACK", "ABORT"), _end),
+    **dict.fromkeys(("ANALYZE", "VACUUM"), _analyze),
     "SAVEPOINT": _savepoint,
     "LOCK": _lock,
     "RELEASE": _release,

@@ -138,14 +138,15 @@ class Listen:
 
 
 @dataclass(frozen=True, slots=True)
-class NoEffect:
-    """A statement that has nothing to do here, such as VACUUM. Its `tables` must exist.
+class Maintenance:
+    """ANALYZE, VACUUM or CHECKPOINT, which has an effect only if it `analyzes`. Its `tables` must exist.
 
     `refuses_blocks` is true if it cannot run in a transaction block.
     """
 
     tables: tuple[ast.TableName, ...] = ()
     refuses_blocks: bool = False
+    analyzes: bool = False
 
 
 @dataclass(frozen=True, slots=True)

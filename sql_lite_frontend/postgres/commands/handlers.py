@@ -40,7 +40,7 @@ from argosy.sql.postgres.templates import TemplateUse, plan_template
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session
 from argosy.sql.session.transactions.records import IN_BLOCK, Phase
-from argosy.sql.session.utility import require_tables
+from argosy.sql.statements.maintenance import maintain
 
 SHOW_ALL_COLUMNS = ("name", "setting", "description")
 _SAVEPOINT_COMMANDS = {
@@ -407,11 +407,11 @@ class Commands:
         yield from copy.start()
         return None
 
-    def _check_tables(self, portal: Portal, statement: pg.NoEffect) -> Coro[None]:
+    def _maintain(self, portal: Portal, statement: pg.Maintenance) -> Coro[None]:
         if statement.refuses_blocks:
             self._refuse_block(portal.command)
-        if statement.tables:
-            yield from self._transactions.within(partial(require_tables, statement))
+        if statement.tables or statement.analyzes:
+            yield from self._transactions.within(partial(maintain, statement))
 
     def _change_databases(self, portal: Portal, statement: pg.CreateDatabase | pg.DropDatabase) -> Coro[None]:
         self._refuse_block(portal.command)
@@ -436,7 +436,7 @@ def _name_target(error: SqlError, statement: Statement | None) -> None:
 
 
 def _runs_outside_blocks(statement: Statement | None) -> bool:
-    if isinstance(statement, pg.NoEffect):
+    if isinstance(statement, pg.Maintenance):
         return statement.refuses_blocks
     if isinstance(statement, pg.Discard):
         return statement.target == "all"
@@ -463,7 +463,7 @@ _HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Result | None]]] = 
     pg.Copy: Commands._copy,
     **dict.fromkeys((pg.CreateDatabase, pg.DropDatabase), Commands._change_databases),
     pg.AlterDatabase: Commands._alter_database,
-    pg.NoEffect: Commands._check_tables,
+    pg.Maintenance: Commands._maintain,
     Program: Commands._do,
     pg.Refused: Commands._refuse,
 }

@@ -19,7 +19,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.statement import Definition
-from argosy.sql.parser.utility.postgres_ast import Listen, NoEffect, Notify, Refused
+from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify, Refused
 from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_planned
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, sql_error
@@ -31,7 +31,7 @@ from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.protocol.errors import LockTimeout
 
 T = TypeVar("T")
-_UTILITIES = ast.Explain | ast.SetConstraints | ast.LockTables | Listen | Notify | NoEffect
+_UTILITIES = ast.Explain | ast.SetConstraints | ast.LockTables | Listen | Notify | Maintenance
 
 
 class Output(NamedTuple):
@@ -85,7 +85,7 @@ def execute_inside(
     statement = parsed.statement
     if isinstance(statement, Refused):
         raise statement.error.with_traceback(None)
-    if isinstance(statement, NoEffect) and statement.refuses_blocks:
+    if isinstance(statement, Maintenance) and statement.refuses_blocks:
         raise SqlError("25001", f"{parsed.text.split()[0].upper()} cannot be executed from a function")
     if not isinstance(statement, PLANNED_STATEMENTS | Definition | _UTILITIES):
         raise SqlError(

@@ -220,7 +220,7 @@ class Transactions:
         engine = self._engine
         catalog = CatalogDependency(engine.schemas, engine.catalog_version)
         return TransactionState(
-            transaction, autocommit, engine.sources, self.session_state, engine.workspace, engine.table_sizes, catalog
+            transaction, autocommit, engine.sources, self.session_state, engine.workspace, engine.statistics, catalog
         )
 
     def commit(self) -> Coro[None]:

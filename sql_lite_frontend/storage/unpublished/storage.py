@@ -75,6 +75,12 @@ class UnpublishedStorage:
         """The estimated memory of the unpublished writes that have not been spilled."""
         return self._buffer.size
 
+    @property
+    def buffered_writes(self) -> Changes:
+        """The unpublished writes that have not been spilled."""
+        writes: Changes = self._buffer.writes
+        return writes
+
     def add_storage(self, prefix: bytes) -> None:
         """Treat the keys with `prefix` as unpublished. No other transaction may ever use that prefix."""
         if not self.is_unpublished(prefix):

@@ -34,6 +34,8 @@ CLIENT_REQUESTS = {
         "ReadRequest",
         "ScanRequest",
         "CountRequest",
+        "ChooseBlocks",
+        "ReadBlocks",
         "PushWriters",
         "ScanHeads",
         "FollowerQuery",

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from argosy.sql.storage import table_sizes
+from argosy.sql.executor.statistics import cache
 from tests.sql.support.sync_session import expect_error
 
 STAR = "SELECT count(*) FROM small s JOIN large l ON l.a = s.a"
@@ -47,13 +47,13 @@ def test_cached_plan_is_replaced_when_a_table_has_grown(tables):
 
 
 def test_growth_through_another_client_is_noticed_when_the_estimate_expires(tables, monkeypatch):
-    sizes, now = tables.engine.table_sizes, [0.0]
+    sizes, now = tables.engine.statistics, [0.0]
     monkeypatch.setattr(sizes, "_now", lambda: now[0])
     monkeypatch.setattr(sizes, "note_write", lambda table, count: None)
     assert scanned(tables, STAR) == ["small", "large"]
     grow(tables, "large")
     assert scanned(tables, STAR) == ["small", "large"]
-    now[0] += table_sizes.LIFETIME_SECONDS_MIN + 0.1
+    now[0] += 2 * cache.CHECK_SECONDS_MIN
     assert scanned(tables, STAR) == ["large", "small"]
 
 
@@ -67,7 +67,7 @@ def test_estimate_sees_uncommitted_rows_and_causes_no_conflict(tables):
 
 
 def test_lookups_from_one_row_need_no_estimate(tables, monkeypatch):
-    monkeypatch.setattr(table_sizes, "_estimate_rows", None)
+    monkeypatch.setattr(cache, "TableSampler", None)
     assert tables("SELECT l.b FROM small s JOIN large l ON l.k = s.a WHERE s.k = 1") == [(7,)]
 
 

@@ -74,6 +74,8 @@ def reads_of(key):
     )
     return [
         make("PushWriters", key, end),
+        make("ChooseBlocks", key, end, 1, 0),
+        make("ReadBlocks", ((key, end),), 1, 0, 0, 0),
         *(read, scan, count, make("FollowerCount", count, False)),
         *[make("VersionedRead", each) for each in (read, scan)],
         make("ScanHeads", scan, 0),

@@ -53,6 +53,7 @@ SCHEMA_CHANGES = (
     "DROP INDEX IF EXISTS one_triple, by_sum",
     "ALTER TABLE items DROP PRIMARY KEY",
     "ALTER TABLE items ADD PRIMARY KEY (id)",
+    "ANALYZE",
 )
 WAYS_TO_EMPTY = (("TRUNCATE batch",), ("DELETE FROM batch",), ("DROP TABLE batch", CREATE_BATCH))
 CONSTRAINT_STATES = ("23502", "23514")

@@ -89,7 +89,7 @@ def test_unsupported_syntax_is_refused_by_name(text, feature):
         ("MOVE LAST c", pg.Fetch("c", "absolute", -1, True), "MOVE"),
         ("DEALLOCATE ALL", pg.Deallocate(""), "DEALLOCATE ALL"),
         ("DISCARD PLANS", pg.Discard("plans"), "DISCARD PLANS"),
-        ("VACUUM ANALYZE", pg.NoEffect(refuses_blocks=True), "VACUUM"),
+        ("VACUUM ANALYZE", pg.Maintenance(refuses_blocks=True, analyzes=True), "VACUUM"),
     ],
 )
 def test_session_statements(text, statement, tag):

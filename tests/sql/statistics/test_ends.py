@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from argosy.sql.storage.key_encoding import encode_tuple
-from argosy.sql.storage.table_sizes import SAMPLE_ROWS, extrapolate
+from argosy.sql.storage.statistics.ends import SAMPLE_ROWS, extrapolate
 
 ROWS = 70_000
 RNG = Random(1)

@@ -1,0 +1,57 @@
+"""The statistics of a table's columns and indexed expressions, computed from a sample."""
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.records import RECORD
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.types import JSON_TYPES, Type
+from argosy.sql.executor.spill.workspace import Workspace
+from argosy.sql.expression.compiler import compile_projection
+from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.indexes import bind_index_expressions
+from argosy.sql.storage.descriptors import Table
+from argosy.sql.storage.statistics.distributions import describe
+from argosy.sql.storage.statistics.model import ColumnStatistics
+from argosy.sql.storage.statistics.records import StatisticsRecord, Subject, decode_rows, subjects_of
+from argosy.txn.client.sampling import Sample
+
+POINTS_PER_COLUMN = 100  # common values, and buckets of a histogram
+POINTS_PER_TABLE = 2_000
+
+
+def summarize(table: Table, sample: Sample, sampled_ts: int, workspace: Workspace) -> Coro[StatisticsRecord]:
+    """Compute the statistics of a table, with pauses for other statements."""
+    layout = table.layout
+    # A sample has no snapshot, so it can hold rows that were written for a later descriptor.
+    sample.values = [each for each in sample.values if each.value[0] <= layout.no_nulls_header[0]]
+    rows: Rows = []
+    stored = [each.value for each in sample.values]
+    yield from workspace.in_slices(lambda part: rows.extend(decode_rows(layout, part)), stored)
+    subjects: dict[Subject, ColumnStatistics | None] = dict.fromkeys(subjects_of(table))
+    points = max(1, min(POINTS_PER_COLUMN, POINTS_PER_TABLE // len(subjects)))
+    for position, subject in enumerate(subjects if rows else ()):
+        if subject.index_id:
+            values = yield from _evaluate(table, subject, rows, workspace)
+        else:
+            values = [row[position] for row in rows]
+        if values:
+            subjects[subject] = describe(values, sample, points, _is_ordered(subject.type))
+        yield from workspace.pace(len(rows))
+    return StatisticsRecord(sampled_ts, float(round(sample.rows)), sample.size / max(sample.rows, 1), subjects)
+
+
+def _is_ordered(kind: Type) -> bool:
+    return not (kind in JSON_TYPES or kind is RECORD or kind.element)
+
+
+def _evaluate(table: Table, subject: Subject, rows: Rows, workspace: Workspace) -> Coro[list[Value]]:
+    """Return the values of an indexed expression, or none if it fails, as it can while its index is being built."""
+    index = next(each for each in table.indexes if each.id == subject.index_id)
+    fields = table_fields(table)
+    results: Rows = []
+    try:
+        project = compile_projection([bind_index_expressions(index, fields)[subject.number]], fields)
+        yield from workspace.in_slices(lambda part: results.extend(project(part, ())), rows)
+    except SqlError:
+        return []
+    return [value for (value,) in results]

@@ -5,6 +5,7 @@ executable.py    a compiled statement, and its runs
 operators.py     the `Operator` protocol; filter, projection, UNION ALL and limit
 scan.py          table scans, index scans, point reads and VALUES
 pushed/          scans and aggregations that run at the ranges
+key_sources/     GIN lookups, and unions of index scans
 index_pages.py   the order of long index entries
 join.py          hash, lookup and adaptive joins
 aggregation.py   GROUP BY

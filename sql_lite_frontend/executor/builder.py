@@ -11,6 +11,7 @@ from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.executable import CompiledInitPlan, Executable
 from argosy.sql.executor.join import build_join
+from argosy.sql.executor.key_sources.operator import build_key_source_scan
 from argosy.sql.executor.locks import ROW_MODES, FirstRow
 from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
 from argosy.sql.executor.operators import (
@@ -231,6 +232,8 @@ def build_operator(node: plan.Node, instrument: Instrumenter) -> OperatorFactory
 
 def _build_node(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
     match node:
+        case plan.Scan() if node.key_sources:
+            return build_key_source_scan(node)
         case plan.Scan():
             pushdown = push_scan(node)
             return build_scan(node) if pushdown is None else build_pushed_scan(node, pushdown)

@@ -8,7 +8,8 @@ from argosy.sql.integrity.reader import TableReader, lookup_batches
 from argosy.sql.integrity.report import Damage, TableFindings
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index
-from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, format_stored_key
+from argosy.sql.storage.index_entries import entry_encoder, entry_layout, format_stored_key
+from argosy.sql.storage.key_names import describe_key
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 
 
@@ -20,7 +21,7 @@ class IndexComparison:
         self.lacks_entries = False
         self._reader = reader
         self._findings = findings
-        self._encoder = IndexEncoder(reader.table, index)
+        self._encoder = entry_encoder(reader.table, index)
         self._entries_of = compile_entries(reader.table, index)
         self._matched = 0
 
@@ -34,14 +35,17 @@ class IndexComparison:
             else:
                 expected += [(row, key, value) for key, value in entries]
         stored = yield from self._reader.snapshot.get_many([key for _, key, _ in expected])
+        incomplete: Rows = []
         for (row, _, value), stored_value in zip(expected, stored, strict=True):
             if value == stored_value:
                 self._matched += 1
-            else:
-                self._report_missing(row)
+            elif not incomplete or incomplete[-1] is not row:
+                incomplete.append(row)
+        for row in incomplete:
+            self._report_missing(row)
 
     def _expected_entries(self, row: Row) -> KeyValues | None:
-        """Return the row's entry, if it has one. Returns None if an expression of the index fails for the row."""
+        """Return the row's entries. Returns None if an expression of the index fails for the row."""
         try:
             return [(self._encoder.key(each), self._encoder.value(each)) for each in self._entries_of([row])]
         except SqlError:
@@ -63,19 +67,29 @@ class IndexComparison:
         if count != self._matched:
             yield from self._reader.scan(stage, self._encoder.prefix, self._compare_entries)
 
-    def _compare_entries(self, entries: KeyValues) -> Coro[None]:
+    def _row_keys(self, entries: KeyValues) -> list[bytes]:
         table = self._reader.table
+        if self.index.term_classes:
+            return list(dict.fromkeys(table.prefix + value for _, value in entries))
         positions = self.index.entry_columns
         fields = [
             Field("", table.columns[each].type, True, position=positions.index(each)) for each in table.primary_key
         ]
         primary_keys = compile_decoder(entry_layout(table, self.index), fields, None)(entries, ())
-        keys = list(map(table.row_key, primary_keys))
+        return list(map(table.row_key, primary_keys))
+
+    def _describe_entry(self, value: bytes) -> str:
+        table = self._reader.table
+        if self.index.term_classes:
+            return f"a term for {describe_key(table.prefix + value, [table])}"
+        return format_stored_key(table, self.index, value)
+
+    def _compare_entries(self, entries: KeyValues) -> Coro[None]:
         expected: set[tuple[bytes, bytes]] = set()
-        for batch in lookup_batches(keys):
+        for batch in lookup_batches(self._row_keys(entries)):
             stored = yield from self._reader.snapshot.get_many(batch)
             for row in self._reader.decode([(b"", each) for each in stored if each is not None]):
                 expected.update(self._expected_entries(row) or ())
         for key, value in entries:
             if (key, value) not in expected:
-                self._findings.add(Damage.STRAY_ENTRY, self.index.name, format_stored_key(table, self.index, value))
+                self._findings.add(Damage.STRAY_ENTRY, self.index.name, self._describe_entry(value))

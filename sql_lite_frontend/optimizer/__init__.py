@@ -6,6 +6,7 @@
     filter_pushdown.py        folds constants and moves conditions towards the scans
     projection_merge.py       merges stacked projections
     index_selection.py        chooses the index of each scan and turns conditions into spans
+    inverted.py               matches conditions with GIN indexes
     implication.py            decides whether a condition implies the predicate of a partial index
     joins/                    takes conditions out of ORs and orders the joins
     join_selection.py         chooses join keys and join methods

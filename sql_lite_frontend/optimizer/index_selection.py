@@ -25,6 +25,7 @@ from argosy.sql.expression.compiler import InSet, unwrap_subquery_result
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.implication import implies
+from argosy.sql.optimizer.inverted import inverted_lookups
 from argosy.sql.optimizer.sort_limit import Ordering, required_ordering, scan_direction
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
@@ -108,7 +109,10 @@ def best_access_path(scan: plan.Scan, required: RequiredProperties = NO_REQUIREM
         for candidate in secondary
         if not candidate[1].span.is_full or candidate[1].index.predicate or _is_useful_for_order(candidate[1], required)
     ]
-    return max([primary, *usable], key=lambda candidate: candidate[0])[1]
+    best = max([primary, *usable], key=lambda candidate: candidate[0])[1]
+    if best.span.is_full and (lookups := inverted_lookups(scan)):
+        return replace(primary[1], key_sources=(lookups[0],))
+    return best
 
 
 def _is_useful_for_order(scan: plan.Scan, required: RequiredProperties) -> bool:

@@ -24,6 +24,8 @@ def materialize_scans(root: plan.Node, table_rows: TableRows) -> plan.Node:
 
 def _materialize(node: plan.Node, outer_params: OuterParams, table_rows: TableRows) -> plan.Node:
     match node:
+        case plan.Scan() if node.key_sources:  # They may depend on the outer row.
+            return node
         case plan.Scan() if (
             outer_params and not node.is_point and not _is_correlated(_span_expressions(node.span), outer_params)
         ):

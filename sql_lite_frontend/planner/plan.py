@@ -76,11 +76,21 @@ class Span:
 
 
 @dataclass(frozen=True, slots=True)
+class TermTest:
+    """The condition `key operator operand` on the key at `offset` of a GIN index. The operand uses no field."""
+
+    offset: int
+    operator: str
+    operand: Expression
+
+
+@dataclass(frozen=True, slots=True)
 class InvertedLookup:
     """A search of a GIN index for the primary keys of the rows that may satisfy all `conjuncts`."""
 
     index: Index
     conjuncts: tuple[Expression, ...]
+    tests: tuple[TermTest, ...]  # one for each conjunct
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,6 +17,7 @@ from argosy.sql.statements.reflection.objects import Catalog
 from argosy.sql.statements.sql_text import format_type
 from argosy.sql.storage.catalog import Column, Index, Sequence, Table
 from argosy.sql.storage.descriptors import Check, ForeignKey, View
+from argosy.sql.storage.terms import is_unbuilt
 
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell
@@ -151,6 +152,12 @@ def _index_rows(table: Table) -> list[Row]:
     return [*key, *(_index_row(table, each) for each in table.indexes)]
 
 
+def _index_state(table: Table, index: Index) -> str:
+    if index.is_inert:
+        return "unbuilt" if is_unbuilt(table, index) else "unused"
+    return "building" if index.building else "ready"
+
+
 def _index_row(table: Table, index: Index) -> Row:
     keys = (
         table.key_column(index, each).name + " DESC" * (at in index.descending) for at, each in enumerate(index.columns)
@@ -161,7 +168,7 @@ def _index_row(table: Table, index: Index) -> Row:
         index.name,
         columns,
         index.declared_unique,
-        "building" if index.building else "unused" if index.method else "ready",
+        _index_state(table, index),
     )
 
 

@@ -20,6 +20,7 @@ from argosy.sql.executor.scan import SpanEvaluator
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.planner import plan
 from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.terms import is_unbuilt
 from argosy.txn.client.database import KvDatabase
 
 Annotator = Callable[[plan.Root], str]  # Returns the annotation for a node's line.
@@ -57,7 +58,7 @@ def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequ
         if isinstance(node, plan.GroupBy) and (pushdown := push_aggregation(node)) is not None:
             aggregations[id(node.source)] = _describe_pushdown(pushdown, "partial aggregates")
         if isinstance(node, plan.Scan):
-            qualifier = "some of " if id(node) in lookup_scans else ""
+            qualifier = "some of " if node.key_sources or id(node) in lookup_scans else ""
             try:
                 bounds = SpanEvaluator(node).bounds(params)
             except (IndexError, SqlError):  # A parameter is not known yet or is invalid.
@@ -199,7 +200,15 @@ def _format_aggregate(aggregate: plan.Aggregate) -> str:
     return f"{aggregate.name}({'distinct ' if aggregate.distinct else ''}{inner}{separator})"
 
 
-def _format_scan(scan: plan.Scan) -> str:
+def _format_key_source(source: plan.Scan | plan.InvertedLookup) -> str:
+    if isinstance(source, plan.Scan):
+        return f"{_index_label(source)} {_format_span(source)}"
+    return f"index {source.index.name} [{' and '.join(map(str, source.conjuncts))}]"
+
+
+def _format_span(scan: plan.Scan) -> str:
+    if scan.key_sources:
+        return "by " + " or ".join(map(_format_key_source, scan.key_sources))
     names = [scan.table.key_column(scan.index, position).name for position in scan.index.entry_columns]
     constraints = [_format_equality(name, values) for name, values in zip(names, scan.span.equal, strict=False)]
     next_column = names[len(scan.span.equal)] if len(scan.span.equal) < len(names) else ""
@@ -210,11 +219,15 @@ def _format_scan(scan: plan.Scan) -> str:
                 column = f"({_comma_list(names[len(scan.span.equal) :][: len(end.further) + 1])})"
                 value = f"({_comma_list((end.value, *end.further))})"
             constraints.append(f"{column} {sign}{'=' if end.inclusive else ''} {value}")
+    return f"[{' and '.join(constraints)}]" if constraints else "[all]"
+
+
+def _format_scan(scan: plan.Scan) -> str:
     name = scan.table.name if scan.alias == scan.table.name else f"{scan.table.name} as {scan.alias}"
     method = "get" if scan.is_point else "scan"
     if not scan.index.is_primary:
         name += f" by index {scan.index.name}{' alone' if scan.is_covering else ''}"
-    parts = [f"{method} {name}", f"[{' and '.join(constraints)}]" if constraints else "[all]"]
+    parts = [f"{method} {name}", _format_span(scan)]
     if scan.reverse:
         parts.append("backwards")
     if scan.limit_hint is not None:
@@ -222,6 +235,8 @@ def _format_scan(scan: plan.Scan) -> str:
     parts.append(f"columns {_comma_list(each.name for each in scan.fields) or 'none'}")
     if scan.condition is not None:
         parts.append(f"where {scan.condition}")
+        unbuilt = (each.name for each in scan.table.indexes if scan.span.is_full and is_unbuilt(scan.table, each))
+        parts += [f"(index {each} is unbuilt: run REINDEX)" for each in unbuilt]
     return " ".join(parts)
 
 

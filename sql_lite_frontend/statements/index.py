@@ -43,7 +43,7 @@ from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.index_definition import choose_index_name, describe_index
-from argosy.sql.statements.schema.key_forms import with_key_form
+from argosy.sql.statements.schema.key_forms import inert_index_warning, with_key_form
 from argosy.sql.statements.schema.storage import add_built_index, duplicate_key_error, unique_entries
 from argosy.sql.statements.schema.writers import lock_between_writers
 from argosy.sql.statements.table import (
@@ -52,7 +52,7 @@ from argosy.sql.statements.table import (
 )
 from argosy.sql.storage.catalog import Index, SchemaCache, Table
 from argosy.sql.storage.catalog_writes import Rng, mark_dropped, put_table, unregister_index
-from argosy.sql.storage.index_entries import IndexEncoder
+from argosy.sql.storage.index_entries import entry_encoder
 from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.statistics.sampling import estimate_rows
@@ -104,14 +104,14 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
     index = replace(index, name=(yield from choose_index_name(context, table, index, statement.location)))
     index = yield from with_key_form(context, table, index)
     is_retry = transaction.priority != transaction.start_ts or context.loading.follows_scan
-    if autocommit and not (is_retry or index.method) and (yield from _is_large(context, table)):
+    if autocommit and not (is_retry or index.is_inert) and (yield from _is_large(context, table)):
         indexed = yield from add_built_index(context, table, index)
         yield from _wait_for_writers(context, table)
         context.save(table, indexed)
         return
     yield from _wait_for_writers(context, table)
-    if index.method:
-        context.state.session.warn(f'index "{index.name}" is only recorded: no query can use a {index.method} index')
+    if index.is_inert:
+        context.state.session.warn(inert_index_warning(table, index))
         context.save(table, replace(table, indexes=(*table.indexes, index), next_index_id=index.id + 1))
         return
     if not autocommit:
@@ -148,7 +148,7 @@ def _is_large(context: SchemaContext, table: Table) -> Coro[bool]:
 def _can_resume(existing: Index, wanted: Index) -> bool:
     """Return whether `existing` is an unfinished build of `wanted`."""
     expressions = tuple(replace(each, declared=None) for each in existing.expressions)
-    existing = replace(existing, expressions=expressions, normalized=())
+    existing = replace(existing, expressions=expressions, normalized=(), term_classes=())
     return replace(wanted, id=existing.id, building=True, constraint=existing.constraint) == existing
 
 
@@ -226,7 +226,7 @@ def _backfill_batches(
 
 def _read_batch(table: Table, index: Index, transaction: KvTransaction, limit: int) -> Coro[BackfillBatch]:
     """Compute the entries of the next page of up to `limit` rows. Raises 23505, or the error of an expression."""
-    encoder, entry_values = IndexEncoder(table, index), compile_entries(table, index, index.source_columns)
+    encoder, entry_values = entry_encoder(table, index), compile_entries(table, index, index.source_columns)
     fields = table_fields(table)
     decode_rows = compile_decoder(table.layout, [fields[each] for each in index.source_columns], None)
     stored = yield from transaction.get(backfill_key(table.storage_id, index.id))

@@ -13,12 +13,13 @@ from argosy.sql.parser.schema.changes import Reindex
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.namespaces.creation import schema_exists
 from argosy.sql.statements.schema.context import SchemaContext
-from argosy.sql.statements.schema.key_forms import with_key_form
+from argosy.sql.statements.schema.key_forms import inert_index_warning, with_key_form
 from argosy.sql.statements.schema.storage import add_built_index, discard_storage
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_dependency import find_in_catalog
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.key_encoding import TABLES_PREFIX
+from argosy.sql.storage.terms import is_unbuilt
 
 SQLITE_COLLATIONS = ("binary", "nocase", "rtrim")
 DUPLICATE_HINT = "delete or change the duplicate rows, and run REINDEX again"
@@ -40,7 +41,7 @@ def reindex(context: SchemaContext, statement: Reindex) -> Coro[None]:
         rebuilds = yield from _find_named(context, statement.kind, statement.target)
     for position, (table, _, is_whole) in enumerate(rebuilds):
         if is_whole and (yield from with_key_form(context, table, table.primary_index)) != table.primary_index:
-            rebuilds[position] = Rebuild(table, (table.primary_index,))
+            rebuilds[position] = Rebuild(table, (table.primary_index, *table.indexes))
     rebuilds = [each for each in rebuilds if each.indexes]
     for each in rebuilds:  # Each lock starts the statement again, so all come before the work.
         context.will_read_all(each.table)
@@ -55,9 +56,13 @@ def reindex(context: SchemaContext, statement: Reindex) -> Coro[None]:
 
 def _rebuild(context: SchemaContext, table: Table, indexes: Sequence[Index]) -> Coro[None]:
     if any(each.is_primary for each in indexes):  # Its entries are the rows.
-        yield from rewrite_table(context, table, table)
-        return
-    for old in (each for each in indexes if not each.method):
+        table = yield from rewrite_table(context, table, table)
+        indexes = [each for each in indexes if each.is_inert]  # The rewrite has built all others.
+    for old in indexes:
+        if old.is_inert and (yield from with_key_form(context, table, old)).is_inert:
+            if is_unbuilt(table, old):
+                context.state.session.warn(inert_index_warning(table, old))
+            continue
         extended = yield from add_built_index(context, table, replace(old, id=table.next_index_id, building=False))
         discard_storage(context, table.index_prefix(old))
         in_place = tuple(extended.indexes[-1] if each.id == old.id else each for each in table.indexes)

@@ -18,6 +18,7 @@ key_names.py            the names that errors give to keys
 row_encoding.py         the format of row values
 row_decoder.py          generated functions that decode and filter stored rows
 index_entries.py        the keys and values of secondary index entries
+terms.py                the operator classes of GIN indexes
 long_keys.py            the keys of index entries whose values are too long for a key
 transaction.py          the transaction of a SQL session, over published and unpublished storage
 statistics/             the samples and statistics of tables

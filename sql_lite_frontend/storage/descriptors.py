@@ -108,8 +108,10 @@ class Index:
     - `inputs` holds the positions of the columns that the expressions and the predicate use.
     - `included` holds the positions of the columns of INCLUDE, which `suffix_columns` lists after the primary key.
     - `nulls_not_distinct` makes a unique index treat NULL like any other value.
-    - `method` is empty, or names an access method that the engine lacks, such as `gin`. The index then has no entries
-      and is never read. `operator_classes` holds those that its keys were declared with, if any was.
+    - `method` is empty for an ordered index, and otherwise names the access method, such as `gin`. `operator_classes`
+      holds those that its keys were declared with, if any was.
+    - `term_classes` is set in a GIN index that has entries. It holds the operator class of each key, or an empty string
+      for a key without terms. A release that would not write the entries refuses the table because of this field.
     - `deferral` is `immediate` or `deferred` for a deferrable UNIQUE constraint. Its index is not `unique`, because it
       can hold duplicates until the constraint is checked.
     - `normalized` holds the offsets in `columns` whose keys are made with `DataType.normalizer`. Such a column can be
@@ -134,6 +136,12 @@ class Index:
     operator_classes: tuple[str, ...] = ()
     deferral: str = ""
     normalized: tuple[int, ...] = ()
+    term_classes: tuple[str, ...] = ()
+
+    @property
+    def is_inert(self) -> bool:
+        """Whether the index exists only in the catalog, and is neither written nor read."""
+        return bool(self.method) and not self.term_classes
 
     @property
     def declared_unique(self) -> bool:

@@ -6,6 +6,11 @@
 In both cases the value is a row (sql_lite_frontend/storage/row_encoding.py) of the indexed columns and the rest of the
 primary key. Readers therefore never decode keys, and values such as NUMERICs come back exactly as they were written.
 A key that would be too long is shortened (sql_lite_frontend/storage/long_keys.py).
+
+A GIN index has an entry for each term of a row (sql_lite_frontend/storage/terms.py). Its value is the encoded primary
+key, as the row's own key has it.
+
+    storage id, index id, term, primary key
 """
 
 from collections.abc import Callable, Sequence
@@ -135,3 +140,29 @@ class IndexEncoder:
     def value(self, values: Row) -> bytes:
         """Return the entry's value."""
         return self._layout.encode(values)
+
+
+class TermEncoder(IndexEncoder):
+    """An encoder for the entries of a GIN index. Its methods take a term and an encoded primary key."""
+
+    def key(self, values: Row) -> bytes:
+        """Return the key under which the entry is stored."""
+        return stored_key(self.prefix + values[0] + values[1])
+
+    def keys(self, entries: Rows) -> list[bytes]:
+        """Return the result of `key` for each entry."""
+        return [self.key(each) for each in entries]
+
+    def value(self, values: Row) -> bytes:
+        """Return the entry's value."""
+        primary_key: bytes = values[1]
+        return primary_key
+
+    def values(self, entries: Rows) -> list[bytes]:
+        """Return the result of `value` for each entry."""
+        return [primary_key for _, primary_key in entries]
+
+
+def entry_encoder(table: Table, index: Index) -> IndexEncoder:
+    """Return the encoder for an index of any access method."""
+    return TermEncoder(table, index) if index.term_classes else IndexEncoder(table, index)

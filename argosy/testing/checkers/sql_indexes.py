@@ -12,7 +12,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.expression.nodes import Field
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table, all_tables
-from argosy.sql.storage.index_entries import IndexEncoder
+from argosy.sql.storage.index_entries import entry_encoder
 from argosy.sql.storage.key_encoding import (
     CATALOG_TABLE_ID,
     DROPPED_PREFIX,
@@ -54,7 +54,7 @@ def find_keyspace_error(transaction: KvTransaction) -> Coro[str]:
 def expected_index_entries(table: Table, index: Index, rows: KeyValues) -> set[tuple[bytes, bytes]]:
     """Return the index entries of these rows. While a unique index is being built, several may share a key."""
     fields = [Field(each.name, each.type, True, position=position) for position, each in enumerate(table.columns)]
-    encoder, entry_values = IndexEncoder(table, index), compile_entries(table, index)
+    encoder, entry_values = entry_encoder(table, index), compile_entries(table, index)
     values = entry_values(compile_decoder(table.layout, fields, None)(list(rows.items()), ()))
     return {(encoder.key(each), encoder.value(each)) for each in values}
 

@@ -57,7 +57,7 @@ def push_scan(scan: plan.Scan) -> Pushdown | None:
     Only leading conjuncts are pushed down, so that each conjunct is evaluated for the same rows as without pushdown.
     A secondary index is left out, because the client must see the keys to order long entries.
     """
-    if scan.is_point or scan.reverse or not scan.index.is_primary:
+    if scan.is_point or scan.reverse or scan.key_sources or not scan.index.is_primary:
         return None
     conjuncts = nodes.split_conjuncts(scan.condition)
     pushed = tuple(takewhile(_is_pushable, conjuncts))
@@ -79,7 +79,7 @@ def _is_narrow(scan: plan.Scan, fields: Sequence[Field]) -> bool:
 def push_aggregation(node: plan.GroupBy) -> Pushdown | None:
     """Return the program that computes the partial aggregates of a GroupBy over a scan, or None if there is none."""
     scan = node.source
-    if not isinstance(scan, plan.Scan) or scan.is_point or scan.reverse or not scan.is_covering:
+    if not isinstance(scan, plan.Scan) or scan.is_point or scan.reverse or scan.key_sources or not scan.is_covering:
         return None
     if any(each.name not in PARTIAL_AGGREGATES or each.distinct or each.order for each in node.aggregates):
         return None

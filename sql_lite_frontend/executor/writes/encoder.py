@@ -11,7 +11,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.index_entries import IndexEncoder
+from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder
 
 
 class _Entries(NamedTuple):
@@ -41,7 +41,7 @@ class RowEncoder:
         for index in indexes:
             of_new = compile_entries(table, index)
             of_old = compile_entries(table, index, old_positions) if old_positions else of_new
-            self._indexes.append(_Entries(IndexEncoder(table, index), of_new, of_old))
+            self._indexes.append(_Entries(entry_encoder(table, index), of_new, of_old))
 
     def write(self, store: RowStore, old_rows: Rows, new_rows: Rows) -> list[bytes]:
         """Replace old rows with new ones, and return the new keys. An insert has no old rows, and a delete no new."""
@@ -49,6 +49,9 @@ class RowEncoder:
         if not new_rows:
             store.delete(self.old_keys(old_rows))
         for encoder, of_new, of_old in self._indexes:
+            if old_rows and new_rows and encoder.index.term_classes:
+                _write_changed_entries(store, encoder, of_old(old_rows), of_new(new_rows))
+                continue
             if old_rows:
                 _delete_entries(store, encoder, of_old(old_rows))
             if new_rows:
@@ -76,6 +79,13 @@ class RowEncoder:
             store.delete(old_keys)
         store.put(keys, values, are_new=not is_in_place)
         return keys
+
+
+def _write_changed_entries(store: RowStore, encoder: IndexEncoder, old: Rows, new: Rows) -> None:
+    kept = set(old).intersection(new)
+    added = [each for each in new if each not in kept]
+    store.delete(encoder.keys([each for each in old if each not in kept]))
+    store.put(encoder.keys(added), encoder.values(added), are_new=False)
 
 
 def _delete_entries(store: RowStore, encoder: IndexEncoder, entries: Rows) -> None:

@@ -23,9 +23,10 @@ def parse_create_index(reader: TokenReader, unique: bool) -> CreateIndex:
     reader.expect("ON")
     reader.accept("ONLY")
     table = reader.table_name()
-    if reader.accept("USING") and not reader.accept_any(*ACCESS_METHODS):
+    method = "gin" if not unique and reader.accept("USING", "GIN") else ""
+    if not method and reader.accept("USING") and not reader.accept_any(*ACCESS_METHODS):
         raise reader.unsupported(f"an index USING {reader.peek()}")
-    keys = reader.bracketed(lambda: _read_key(reader))
+    keys, classes = zip(*reader.bracketed(lambda: _read_key(reader, is_gin=bool(method))), strict=True)
     included = reader.bracketed(reader.column) if reader.accept("INCLUDE") else ()
     if reader.at("NULLS", "NOT") and not unique:
         raise reader.unsupported("NULLS NOT DISTINCT without UNIQUE")
@@ -36,7 +37,19 @@ def parse_create_index(reader: TokenReader, unique: bool) -> CreateIndex:
     predicate = read_expression(reader, "an index") if reader.accept("WHERE") else None
     if reader.peek() in ("WITH", "TABLESPACE"):
         raise reader.unsupported(f"{reader.peek()} in CREATE INDEX")
-    return CreateIndex(name, table, keys, unique, if_not_exists, included, predicate, location, not_distinct)
+    return CreateIndex(
+        name,
+        table,
+        keys,
+        unique,
+        if_not_exists,
+        included,
+        predicate,
+        location,
+        not_distinct,
+        method,
+        classes if any(classes) else (),
+    )
 
 
 def read_expression(
@@ -54,9 +67,20 @@ def _is_bracketed(reader: TokenReader, length: int) -> bool:
     return all(depths[:-1]) and not depths[-1]
 
 
-def _read_key(reader: TokenReader) -> IndexKey:
+def _read_gin_class(reader: TokenReader) -> str:
+    """Read the operator class of a key without its schema. Returns the empty string for the default one."""
+    if reader.peek() in _AFTER_KEY:
+        return ""
+    name = reader.name()
+    return (reader.name() if reader.accept(".") else name).lower()
+
+
+def _read_key(reader: TokenReader, is_gin: bool) -> tuple[IndexKey, str]:
+    """Read a key and, in a GIN index, its operator class."""
     start, length, depth = reader.index, 1, int(reader.at("("))
     while reader.index + length < len(reader.tokens) and (depth or reader.peek(length) not in _AFTER_KEY):
+        if is_gin and not depth and reader.peek(length) != "(":  # The key is a name, a call or in parentheses.
+            break
         depth += (reader.peek(length) == "(") - (reader.peek(length) == ")")
         length += 1
     value: ast.Column | SourceExpression
@@ -78,6 +102,7 @@ def _read_key(reader: TokenReader) -> IndexKey:
         elif collation not in CODE_POINT_COLLATIONS:
             raise reader.unsupported(f"COLLATE {collation} in an index")
     reader.accept_any(*OPERATOR_CLASSES)
+    operator_class = _read_gin_class(reader) if is_gin else ""
     descending = reader.accept_any("ASC", "DESC") == "DESC"
     reader.accept_any("NULLS FIRST", "NULLS LAST")
-    return IndexKey(value, descending)
+    return IndexKey(value, descending), operator_class

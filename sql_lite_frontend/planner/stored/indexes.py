@@ -5,6 +5,7 @@ The text never qualifies a column, so it can be bound to the fields of a table u
 
 from collections.abc import Callable, Sequence
 
+from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.rows import Rows
 from argosy.sql.expression.compiler import compile_filter, compile_projection
 from argosy.sql.expression.nodes import Expression, Field, split_conjuncts
@@ -14,6 +15,7 @@ from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index, Table
 from argosy.sql.storage.index_entries import tuple_getter
+from argosy.sql.storage.terms import value_terms
 
 
 def bind_index_expressions(index: Index, fields: Sequence[Field]) -> tuple[Expression, ...]:
@@ -54,13 +56,42 @@ def inferred_indexes(table: Table, target: Sequence[ast.Expression], where: ast.
 
 
 def compile_entries(table: Table, index: Index, positions: Sequence[int] | None = None) -> Callable[[Rows], Rows]:
-    """Return a function from rows to the values of their entries. A partial index has none for some rows.
+    """Return a function from rows to the values of their entries.
+
+    A partial index has no entry for some rows, and a GIN index has one for each term.
 
     The rows start with the columns at `positions`, which include `index.source_columns`. None means all columns.
     """
     positions = range(len(table.columns)) if positions is None else positions
-    if index.method:
+    if index.is_inert:
         return lambda _: []
+    entry_columns = _compile_entry_columns(table, index, positions)
+    return _compile_terms(table, index, entry_columns) if index.term_classes else entry_columns
+
+
+def _compile_terms(table: Table, index: Index, entry_columns: Callable[[Rows], Rows]) -> Callable[[Rows], Rows]:
+    keys = key_expressions(index, table_fields(table))
+    normalizers = {
+        offset: data_type(keys[offset]).normalizer() if keys[offset].type.element else None
+        for offset, name in enumerate(index.term_classes)
+        if name
+    }
+    row_keys = table.key_encoder(table.primary_index, [index.entry_columns.index(each) for each in table.primary_key])
+
+    def entries(rows: Rows) -> Rows:
+        indexed = entry_columns(rows)
+        found = Rows()
+        for row, row_key in zip(indexed, row_keys(indexed), strict=True):
+            primary_key = row_key.removeprefix(table.prefix)
+            for offset, normalize in normalizers.items():
+                value = row[offset] if normalize is None or row[offset] is None else normalize(row[offset])
+                found += [(term, primary_key) for term in value_terms(index, offset, value)]
+        return found
+
+    return entries
+
+
+def _compile_entry_columns(table: Table, index: Index, positions: Sequence[int]) -> Callable[[Rows], Rows]:
     if index.is_plain:
         values = tuple_getter([positions.index(each) for each in index.entry_columns])
         return lambda rows: list(map(values, rows))

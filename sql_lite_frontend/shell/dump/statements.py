@@ -14,6 +14,7 @@ from argosy.sql.base.rows import Value
 from argosy.sql.parser.parser import parse, strip_comments
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.splitter import DUMP_START, Statement, is_complete, read_lines, split_statements
+from argosy.sql.statements.reflection.definitions import has_statement
 from argosy.sql.statements.sql_text import format_literal
 from argosy.sql.storage.catalog import Column, Table
 
@@ -34,7 +35,9 @@ def loadable_table(table: Table) -> tuple[Table, list[str]]:
         f"index {each.name} is not dumped, because it is not built yet" for each in table.indexes if each.building
     ]
     warnings += [
-        f"index {each.name} is not dumped, because it uses {each.method}" for each in table.indexes if each.method
+        f"index {each.name} is not dumped, because it uses {each.method}"
+        for each in table.indexes
+        if not has_statement(table, each)
     ]
     checks = []
     for check in table.checks:

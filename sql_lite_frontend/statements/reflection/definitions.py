@@ -26,6 +26,7 @@ from argosy.sql.storage.descriptors import (
     View,
     constraint_timing,
 )
+from argosy.sql.storage.terms import supported_classes
 
 
 def object_statements(name: str, catalog: Catalog, script: bool = False) -> list[str]:
@@ -78,7 +79,7 @@ def table_statements(table: Table, catalog: Catalog, script: bool = False) -> li
     body = "\n  " + ",\n  ".join(parts) + "\n" if script else ", ".join(parts)
     return [
         f"CREATE TABLE {quote_identifier(table.name)} ({body})",
-        *(_index_statement(table, each) for each in table.indexes[len(inline) :] if not each.method),
+        *(_index_statement(table, each) for each in table.indexes[len(inline) :] if has_statement(table, each)),
         *(add_constraint(table, each) for each in constraints if not each.validated),
         *_table_comments(table, catalog),
         *(comment for each in constraints for comment in constraint_comment(table, each.name, each.comment)),
@@ -143,20 +144,28 @@ def default_text(column: Column) -> str:
     return column.default_text or (format_literal(column_default(column).value) if column.default else "")
 
 
+def has_statement(table: Table, index: Index) -> bool:
+    """Return whether `table_statements` includes an index. It leaves out those that can have no entries."""
+    return not index.method or bool(supported_classes(table, index))
+
+
 def _index_statement(table: Table, index: Index) -> str:
     if index.constraint and _can_be_constraint(index) and table.constraint_names.count(index.name) == 1:
         return add_constraint(table, index)
+    classes = {offset: f" {quote_identifier(name)}" for offset, name in enumerate(index.operator_classes) if name}
     keys = (
         (
             f"({index.expressions[each - FIRST_EXPRESSION].text})"
             if each >= FIRST_EXPRESSION
             else _column_list(table, (each,))
         )
+        + (classes.get(offset, "") if index.method else "")
         + " DESC" * (offset in index.descending)
         for offset, each in enumerate(index.columns)
     )
     kind = "UNIQUE INDEX" if index.declared_unique else "INDEX"
     head = f"CREATE {kind} {quote_identifier(index.name)} ON {quote_identifier(table.name)}"
+    head += f" USING {index.method}" if index.method else ""
     included = f" INCLUDE ({_column_list(table, index.included)})" if index.included else ""
     included += " NULLS NOT DISTINCT" * index.nulls_not_distinct
     return f"{head} ({', '.join(keys)}){included}{index.predicate and f' WHERE {index.predicate}'}"
@@ -255,7 +264,8 @@ def _table_comments(table: Table, catalog: Catalog) -> list[str]:
     comments = [*_comment(f"TABLE {quote_identifier(table.name)}", table.comment), *_column_comments(table)]
     for index in table.indexes:
         comments += _comment(
-            f"INDEX {quote_identifier(sibling_name(table.name, index.name))}", "" if index.method else index.comment
+            f"INDEX {quote_identifier(sibling_name(table.name, index.name))}",
+            index.comment if has_statement(table, index) else "",
         )
     for each in implicit_sequences(table, catalog):
         comments += _comment(f"SEQUENCE {quote_identifier(each.sequence)}", catalog.sequences[each.sequence].comment)

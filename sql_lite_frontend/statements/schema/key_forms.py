@@ -1,4 +1,4 @@
-"""The choice of the key columns that are normalized, so that the jsonb values 1 and 1.0 have one key.
+"""The choice of the key columns that have GIN terms, or are normalized so that the jsonb values 1 and 1.0 are equal.
 
 The choice is made whenever an index is empty and about to be filled, and holds for as long as its entries exist.
 """
@@ -6,19 +6,25 @@ The choice is made whenever an index is empty and about to be filled, and holds 
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import NORMALIZED_KEYS_VERSION
+from argosy.node.protocol.versions import FINALIZE_ADVICE, NORMALIZED_KEYS_VERSION, PLANS_VERSION
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import bind_index_expressions
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.descriptors import Index, Table
+from argosy.sql.storage.terms import GIN, OPERATOR_CLASSES, is_unbuilt, supported_classes
 from argosy.txn.client.cluster_version import has_cluster_version
 
 
 def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
     """Return an index without entries, with the form of its future keys. One that was normalized stays so."""
-    if index.method or not (context.rules.normalizes_keys or index.normalized):
+    if classes := supported_classes(table, index):
+        can_build = yield from has_cluster_version(context.transaction.database, PLANS_VERSION, 0.0)
+        return replace(index, term_classes=classes if can_build else ())
+    if index.method:
+        return replace(index, term_classes=())
+    if not (context.rules.normalizes_keys or index.normalized):
         return index
     values = bind_index_expressions(index, table_fields(table))
     expressions = (
@@ -44,5 +50,17 @@ def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:
     table = replace(table, normalized_key=primary.normalized)
     indexes = []
     for each in table.indexes:
-        indexes.append((yield from with_key_form(context, table, each)))
+        # Older clients refuse a table with a built GIN index, so TRUNCATE or a rewrite must not build one unasked.
+        indexes.append(each if each.is_inert else (yield from with_key_form(context, table, each)))
     return replace(table, indexes=tuple(indexes))
+
+
+def inert_index_warning(table: Table, index: Index) -> str:
+    """Return the warning for an index that `with_key_form` has left without entries."""
+    if is_unbuilt(table, index):
+        reason = f"building it needs cluster version {PLANS_VERSION}; {FINALIZE_ADVICE}, then REINDEX it"
+    elif index.method == GIN:
+        reason = f"a query can use a gin index only with the operator classes {', '.join(OPERATOR_CLASSES)}"
+    else:
+        reason = f"no query can use a {index.method} index"
+    return f'index "{index.name}" is only recorded: {reason}'

@@ -14,7 +14,7 @@ from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import with_key_form, with_key_forms
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_writes import allocate_id, mark_dropped
-from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key
+from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder, format_stored_key
 from argosy.sql.storage.key_encoding import lease_key, prefix_end, table_prefix
 from argosy.sql.storage.transaction import get_values
 
@@ -58,7 +58,7 @@ def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[
             index = replace(index, id=UNPUBLISHED_INDEX_IDS + (yield from allocate_id(transaction)))
             context.loading.add_storage(table.index_prefix(index))
     index = yield from with_key_form(context, table, index)
-    encoder, entry_values = IndexEncoder(table, index), compile_entries(table, index, index.source_columns)
+    encoder, entry_values = entry_encoder(table, index), compile_entries(table, index, index.source_columns)
 
     def add_entries(rows: Rows) -> Coro[None]:
         values = entry_values(rows)

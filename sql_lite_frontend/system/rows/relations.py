@@ -13,6 +13,7 @@ from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
+from argosy.sql.storage.terms import is_unbuilt
 from argosy.sql.system.builtins import COLLATIONS, HEAP_OID, INDEX_METHODS, operator_class
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import (
@@ -116,7 +117,7 @@ def _indexes(context: SystemContext) -> Iterator[Row]:
             yield dict(
                 indexrelid=each.oid, indrelid=table.oid, indnatts=len(numbers), indnkeyatts=len(types),
                 indisunique=index.declared_unique, indisprimary=index.is_primary, indimmediate=not index.deferrable,
-                indisready=True,
+                indisready=True, indcheckxmin=is_unbuilt(table.source, index),
                 indisvalid=not index.building, indislive=True, indnullsnotdistinct=index.nulls_not_distinct,
                 indkey=vector(numbers),
                 indcollation=vector(list(map(_collation, each.attributes[: len(types)]))),

@@ -131,7 +131,7 @@ def test_with_query_counts_at_each_use():
         ("CREATE TEMP TABLE t (a TEXT)", "TEMP", (1, 8)),
         ("INSERT OR FAIL INTO t VALUES (1)", "INSERT OR FAIL", (1, 21)),
         ("CREATE INDEX i ON t (a) WHERE a > ?", "a parameter in an index", (1, 31)),
-        ("CREATE INDEX i ON t USING gin (a)", "an index USING GIN", (1, 27)),
+        ("CREATE INDEX i ON t USING gist (a)", "an index USING GIST", (1, 27)),
         ("DROP TRIGGER v", "DROP TRIGGER", (1, 6)),
         ("CREATE VIEW v AS SELECT ?", "a parameter in a view", (1, 25)),
         ("INSERT INTO t VALUES (1) ON DUPLICATE KEY UPDATE a = 1", "DUPLICATE in ON CONFLICT", (1, 50)),

@@ -2,7 +2,7 @@
 
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import all_tables
-from argosy.sql.storage.index_entries import IndexEncoder
+from argosy.sql.storage.index_entries import entry_encoder
 
 
 def store_rows(pg, name, rows, in_table=True, in_indexes=True, key_suffix=b""):
@@ -15,7 +15,7 @@ def store_rows(pg, name, rows, in_table=True, in_indexes=True, key_suffix=b""):
             key = table.row_key(tuple(row[each] for each in table.primary_key))
             transaction.put(key + key_suffix, table.layout.encode(row))
         for index in table.indexes if in_indexes else ():
-            encoder = IndexEncoder(table, index)
+            encoder = entry_encoder(table, index)
             for entry in compile_entries(table, index)(rows):
                 transaction.put(encoder.key(entry), encoder.value(entry))
 

@@ -11,7 +11,7 @@ from argosy.sql.parser.schema.changes import CreateIndex, IndexKey
 from argosy.sql.parser.statement import Tagged
 
 ACCESS_METHODS = ("btree", "hash")  # An ordered index answers every query that a hash index does.
-INERT_METHODS = ("gin", "gist", "spgist", "brin")  # Such an index exists only in the catalog.
+UNORDERED_METHODS = ("gin", "gist", "spgist", "brin")  # Of these, only a GIN index can have entries.
 # These operator classes order values as Argosy does anyway. Text always sorts by code point.
 OPERATOR_CLASSES = frozenset(
     f"{each}_ops"
@@ -27,7 +27,7 @@ def create_index(translator: Translator, node: Node) -> Tagged:
     table = relation(translator, node["relation"])
     location = table.location
     method = "" if node["accessMethod"] in ACCESS_METHODS else node["accessMethod"]
-    if method and (method not in INERT_METHODS or "unique" in node):
+    if method and (method not in UNORDERED_METHODS or "unique" in node):
         raise unsupported(f"{'a unique' if 'unique' in node else 'an'} index USING {method}", location, "use a B-tree")
     classes = tuple(_operator_class(each["IndexElem"], method, location) for each in node["indexParams"])
     tokens = tokens_of(translator.text, location)

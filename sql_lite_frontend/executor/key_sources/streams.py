@@ -1,0 +1,178 @@
+"""Ordered streams of row keys, with their unions and intersections. A stream holds about one page for each input.
+
+The keys of a stream lack the table's prefix, and always ascend. A reverse scan inverts their bits. That reverses their
+order, because no row key is a prefix of another.
+
+A stream leaves a key out only if an input has read the place of its entry. The transaction's read set therefore
+covers every row that could appear in the result.
+"""
+
+from abc import ABC, abstractmethod
+from bisect import bisect_right
+from collections.abc import Sequence
+from typing import NamedTuple, Protocol
+
+from argosy.node.base.coroutine import Coro, Gather
+from argosy.sql.base.limits import LOOKUP_SPANS
+from argosy.sql.executor.index_pages import in_full_key_order
+from argosy.sql.executor.operators import Operator
+from argosy.sql.storage.key_encoding import MAX_BYTE, prefix_end
+from argosy.sql.storage.long_keys import widen_to_buckets
+from argosy.sql.storage.row_decoder import KeyValues
+from argosy.txn.client.transaction import KvTransaction
+
+START = b""
+END = MAX_BYTE  # No encoded value starts with 0x00 or 0xFF, so this follows all keys in both directions.
+UNION_PAGES = 8  # The inputs of a union share this many pages.
+UNION_KEYS_MIN = 16  # for each input
+FIRST_INTERSECTION_KEYS = 64
+_INVERTED_BYTES = bytes(reversed(range(256)))
+
+
+def oriented(keys: list[bytes], reverse: bool) -> list[bytes]:
+    """Convert row keys to the keys of a stream, or back."""
+    return [each.translate(_INVERTED_BYTES) for each in keys] if reverse else keys
+
+
+class KeyPage(NamedTuple):
+    """All further keys of a stream up to and including `last`, which is END if no more follow."""
+
+    keys: list[bytes]
+    last: bytes
+
+
+class KeyStream(Protocol):
+    """An ascending sequence of distinct keys."""
+
+    def read(self, after: bytes, count: int) -> Coro[KeyPage]:
+        """Return about `count` keys that follow `after`, which must not decrease from call to call."""
+        ...
+
+
+class _BufferedStream(ABC):
+    """A stream that keeps the keys which it has fetched until its reader has passed them."""
+
+    def __init__(self) -> None:
+        self._keys: list[bytes] = []
+        self._is_complete = False
+
+    def read(self, after: bytes, count: int) -> Coro[KeyPage]:
+        """Return the buffer. It is refilled when it is half empty, so that several inputs share a round trip."""
+        keys = self._keys[bisect_right(self._keys, after) :]
+        while 2 * len(keys) < count and not self._is_complete:
+            position = keys[-1] if keys else after
+            fetched = yield from self._fetch(position, count)
+            keys += fetched[bisect_right(fetched, position) :]
+        self._keys = keys
+        return KeyPage(keys, END if self._is_complete else keys[-1])
+
+    @abstractmethod
+    def _fetch(self, after: bytes, count: int) -> Coro[list[bytes]]:
+        """Return the next keys, and set `_is_complete` at the end. The keys up to `after` may be skipped."""
+
+
+class OperatorStream(_BufferedStream):
+    """The stream of an operator whose rows each consist of one key, in ascending order."""
+
+    def __init__(self, source: Operator) -> None:
+        super().__init__()
+        self._source = source
+
+    def _fetch(self, after: bytes, count: int) -> Coro[list[bytes]]:
+        rows = yield from self._source.next()
+        self._is_complete = rows is None or self._source.exhausted
+        return [key for (key,) in rows or ()]
+
+
+class TermStream(_BufferedStream):
+    """The stream of the rows that have one term. `prefix` starts the keys of the term's entries."""
+
+    def __init__(self, transaction: KvTransaction, prefix: bytes, reverse: bool) -> None:
+        super().__init__()
+        self._transaction = transaction
+        self._prefix = prefix
+        self._reverse = reverse
+        self._span = (prefix, prefix_end(prefix))
+
+    def _fetch(self, after: bytes, count: int) -> Coro[list[bytes]]:
+        if after != START:
+            (row_key,) = oriented([after], self._reverse)
+            entry = self._prefix + row_key
+            following, preceding = widen_to_buckets(prefix_end(entry), entry)
+            self._skip_to(preceding if self._reverse else following)
+        page = yield from self._transaction.scan_page(*self._span, count, self._reverse)
+        page = yield from in_full_key_order(self._transaction, page, self._span, self._reverse, _row_keys)
+        if page.resume_key is None:
+            self._is_complete = True
+        else:
+            self._skip_to(page.resume_key)
+        return oriented(_row_keys(page.rows), self._reverse)
+
+    def _skip_to(self, bound: bytes) -> None:
+        start, end = self._span
+        self._span = (start, min(end, bound)) if self._reverse else (max(start, bound), end)
+
+
+def _row_keys(entries: KeyValues) -> list[bytes]:
+    return [value for _, value in entries]
+
+
+def _read_all(reads: Sequence[Coro[KeyPage]]) -> Coro[list[KeyPage]]:
+    pages: list[KeyPage] = []
+    for start in range(0, len(reads), LOOKUP_SPANS):
+        pages += yield from Gather(tuple(reads[start : start + LOOKUP_SPANS]))
+    return pages
+
+
+class UnionStream:
+    """The stream of the keys that any of its inputs has.
+
+    Many inputs share a budget of keys, by their parts of the previous page. With equal shares, one common term among
+    many rare ones would advance by only a few keys in each round trip.
+    """
+
+    def __init__(self, inputs: Sequence[KeyStream]) -> None:
+        self._weights = dict.fromkeys(inputs, 1)  # of the inputs that may have more keys
+
+    def read(self, after: bytes, count: int) -> Coro[KeyPage]:
+        """Merge the inputs as far as all of them have been read."""
+        inputs = list(self._weights)
+        if len(inputs) == 1:
+            return (yield from inputs[0].read(after, count))
+        count = max(count, len(inputs))
+        total = max(1, sum(self._weights.values()))
+        shares = {each: UNION_PAGES * count * weight // total for each, weight in self._weights.items()}
+        pages = yield from _read_all([each.read(after, min(count, shares[each] + UNION_KEYS_MIN)) for each in inputs])
+        last = min((each.last for each in pages), default=END)
+        keys: list[bytes] = []
+        self._weights = {}
+        for stream, page in zip(inputs, pages, strict=True):
+            taken = page.keys[: bisect_right(page.keys, last)]
+            keys += taken
+            if page.keys or page.last != END:
+                self._weights[stream] = len(taken)
+        return KeyPage(list(dict.fromkeys(sorted(keys))), last)
+
+
+class IntersectionStream:
+    """A stream of the keys that all of its inputs have, and of some more that its sparsest input has.
+
+    Each round reads a page of every input, and advances as far as the page that reaches farthest. The other inputs skip
+    ahead, so a common term costs about as many entries as the rarest one, and needs no round trip for each key.
+    """
+
+    def __init__(self, inputs: Sequence[KeyStream]) -> None:
+        self._inputs = inputs
+        self._count = FIRST_INTERSECTION_KEYS
+
+    def read(self, after: bytes, count: int) -> Coro[KeyPage]:
+        """Return the page that reaches farthest, without the keys that another page rules out."""
+        count = min(count, self._count)
+        self._count = 2 * count
+        pages = yield from _read_all([each.read(after, count) for each in self._inputs])
+        *others, farthest = sorted(pages, key=lambda page: page.last)
+        keys = farthest.keys
+        for page in others:
+            present = set(page.keys)
+            keys = [key for key in keys if key > page.last or key in present]
+        return KeyPage(keys, farthest.last)

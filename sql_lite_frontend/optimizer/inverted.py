@@ -1,0 +1,71 @@
+"""The searches of GIN indexes that a scan's condition allows, and the shares of rows that they find."""
+
+from collections.abc import Callable, Sequence
+from math import prod
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Constant, Expression, Operation, split_conjuncts
+from argosy.sql.optimizer.filter_pushdown import fold
+from argosy.sql.optimizer.implication import implies
+from argosy.sql.planner import plan
+from argosy.sql.planner.stored.indexes import bind_index_predicate, key_expressions
+from argosy.sql.storage.descriptors import Index
+from argosy.sql.storage.statistics.model import TableStatistics
+from argosy.sql.storage.terms import OPERATOR_CLASSES, term_query
+
+COMMUTED = {"@>": "<@", "<@": "@>", "&&": "&&"}
+OPERATORS_OF_FUNCTIONS = {"jsonb_exists": "?", "jsonb_exists_any": "?|", "jsonb_exists_all": "?&"}
+DEFAULT_TERM_SHARE = 0.002
+
+
+def inverted_lookups(scan: plan.Scan) -> list[plan.InvertedLookup]:
+    """Return a lookup for each built GIN index that can serve the condition. No field may have been pruned yet."""
+    lookups = []
+    for index in scan.table.indexes:
+        if not index.term_classes or index.building:
+            continue
+        keys = [fold(each) for each in key_expressions(index, scan.fields)]
+        tests = {each: test for each in split_conjuncts(scan.condition) if (test := _term_test(each, index, keys))}
+        predicate = bind_index_predicate(index, scan.fields)
+        if tests and (predicate is None or implies(scan.condition, fold(predicate))):
+            lookups.append(plan.InvertedLookup(index, tuple(tests), tuple(tests.values())))
+    return lookups
+
+
+def _term_test(conjunct: Expression, index: Index, keys: Sequence[Expression]) -> plan.TermTest | None:
+    """Return the conjunct as a test of one of the index's keys, or None if it is not one."""
+    if not isinstance(conjunct, Operation) or len(conjunct.arguments) != 2 or nodes.is_volatile(conjunct):
+        return None
+    tested, operand = conjunct.arguments
+    operator = OPERATORS_OF_FUNCTIONS.get(conjunct.name, conjunct.name)
+    if operator in COMMUTED and nodes.referenced_fields(operand):
+        tested, operand = operand, tested
+        operator = COMMUTED[operator]
+    if nodes.referenced_fields(operand):
+        return None
+    if isinstance(tested, Operation) and tested.name == plan.NORMALIZED:
+        tested = tested.arguments[0]
+    for offset, name in enumerate(index.term_classes):
+        if name and operator in OPERATOR_CLASSES[name].queries and keys[offset] == tested:
+            return plan.TermTest(offset, operator, operand)
+    return None
+
+
+def lookup_share(
+    lookup: plan.InvertedLookup, statistics: TableStatistics, value_of: Callable[[Expression], Constant | None]
+) -> float:
+    """Estimate the share of the table's rows that a lookup finds. `value_of` returns None for an unknown value."""
+    shares = []
+    for test in lookup.tests:
+        operand = value_of(test.operand)
+        if operand is None:
+            shares.append(DEFAULT_TERM_SHARE)
+            continue
+        try:
+            query = term_query(lookup.index, test.offset, test.operator, operand.value)
+        except SqlError:  # The statement fails only if it evaluates the operand for a row.
+            continue
+        shares += [1.0 - prod(1.0 - DEFAULT_TERM_SHARE for _ in terms) for terms in query]
+    # The terms of one value are often correlated, and a lookup may fetch all rows of its rarest set.
+    return min(shares, default=1.0)

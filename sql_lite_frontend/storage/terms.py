@@ -1,0 +1,155 @@
+"""The operator classes of GIN indexes, which turn values and search operands into *terms*.
+
+A GIN index has one entry for each term of each row. A search may find rows that do not match, because the scan checks
+its condition again, but it must find all that do. The terms of a value are part of the stored format.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from decimal import Decimal
+from hashlib import blake2b
+from itertools import zip_longest
+from typing import NamedTuple
+
+from argosy.sql.base import json_text
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.keys import encode_bytes, encode_integer, encode_string
+from argosy.sql.base.rows import Value
+from argosy.sql.base.types import Type
+from argosy.sql.functions.library.json_paths import text_array
+from argosy.sql.storage.descriptors import Index, Table
+from argosy.sql.storage.key_encoding import encode_value
+
+GIN = "gin"
+TERM_HEAD_BYTES = 64  # A longer term keeps this many bytes, followed by a digest.
+TERM_DIGEST_BYTES = 8
+_EMPTY_ARRAY = b""
+_KEY_TAG = b"?"  # No encoded value starts with this byte.
+
+# A matching row has at least one term of each set. An empty list therefore allows every row, and an empty set none.
+TermQuery = list[set[bytes]]
+
+
+class OperatorClass(NamedTuple):
+    """The types that a class indexes, the terms of a value, and the query for the right operand of each operator."""
+
+    accepts: Callable[[Type], bool]
+    terms: Callable[[Value], Iterable[bytes]]
+    queries: Mapping[str, Callable[[Value], TermQuery]]
+
+
+def _shorten(term: bytes) -> bytes:
+    if len(term) <= TERM_HEAD_BYTES:
+        return term
+    return term[:TERM_HEAD_BYTES] + blake2b(term, digest_size=TERM_DIGEST_BYTES).digest()
+
+
+def _all_of(terms: Iterable[bytes]) -> TermQuery:
+    return [{each} for each in sorted(set(terms))]
+
+
+def _element_terms(array: Array) -> set[bytes]:
+    return {encode_value(each) for each in array.items if each is not None}
+
+
+def _leaf_terms(value: Value, path: bytes = b"") -> Iterator[bytes]:
+    """Yield each scalar of a document after the keys that lead to it. Containment ignores positions in arrays."""
+    if isinstance(value, dict):
+        for key, member in value.items():
+            yield from _leaf_terms(member, _shorten(path + encode_string(key)))
+    elif isinstance(value, list):
+        for element in value:
+            yield from _leaf_terms(element, path)
+    else:
+        yield path + encode_value(Decimal(value) if type(value) is int else value)
+
+
+def _key_terms(keys: Iterable[Value]) -> set[bytes]:
+    return {_KEY_TAG + each.encode() for each in keys if isinstance(each, str)}
+
+
+def _listed_key_terms(keys: Array | str) -> set[bytes]:
+    """Return the terms of a list of keys, which is a text in Argosy's dialect. Raises 22P02."""
+    return _key_terms(text_array(keys) if isinstance(keys, str) else keys.items)
+
+
+def _path_terms(text: str) -> Iterator[bytes]:
+    return _leaf_terms(json_text.load(text))
+
+
+def _path_and_key_terms(text: str) -> set[bytes]:
+    document = json_text.load(text)
+    return _key_terms(document if isinstance(document, dict | list) else [document]).union(_leaf_terms(document))
+
+
+def _containment_query(text: str) -> TermQuery:
+    """Require the scalars of a document, and the keys of those top-level members that have none."""
+    document = json_text.load(text)
+    members = document.items() if isinstance(document, dict) else ()
+    bare_keys = (key for key, member in members if not any(_leaf_terms(member)))
+    return _all_of(_key_terms(bare_keys).union(_leaf_terms(document)))
+
+
+# The first class that accepts a type is its default.
+OPERATOR_CLASSES = {
+    "array_ops": OperatorClass(
+        accepts=lambda kind: kind.element is not None,
+        terms=lambda array: _element_terms(array) if array.items else {_EMPTY_ARRAY},
+        queries={
+            "@>": lambda array: [set()] if None in array.members else _all_of(_element_terms(array)),
+            "<@": lambda array: [_element_terms(array) | {_EMPTY_ARRAY}],
+            "&&": lambda array: [_element_terms(array)],
+        },
+    ),
+    "jsonb_ops": OperatorClass(
+        accepts=lambda kind: kind is Type.JSONB,
+        terms=_path_and_key_terms,
+        queries={
+            "@>": _containment_query,
+            "?": lambda key: [_key_terms([key])],
+            "?|": lambda keys: [_listed_key_terms(keys)],
+            "?&": lambda keys: _all_of(_listed_key_terms(keys)),
+        },
+    ),
+    "jsonb_path_ops": OperatorClass(
+        accepts=lambda kind: kind is Type.JSONB,
+        terms=_path_terms,
+        queries={"@>": lambda text: _all_of(_path_terms(text))},
+    ),
+}
+
+
+def supported_classes(table: Table, index: Index) -> tuple[str, ...]:
+    """Return the `term_classes` that a build would give an index. The result is empty if no key can have terms."""
+    if index.method != GIN:
+        return ()
+    classes = []
+    for position, declared in zip_longest(index.columns, index.operator_classes):
+        kind = table.key_column(index, position).type
+        names = (name for name, each in OPERATOR_CLASSES.items() if each.accepts(kind))
+        classes.append(next((name for name in names if not declared or name == declared), ""))
+    return tuple(classes) if any(classes) else ()
+
+
+def is_unbuilt(table: Table, index: Index) -> bool:
+    """Return whether a GIN index has no entries, although REINDEX could give it some."""
+    return index.is_inert and bool(supported_classes(table, index))
+
+
+def _stored_terms(offset: int, terms: Iterable[bytes]) -> set[bytes]:
+    tag = encode_integer(offset)
+    return {tag + encode_bytes(_shorten(each)) for each in terms}
+
+
+def value_terms(index: Index, offset: int, value: Value) -> list[bytes]:
+    """Return the distinct stored terms of a value of the key at `offset`. An array must be normalized."""
+    if value is None:
+        return []
+    return sorted(_stored_terms(offset, OPERATOR_CLASSES[index.term_classes[offset]].terms(value)))
+
+
+def term_query(index: Index, offset: int, operator: str, operand: Value) -> TermQuery:
+    """Return the stored terms that `key operator operand` requires. Raises SqlError if the operand is invalid."""
+    if operand is None:
+        return [set()]
+    query = OPERATOR_CLASSES[index.term_classes[offset]].queries[operator](operand)
+    return [_stored_terms(offset, each) for each in query]

@@ -12,7 +12,7 @@ from argosy.txn.client.sampling import Sample
 VALUE_BYTES_MAX = 256  # A wider value is neither a common value nor a bound.
 BOUND_LENGTH_MAX = 60  # Text and bytes are cut to this length in a histogram.
 MEASURED_VALUES = 64
-FREQUENT_COUNT = 16  # So many occurrences give a value's share with an error of a quarter.
+FREQUENT_COUNT = 25  # So many occurrences give a value's share with an error of a fifth.
 COMMON_BLOCKS_MIN = 3  # A value in fewer blocks may fill just the ones that were read.
 Occurrence = tuple[bytes, Value]  # a block and a value in it
 

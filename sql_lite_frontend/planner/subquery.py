@@ -8,6 +8,7 @@ other parameter.
 
 from collections.abc import Sequence
 from dataclasses import replace
+from math import isqrt
 from operator import getitem
 from typing import TypeGuard
 
@@ -22,6 +23,7 @@ from argosy.sql.expression.nodes import (
     Parameter,
     conjoin,
     referenced_fields,
+    substitute,
     walk,
 )
 from argosy.sql.expression.quantified import compare_any, row_in_subquery
@@ -32,6 +34,8 @@ from argosy.sql.planner.binding.branches import branch_conditions, row_limit
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryScope
+
+APPLY_CHAIN_MAX = 64  # More subqueries form a tree, because planning and execution recurse along the plan.
 
 
 class ClauseBinder:
@@ -55,10 +59,28 @@ class ClauseBinder:
 
     def attach_applies(self, source: plan.Node) -> plan.Node:
         """Wrap `source` in the pending Apply nodes, so that its rows carry the subquery results."""
-        for each in self.pending_applies:
-            source = replace(each, source=source)
+        applies = self.pending_applies
         self.pending_applies = []
+        if len(applies) <= APPLY_CHAIN_MAX:
+            return _chained(source, applies)
+        length = isqrt(len(applies))
+        for start in range(0, len(applies), length):
+            source = self._attach_as_branch(source, applies[start : start + length])
         return source
+
+    def _attach_as_branch(self, source: plan.Node, applies: Sequence[plan.Apply]) -> plan.Lateral:
+        """Evaluate several subqueries in a lateral query of one row, which adds only one level above `source`."""
+        results = {each.result_field for each in applies}
+        used = referenced_fields(*(argument for each in applies for argument in each.arguments))
+        parameters: dict[Expression, Parameter] = {
+            each: self._context.new_parameter(each, str(each)) for each in used if each not in results
+        }
+        inner = [
+            replace(each, arguments=tuple(substitute(argument, parameters.get) for argument in each.arguments))
+            for each in applies
+        ]
+        positions = tuple(each.position for each in parameters.values())
+        return plan.Lateral(source, _chained(plan.Values((), ((),)), inner), tuple(parameters), positions, outer=False)
 
     def reject_correlated(self, clause_name: str, location: int) -> None:
         """Raise 0A000 if a correlated subquery is pending. This is for clauses that cannot evaluate one."""
@@ -211,6 +233,12 @@ class ClauseBinder:
             else:
                 continue
             self._volatile[holder] = condition
+
+
+def _chained(source: plan.Node, applies: Sequence[plan.Apply]) -> plan.Node:
+    for each in applies:
+        source = replace(each, source=source)
+    return source
 
 
 def _limited(init_plan: plan.InitPlan, condition: Expression, replaces: bool) -> plan.InitPlan:

@@ -30,7 +30,8 @@ _TOKEN = re.compile(
     rf"|(?P<dollars>\$(?:[{_LETTER}][{_LETTER}0-9]*+)?\$)|(?P<comment>/\*)|(?P<symbol>::|.)|\Z)",
     re.DOTALL,
 )
-_SEPARATORS = frozenset((",", ";", "and", "or", "when"))  # The grammar makes a flat list of what these separate.
+# The grammar makes a flat list of what most of these separate. An operand of a set operation adds only one level.
+_SEPARATORS = frozenset((",", ";", "and", "or", "when", "union", "intersect", "except"))
 
 
 class Token(NamedTuple):
@@ -72,7 +73,7 @@ def _comment_end(text: str, start: int) -> int:
 
 def too_deep(location: int = -1) -> SqlError:
     """Return the error for a statement whose tree is too deep to be built."""
-    return SqlError("54001", "statement is nested too deeply", location, "split long chains of operators")
+    return SqlError("54001", "statement is nested too deeply", location, "split long chains of operators or of UNION")
 
 
 def check_script(text: str) -> None:

@@ -69,7 +69,7 @@ def plan_set_operation(
     names, rules = parts[0].columns, rules_of(query.dialect)
     operands = unify_operands(parts, rules, context.site(query.operator.upper(), query.location))
     if query.operator != "union":
-        node = _left_deep_tree(operands, query, rules)
+        node = _filtered_by_others(operands, query, rules)
     else:
         node = balanced_union(operands) if query.all else distinct_rows(balanced_union(operands), rules)
     return apply_order_and_limit(context, node, names, query)
@@ -146,11 +146,19 @@ def balanced_union(operands: Sequence[plan.Node]) -> plan.Node:
     return _set_operation_node("union", True, balanced_union(operands[:half]), balanced_union(operands[half:]))
 
 
-def _left_deep_tree(operands: Sequence[plan.Node], query: ast.SetOperation, rules: DialectRules) -> plan.Node:
-    node = operands[0]
-    key = row_equality_key(node.fields, rules)
-    for side in operands[1:]:
-        node = replace(_set_operation_node(query.operator, query.all, node, side), key=key)
+def _filtered_by_others(operands: Sequence[plan.Node], query: ast.SetOperation, rules: DialectRules) -> plan.Node:
+    """Plan INTERSECT or EXCEPT as a shallow tree. Subtracting several operands equals subtracting their UNION ALL."""
+    if len(operands) == 1:
+        return operands[0]
+    if query.operator == "except":
+        left = operands[0]
+        right = balanced_union(operands[1:])
+    else:
+        half = (len(operands) + 1) // 2
+        left = _filtered_by_others(operands[:half], query, rules)
+        right = _filtered_by_others(operands[half:], query, rules)
+    key = row_equality_key(left.fields, rules)
+    node = replace(_set_operation_node(query.operator, query.all, left, right), key=key)
     return node if key is None or query.all else distinct_rows(node, rules)
 
 

@@ -258,7 +258,7 @@ def _build_node(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
         case plan.Recursive():
             return build_recursive(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
         case plan.SystemScan():
-            return build_system_scan(node)
+            return build_system_scan(node, partial(build_operator, instrument=_uninstrumented))
         case plan.WorkTable():
             return build_work_table(node)
         case plan.Series():

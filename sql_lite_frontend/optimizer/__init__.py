@@ -13,6 +13,7 @@
     sort_limit.py             optimizes MIN and MAX, removes redundant sorts and pushes down limits
     materialization.py        caches scans inside correlated subqueries
     column_pruning.py         removes unused columns from scans
+    system_keys.py            passes the values of keys to the scans of system tables
 
 Rules look only at the plan and, for joins, at estimated table sizes. A plan node holds its inputs in the attributes
 listed in `plan.CHILD_ATTRIBUTES`, so every rule can traverse a node type that it does not know and leaves it unchanged.

@@ -14,6 +14,7 @@ from argosy.sql.optimizer.joins.order import order_joins
 from argosy.sql.optimizer.materialization import materialize_scans
 from argosy.sql.optimizer.projection_merge import merge_projections
 from argosy.sql.optimizer.sort_limit import eliminate_sorts, optimize_min_max, push_limits
+from argosy.sql.optimizer.system_keys import add_system_keys
 from argosy.sql.optimizer.visitor import Rule
 from argosy.sql.planner import plan
 
@@ -42,6 +43,7 @@ def rules(table_rows: TableRows) -> tuple[Rule, ...]:
         *PHYSICAL_RULES,
         partial(materialize_scans, table_rows=table_rows),  # After all rules that expect a scan in its original place.
         prune_columns,  # Last, because conditions that became spans do not need their columns.
+        add_system_keys,  # It copies finished parts of the plan.
     )
 
 

@@ -165,10 +165,19 @@ def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple
 
 
 @dataclass(frozen=True, slots=True)
-class SystemScan:
-    """The rows of a system table in which the columns `keys` equal `values`. A hash index finds those rows.
+class SystemKeySource:
+    """A query for the values that matter in a column of a system table. It may give them in arrays or IN sets."""
 
-    `environment` is the parameter through which the scan reaches the session.
+    column: str
+    query: "Node"
+
+
+@dataclass(frozen=True, slots=True)
+class SystemScan:
+    """The rows of a system table in which the columns `keys` equal `values`.
+
+    `environment` is the parameter through which the scan reaches the session. `key_sources` only save work, since a
+    filter or a join drops the rows that they exclude.
     """
 
     schema: str
@@ -177,10 +186,12 @@ class SystemScan:
     environment: Expression
     keys: tuple[Field, ...] = ()
     values: tuple[Expression, ...] = ()
+    key_sources: tuple[SystemKeySource, ...] = ()
 
     def __str__(self) -> str:
         pairs = " and ".join(f"{key} = {value}" for key, value in zip(self.keys, self.values, strict=True))
-        return f"scan {self.schema}.{self.name}{pairs and f' where {pairs}'}"
+        columns = ", ".join(dict.fromkeys(each.column for each in self.key_sources))
+        return f"scan {self.schema}.{self.name}{columns and f' by {columns}'}{pairs and f' where {pairs}'}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,9 +16,10 @@ from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import inert_index_warning, with_key_form
 from argosy.sql.statements.schema.storage import add_built_index, discard_storage
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.catalog_dependency import find_in_catalog
+from argosy.sql.storage.catalog_dependency import find_by_term, find_in_catalog
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.key_encoding import TABLES_PREFIX
+from argosy.sql.storage.mirror.sections import TABLES
 from argosy.sql.storage.terms import is_unbuilt
 
 SQLITE_COLLATIONS = ("binary", "nocase", "rtrim")
@@ -97,13 +98,8 @@ def _find_all(context: SchemaContext, statement: Reindex) -> Coro[list[Rebuild]]
 
 def _find_named(context: SchemaContext, kind: str, target: ast.TableName) -> Coro[list[Rebuild]]:
     """Return the work for a table or an index or, if `kind` is empty, for whatever has the name."""
-
-    def select(_: bytes, stored: bytes) -> dict[str, Rebuild] | None:
-        named = _by_name(decode_table(stored), kind)
-        return {name: each for name, each in named.items() if name.lower() == target.name.lower()} or None
-
-    tables = yield from find_in_catalog(context.transaction, TABLES_PREFIX, select)
-    found = {name: each for named in tables for name, each in named.items()}
+    tables = yield from find_by_term(context.transaction, TABLES, _names_in_lower_case, target.name.lower())
+    found = {name: each for table in tables for name, each in _by_name(table, kind).items()}
     name = find_spelling(target.name, found) if context.rules.ignores_case else target.name
     if name in found:
         (yield from context.path()).require_accessible(name)
@@ -117,6 +113,10 @@ def _find_named(context: SchemaContext, kind: str, target: ast.TableName) -> Cor
             target.location,
         )
     raise SqlError("42P01", f"{kind or 'table or index'} {name} does not exist", target.location)
+
+
+def _names_in_lower_case(table: Table) -> list[str]:
+    return [each.lower() for each in _by_name(table, "")]
 
 
 def _by_name(table: Table, kind: str) -> dict[str, Rebuild]:

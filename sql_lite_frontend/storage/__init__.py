@@ -6,6 +6,8 @@ descriptor_encoding.py  their stored form
 versions.py             which descriptors need a later cluster version
 catalog.py              reads of the catalog, the catalog version and the schema cache
 catalog_dependency.py   what a transaction needs of the catalog to commit
+catalog_searches.py     the searches of the catalog by index that statements share
+mirror/                 an engine's indexed copy of the catalog, and the log by which it follows changes
 compatibility.py        the changes of a descriptor that need not abort a transaction
 catalog_writes.py       changes to the catalog
 databases.py            the databases that CREATE DATABASE adds, each with a catalog of its own

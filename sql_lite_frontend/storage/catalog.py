@@ -27,7 +27,6 @@ from argosy.sql.storage.key_encoding import (
     ROUTINES_PREFIX,
     SEQUENCES_PREFIX,
     TABLES_PREFIX,
-    USER_TYPES_PREFIX,
     VERSION_KEY,
     VIEWS_PREFIX,
     index_key,
@@ -37,6 +36,7 @@ from argosy.sql.storage.key_encoding import (
     table_key,
     view_key,
 )
+from argosy.sql.storage.mirror.refresh import CatalogMirror
 from argosy.sql.storage.routines import Overloads, Routine
 from argosy.txn.client.transaction import KvTransaction, Row, ScanPage
 
@@ -63,8 +63,7 @@ class Schema:
     lookups: dict[tuple[object, ...], tuple[str, ...]] = field(default_factory=dict)  # for namespaces.py
     spellings: dict[str, str] = field(default_factory=dict)
     links: dict[str, Any] = field(default_factory=dict)  # the resolved foreign keys of each table
-    enum_types: list[EnumType] | None = None
-    type_descriptors: list[TypeDescriptor] | None = None
+    types: dict[int | str, EnumType | TypeDescriptor] = field(default_factory=dict)  # by id or by name
     functions: object = None  # the `Functions` of the planner, once a statement has needed them
     system_catalog: Any = None  # the cache of PostgreSQL's system tables, once a statement has read them
     plans: StatementCache = field(default_factory=StatementCache)
@@ -86,19 +85,6 @@ class Schema:
         """Return the sequence called `name`, or None if it does not exist."""
         return self._lookup(self.sequences, transaction, name, sequence_key, partial(decode_descriptor, Sequence))
 
-    def enums(self, transaction: KvTransaction) -> Coro[list[EnumType]]:
-        """Return all enum types."""
-        if self.enum_types is None or not self.caching:
-            self.enum_types = yield from self._read_all(transaction, ENUMS_PREFIX, EnumType)
-        return self.enum_types
-
-    def user_types(self, transaction: KvTransaction) -> Coro[list[TypeDescriptor]]:
-        """Return all composite types and domains."""
-        if self.type_descriptors is None or not self.caching:
-            found = yield from self._read_all(transaction, USER_TYPES_PREFIX, TypeDescriptor)
-            self.type_descriptors = sorted(found, key=lambda each: each.id)
-        return self.type_descriptors
-
     @property
     def _is_shared(self) -> bool:
         """Whether the catalog version covers what is read. A cache miss then adds no dependency, just like a hit."""
@@ -116,9 +102,6 @@ class Schema:
 
     def _scan(self, transaction: KvTransaction, prefix: bytes) -> Coro[list[Row]]:
         return _peek_all(transaction, prefix) if self._is_shared else transaction.scan(prefix, prefix_end(prefix))
-
-    def _read_all(self, transaction: KvTransaction, prefix: bytes, kind: type[T]) -> Coro[list[T]]:
-        return [decode_descriptor(kind, value) for _, value in (yield from self._scan(transaction, prefix))]
 
     def _lookup(
         self,
@@ -185,6 +168,7 @@ class SchemaCache:
         self._can_be_dropped = can_be_dropped
         self._versions: OrderedDict[bytes | None, Schema] = OrderedDict()
         self.latest = Schema()
+        self.mirror = CatalogMirror()
 
     def current(self, transaction: KvTransaction) -> Coro[Schema]:
         """Return the schema of a transaction that is not a statement's, which any schema change then aborts."""
@@ -236,12 +220,6 @@ def all_enums(transaction: KvTransaction) -> Coro[list[EnumType]]:
     """Return all enum types, ordered by name."""
     rows = yield from transaction.scan(ENUMS_PREFIX, prefix_end(ENUMS_PREFIX))
     return [decode_descriptor(EnumType, value) for _, value in rows]
-
-
-def all_user_types(transaction: KvTransaction) -> Coro[list[TypeDescriptor]]:
-    """Return all composite types and domains. Each follows those that it uses."""
-    rows = yield from transaction.scan(USER_TYPES_PREFIX, prefix_end(USER_TYPES_PREFIX))
-    return sorted((decode_descriptor(TypeDescriptor, value) for _, value in rows), key=lambda each: each.id)
 
 
 def all_routines(transaction: KvTransaction) -> Coro[list[Routine]]:

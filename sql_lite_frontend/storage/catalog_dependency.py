@@ -5,16 +5,18 @@ transaction compares the descriptors of the tables that it has opened at the two
 version if they are compatible. docs/internals/schema-changes.md gives the argument.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from functools import partial
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.storage.catalog import Schema, SchemaCache, Table, decode_table
 from argosy.sql.storage.compatibility import as_enforced, keeps_reads_valid, keeps_writes_valid
 from argosy.sql.storage.key_encoding import (
+    CHANGE_LOG_KEY,
     VERSION_BYTES,
     VERSION_KEY,
     new_version,
@@ -22,6 +24,10 @@ from argosy.sql.storage.key_encoding import (
     table_key,
     view_key,
 )
+from argosy.sql.storage.mirror.change_log import log_change, own_writes
+from argosy.sql.storage.mirror.refresh import Overlay
+from argosy.sql.storage.mirror.sections import Kind, Section, Terms
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.committer import conflict_error
 from argosy.txn.client.context import Revalidation
 from argosy.txn.client.reads.pinned import PinnedKey
@@ -75,8 +81,8 @@ class CatalogDependency(Revalidation):
     1. `_version` is the committed catalog version at the snapshot `version_ts`. The attempt has used no descriptor that
        differs from those of that version, except for its own changes.
     2. `searches` and `queries` hold reads of the catalog whose results must not change. The first are those of
-       `find_in_catalog`. The others follow from the schemas in `_used`, are added only when the version has changed,
-       and have a name that avoids repeats.
+       `find_in_catalog`. The others have a name that avoids repeats. They are those of `find_by_term`, and those that
+       follow from the schemas in `_used`, which are added only when the version has changed.
     3. A version that the attempt has written itself names a cached schema. It is `_outdated` once another transaction
        has changed the catalog, and must then neither be used nor be committed.
     4. `handles` holds the open tables by name, oldest first.
@@ -95,6 +101,7 @@ class CatalogDependency(Revalidation):
         self.version_ts = 0
         self._used: dict[Schema, None] = {}
         self._outdated: tuple[bytes | None, ...] = ()
+        self._overlays: dict[Kind[object], Overlay] = {}
 
     def current(self, transaction: KvTransaction) -> Coro[Schema]:
         """Return the schema that the transaction sees. It reads the version once per snapshot."""
@@ -171,7 +178,30 @@ class CatalogDependency(Revalidation):
             self._outdated += tuple(each.version for each in self._used)
             self._used = {}
             self.replace_outdated_version(transaction)
+            if transaction.range_key(CHANGE_LOG_KEY) in state.writes:  # The record names the wrong parent (rule SC1).
+                transaction.put(VERSION_KEY, new_version(transaction.database.router.rng))
+                yield from log_change(transaction, version)
         self._version, self.version_ts = version, state.start_ts
+
+    def prepare_commit(self, transaction: KvTransaction) -> Coro[None]:
+        """Add the attempt's schema changes, if it has any, to the change log."""
+        is_change = self.version_ts and transaction.state.writes.get(self.key) is not None
+        if is_change and (yield from has_cluster_version(transaction.database, PLANS_VERSION)):
+            yield from log_change(transaction, self._version)
+
+    def section(self, transaction: KvTransaction, kind: Kind[T]) -> Coro[Section[T]]:
+        """Return all descriptors of a kind as the attempt or a snapshot sees them. This adds no dependency."""
+        yield from transaction.ensure_start_ts()
+        snapshot = transaction.database.read_at(transaction.start_ts)
+        is_known = transaction.start_ts == self.version_ts
+        version = self._version if is_known else (yield from self._pinned.read(snapshot.state))
+        committed = yield from self._schemas.mirror.section(kind, version, snapshot)
+        writes = own_writes(transaction, kind.prefix)
+        if not writes:
+            return committed
+        if kind not in self._overlays or self._overlays[kind].committed is not committed:
+            self._overlays[kind] = Overlay(committed)
+        return cast(Section[T], self._overlays[kind].with_writes(writes))
 
     def has_changed(self, transaction: KvTransaction, key: bytes, ts: int) -> Coro[bool]:
         """Return whether a descriptor at `ts` differs from the statement's. This rarely needs a request."""
@@ -223,6 +253,24 @@ def dependency_of(transaction: KvTransaction) -> CatalogDependency:
     dependency = transaction.state.revalidation
     assert isinstance(dependency, CatalogDependency), "the transaction must belong to a SQL session"
     return dependency
+
+
+def find_by_term(
+    transaction: KvTransaction, kind: Kind[T], index: Terms[T], term: Hashable, depends: bool = True
+) -> Coro[list[T]]:
+    """Return the descriptors that have a term in an index, ordered by name.
+
+    The transaction `depends` only on that result. One that merely fills the cache of a version need not.
+    """
+    dependency = dependency_of(transaction)
+
+    def search(snapshot: KvTransaction) -> Coro[list[T]]:
+        entries = (yield from dependency.section(snapshot, kind)).find(index, term)
+        return [each.descriptor for each in sorted(entries, key=lambda each: each.key)]
+
+    if depends:
+        dependency.queries[kind, index, term] = search
+    return search(transaction)
 
 
 def find_in_catalog(

@@ -7,6 +7,7 @@ collide with keys of the key-value API.
     storage id, 0                              the counter of a table's generated keys
     storage id, 0, 0                           the statistics of a table
     0, 0                                       the catalog version, on which every statement depends
+    0, 0, NULL                                 the change log: the keys that the latest schema changes wrote
     0, 1                                       the next table id
     0, 2, name                                 a table descriptor
     0, 3, prefix                               a dropped table or index whose data is not yet purged
@@ -149,6 +150,7 @@ def prefix_end(prefix: bytes) -> bytes:
 
 VERSION_KEY = index_prefix(CATALOG_TABLE_ID, 0)
 VERSION_BYTES = 8  # A longer catalog version is a fence (sql_lite_frontend/storage/unpublished/fence.py).
+CHANGE_LOG_KEY = VERSION_KEY + NULL
 FENCE_HEARTBEAT_KEY = index_prefix(CATALOG_TABLE_ID, 20)
 POSTGRES_DEFAULTS_KEY = POSTGRES_DEFAULTS[1:]
 DATABASE_SETTINGS_KEY = index_prefix(CATALOG_TABLE_ID, 22)
@@ -163,8 +165,9 @@ CATALOGS_PREFIX = index_prefix(CATALOG_TABLE_ID, 32)
 
 
 def is_version_key(key: bytes | None) -> bool:
-    """Return whether a stored key is the catalog version of any database."""
-    return key == VERSION_KEY or (key is not None and key.startswith(CATALOGS_PREFIX) and key.endswith(VERSION_KEY))
+    """Return whether a stored key is the catalog version of any database, or the change log that goes with it."""
+    own = (VERSION_KEY, CHANGE_LOG_KEY)
+    return key in own or (key is not None and key.startswith(CATALOGS_PREFIX) and key.endswith(own))
 
 
 def new_version(rng: Callable[[], float]) -> bytes:

@@ -6,6 +6,9 @@ statement in PostgreSQL's dialect imports it.
 
     type_names the names, lengths and precisions of types
     objects    relations and constraints, and their OIDs
+    terms      the index of descriptors, and the OIDs of their members
+    groups     the objects that follow from one descriptor
+    catalog    the lookups of objects by OID and by name
     builtins   built-in functions, operators, collations and operator classes
     context    the catalog and the session as one statement sees them
     printing/  stored expressions and definitions in PostgreSQL's spelling

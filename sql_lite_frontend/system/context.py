@@ -1,27 +1,30 @@
 """The inputs from which system tables and functions are computed."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
 
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.system.backend import Backend, Role
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.qualified import TEMPORARY, TEMPORARY_PREFIX, SearchPath, bare_name, qualified_name
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.storage.databases import DEFAULT_NAMES
+from argosy.sql.system.catalog import CatalogObjects
 from argosy.sql.system.objects import (
     DATABASE_OID,
     FIRST_ROLE_OID,
     OWNER_OID,
     SCHEMA_OWNER,
     SCHEMA_OWNER_OID,
-    CatalogObjects,
     Relation,
 )
 from argosy.txn.activity.messages import SessionInfo, StatementList
+
+UNINDEXED_ROWS_MAX = 8
 
 
 @dataclass(eq=False, slots=True)
@@ -35,6 +38,8 @@ class TableRows:
         """Return the rows whose columns at `positions` equal `values`."""
         if not positions:
             return self.rows
+        if len(self.rows) <= UNINDEXED_ROWS_MAX and None not in values:
+            return [row for row in self.rows if tuple([row[each] for each in positions]) == values]
         index = self.indexes.get(positions)
         if index is None:
             index = {}
@@ -42,6 +47,10 @@ class TableRows:
                 index.setdefault(tuple([row[each] for each in positions]), []).append(row)
             self.indexes[positions] = index
         return [] if None in values else index.get(values, [])
+
+
+# The rows of one table that were computed: all of them under None, and otherwise those of an owner or of a wide key.
+TableParts = dict[Hashable, TableRows]
 
 
 @dataclass(eq=False, slots=True)
@@ -52,7 +61,7 @@ class CatalogCache:
     """
 
     objects: CatalogObjects
-    tables: dict[int, tuple[tuple[str, ...] | None, TableRows]] = field(default_factory=dict)
+    tables: dict[int, tuple[tuple[str, ...] | None, TableParts]] = field(default_factory=dict)
     _for_dumps: "CatalogCache | None" = None
 
     def for_dumps(self) -> "CatalogCache":
@@ -90,7 +99,7 @@ class SystemContext(ABC):
 
     def __init__(self, backend: Backend, path: SearchPath) -> None:
         self.backend, self.path = backend, path
-        self.statement_tables: dict[int, TableRows] = {}  # the tables that the statement has read, by OID
+        self.statement_tables: dict[int, TableParts] = {}  # the tables that the statement has read, by OID
 
     @abstractmethod
     def cache(self) -> CatalogCache:
@@ -155,17 +164,21 @@ class SystemContext(ABC):
         position = bool(self.path.temporary) and TEMPORARY not in self.path.schemas
         return schemas if PG_CATALOG in schemas else [*schemas[:position], PG_CATALOG, *schemas[position:]]
 
+    def searched_oids(self) -> Array:
+        """Return the OIDs of the `searched` schemas."""
+        return Array(self.objects.namespaces.get(each, 0) for each in self.searched)
+
     def schemas_for(self, schema: str) -> list[str]:
         """Return the schemas in which a name is sought, given the one that it is written with, which may be empty."""
         return [self.path.temporary if schema == TEMPORARY else schema] if schema else self.searched
 
     def find(self, schema: str, name: str) -> Relation | None:
         """Return the relation that a name stands for, or None."""
-        return next(filter(None, (self.objects.by_name.get((each, name)) for each in self.schemas_for(schema))), None)
+        return next(filter(None, (self.objects.named(each, name) for each in self.schemas_for(schema))), None)
 
     def is_visible(self, relation: Relation) -> bool:
         """Return whether a relation's bare name stands for it."""
-        return self.find("", relation.name) is self.objects.by_name.get((relation.schema, relation.name))
+        return self.find("", relation.name) is self.objects.named(relation.schema, relation.name)
 
     def spell(self, stored: str) -> str:
         """Return the name of a relation as SQL, with its schema unless the search path leads to it."""

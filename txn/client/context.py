@@ -98,6 +98,7 @@ class Revalidation:
     """The dependencies of a transaction that its read set does not express (rule N9).
 
     `key` is a range key whose change alone need not abort the transaction, such as the version of SQL's catalog.
+    A conflict on a longer key with that prefix counts as one on `key`.
     """
 
     key = b""

@@ -153,4 +153,4 @@ def _may_repeat(state: "TxnState", error: Aborted) -> bool:
         return True
     if not error.key:  # A coordinator cannot always name the key. The next snapshot shows whether a read has changed.
         return state.locks is not None and state.locks.is_firm
-    return state.revalidation is not None and error.key == state.revalidation.key[1:]
+    return state.revalidation is not None and error.key.startswith(state.revalidation.key[1:])

@@ -29,6 +29,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql-notify  sql/                LISTEN and NOTIFY; each commit arrives once and in order, or the listener is dropped
     sql-rows    sql/                row locks at both isolation levels; no update is lost, and constraints hold
     sql-schema  sql/                ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
+    sql-catalog sql/                concurrent schema changes; each gateway's pg_class equals the stored descriptors
     sql-temp    sql/                temporary tables; they stay private, and go when their gateway has died
     sql-watch   sql/                `sql-schema` under table watches; a copy equals its table after every commit
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
@@ -111,6 +112,12 @@ def _create_sql_schema_workload(rng: Random, clock: Callable[[], float]) -> Work
     return SqlSchemaWorkload(rng, clock)
 
 
+def _create_sql_catalog_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.catalog import CatalogWorkload
+
+    return CatalogWorkload(rng, clock)
+
+
 def _create_sql_temp_workload(rng: Random, clock: Callable[[], float]) -> Workload:
     from argosy.testing.workloads.sql.temporary import TemporaryTableWorkload
 
@@ -168,6 +175,7 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-triggers": _create_sql_triggers_workload,
     "sql-notify": _create_sql_notify_workload,
     "sql-temp": _create_sql_temp_workload,
+    "sql-catalog": _create_sql_catalog_workload,
     "sql-mixed": _create_sql_mixed_workload,
     "sql-watch": _create_sql_watch_workload,
     "sql-code": _create_sql_code_workload,

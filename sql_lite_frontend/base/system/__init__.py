@@ -2,6 +2,7 @@
 
     backend         what a PostgreSQL session tells the catalog about itself
     extensions      the extensions that can be created
+    keys            the columns by which rows are looked up
     named_oid       the values of regclass and the other reg* types
     names           the keywords, and the quoting and parsing of names
     qualified       the names of objects in schemas, and the search path

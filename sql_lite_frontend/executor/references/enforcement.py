@@ -15,7 +15,8 @@ from argosy.sql.executor.references.links import Link, Value, table_links
 from argosy.sql.executor.references.uniqueness import UniqueCheck, check_again
 from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.storage.catalog import ForeignKey, Schema, all_tables
+from argosy.sql.storage.catalog import ForeignKey, Schema
+from argosy.sql.storage.catalog_searches import table_with_id
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.revalidation import ALL_KEYS
@@ -182,7 +183,7 @@ def _current_links(link: Link, schema: Schema, transaction: KvTransaction) -> Co
     """Return the link as it is now. The transaction may have renamed or dropped its tables or the constraint."""
     child = yield from schema.table(transaction, link.child.name)
     if child is None or child.id != link.child.id:
-        child = next((each for each in (yield from all_tables(transaction)) if each.id == link.child.id), None)
+        child = yield from table_with_id(transaction, link.child.id)
     if child is None:
         return []
     links = (yield from table_links(child, schema, transaction)).to_parents

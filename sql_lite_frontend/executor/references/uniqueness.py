@@ -13,7 +13,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LOOKUP_SPANS
 from argosy.sql.executor.locks import is_escalated, lock_keys, locks_writes, reading_after_locks
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.storage.catalog import Index, Table, all_tables
+from argosy.sql.storage.catalog import Index, Table
+from argosy.sql.storage.catalog_searches import table_with_id
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key
 from argosy.sql.storage.long_keys import head_of, prefix_span, stored_key
 from argosy.txn.client.transaction import KvTransaction
@@ -78,7 +79,10 @@ def check_written(table: Table, index: Index, values: list[bytes], state: Transa
 def check_again(checks: list[UniqueCheck], state: TransactionState, at_commit: bool) -> Coro[list[UniqueCheck]]:
     """Run the deferred checks that are due, and return the others. Raises 23505."""
     waiting: list[UniqueCheck] = []
-    for table in (yield from all_tables(state.transaction)):
+    for table_id in dict.fromkeys(each.table_id for each in checks):
+        table = yield from table_with_id(state.transaction, table_id)
+        if table is None:
+            continue
         for index in table.indexes:
             if values := [value for each in checks if each[:2] == (table.id, index.id) for value in each.values]:
                 waiting += yield from _check(table, index, values, state, at_commit)

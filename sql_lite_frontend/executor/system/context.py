@@ -1,57 +1,38 @@
 """The reads from the database that system tables and functions need. They run in the statement's transaction."""
 
 from collections.abc import Callable, Iterable
-from functools import lru_cache, partial
-from typing import NoReturn
+from functools import partial
+from typing import NoReturn, TypeVar
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.qualified import SearchPath
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.generation.keys import last_key
 from argosy.sql.executor.system.lock_listing import list_locks
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.storage.catalog import (
-    Schema,
-    Sequence,
-    Table,
-    View,
-    all_enums,
-    all_extensions,
-    all_routines,
-    all_user_types,
-)
+from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.databases import created_databases, databases_with_c_ctype
-from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
-from argosy.sql.storage.key_encoding import SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, prefix_end
-from argosy.sql.storage.namespaces import all_namespaces
+from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.mirror import sections
 from argosy.sql.storage.statistics.sampling import estimate_rows
-from argosy.sql.system.context import CatalogCache, ShownLock, Size, SystemContext, TableRows
+from argosy.sql.system.catalog import CatalogObjects, Sections
+from argosy.sql.system.context import CatalogCache, ShownLock, Size, SystemContext
 from argosy.sql.system.functions.library import FUNCTIONS
-from argosy.sql.system.objects import CatalogObjects, Relation
-from argosy.sql.system.rows.tables import table_rows
+from argosy.sql.system.objects import Relation
+from argosy.sql.system.rows.tables import ROW_SOURCES, find_rows
+from argosy.sql.system.terms import Descriptor, system_terms
 from argosy.txn.activity.client import describe_silence, find_gateways
 from argosy.txn.activity.messages import SessionInfo, StatementList
 from argosy.txn.protocol.errors import ClusterTooOld
 
 SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
 SINGLE_READS = 2  # After this many objects, a statement reads all of their kind, so that it does not restart for each.
-DESCRIPTORS_KEPT = 4_096
 ROWS_PER_DESCRIPTOR = 200  # Decoding a descriptor takes about as long as scanning this many rows.
-_DECODERS: dict[bytes, Callable[[bytes], Table | View | Sequence]] = {
-    TABLES_PREFIX: decode_table,
-    VIEWS_PREFIX: partial(decode_descriptor, View),
-    SEQUENCES_PREFIX: partial(decode_descriptor, Sequence),
-}
+D = TypeVar("D", bound=Descriptor)
 Wait = Callable[[Callable[[], Coro[object]]], NoReturn]
-
-
-@lru_cache(DESCRIPTORS_KEPT)
-def _decode(prefix: bytes, stored: bytes) -> Table | View | Sequence:
-    """Decode a descriptor. A migration reads the catalog after each change, and nearly all of it is as before."""
-    return _DECODERS[prefix](stored)
 
 
 class StatementContext(SystemContext):
@@ -71,9 +52,9 @@ class StatementContext(SystemContext):
         self._statements: StatementList | None = None
         self._restarts = 0
 
-    def table(self, schema: str, name: str) -> TableRows:
-        """Return the rows of a system table."""
-        return table_rows(system_relations()[schema, name], self)
+    def table(self, schema: str, name: str) -> Callable[..., Rows] | None:
+        """Return `find_rows` for a system table, or None if that table never has rows."""
+        return partial(find_rows, system_relations()[schema, name], self) if name in ROW_SOURCES else None
 
     def call(self, name: str, *arguments: Value) -> Value:
         """Call a system function."""
@@ -89,13 +70,13 @@ class StatementContext(SystemContext):
     def size(self, relation: Relation) -> Size:
         """Return the size of a table or an index."""
         if relation.oid not in self._sizes:
-            self._wait(partial(self._read_sizes, self._wanted(relation.table or relation, self.objects.tables)))
+            self._wait(partial(self._read_sizes, self._wanted(relation.table or relation)))
         return self._sizes[relation.oid]
 
     def last_value(self, sequence: Relation) -> int | None:
         """Return the last value that was drawn from a sequence, or None if there is none."""
         if sequence.oid not in self._last_values:
-            self._wait(partial(self._read_last_values, self._wanted(sequence, self.objects.sequences)))
+            self._wait(partial(self._read_last_values, self._wanted(sequence)))
         return self._last_values[sequence.oid]
 
     def created_databases(self) -> dict[str, int]:
@@ -126,24 +107,31 @@ class StatementContext(SystemContext):
         """Return the time of the transaction in seconds since the Unix epoch."""
         return self._state.environment().transaction_time
 
-    def _wanted(self, relation: Relation, all_of_kind: list[Relation]) -> list[Relation]:
+    def _wanted(self, relation: Relation) -> list[Relation]:
         self._restarts += 1
-        return [relation] if self._restarts <= SINGLE_READS else all_of_kind
+        if self._restarts <= SINGLE_READS:
+            return [relation]
+        return self.objects.sequences if relation.kind == "S" else self.objects.tables
 
     def _read_catalog(self) -> Coro[None]:
-        descriptors = []
-        for prefix in _DECODERS:
-            for _, stored in (yield from self._state.transaction.scan(prefix, prefix_end(prefix))):
-                descriptors.append(_decode(prefix, stored))
-                yield from self._state.workspace.pace(ROWS_PER_DESCRIPTOR)
-        objects, transaction = (
-            CatalogObjects(descriptors, (yield from all_namespaces(self._state.transaction))),
-            self._state.transaction,
+        found = Sections(
+            tables=(yield from self._read_section(sections.TABLES)),
+            views=(yield from self._read_section(sections.VIEWS)),
+            sequences=(yield from self._read_section(sections.SEQUENCES)),
+            enums=(yield from self._read_section(sections.ENUMS)),
+            user_types=(yield from self._read_section(sections.USER_TYPES)),
+            overloads=(yield from self._read_section(sections.OVERLOADS)),
+            schemas=(yield from self._read_section(sections.SCHEMAS)),
+            extensions=(yield from self._read_section(sections.EXTENSION_NAMES)),
         )
-        objects.add_types((yield from all_enums(transaction)), (yield from all_extensions(transaction)))
-        objects.add_user_types((yield from all_user_types(transaction)))
-        objects.add_routines((yield from all_routines(transaction)))
-        self._schema.system_catalog = CatalogCache(objects)
+        self._schema.system_catalog = CatalogCache(CatalogObjects(found))
+
+    def _read_section(self, kind: sections.Kind[D]) -> Coro[sections.Section[D]]:
+        section = yield from self._state.catalog.section(self._state.transaction, kind)
+        for entry in section.unindexed(system_terms):
+            entry.terms(system_terms)
+            yield from self._state.workspace.pace(ROWS_PER_DESCRIPTOR)
+        return section
 
     def _read_databases(self) -> Coro[None]:
         databases = yield from created_databases(self._state.transaction)

@@ -1,25 +1,70 @@
 """The operator that reads a system table."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
-from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.rows import Rows
-from argosy.sql.executor.operators import ExecutionContext, OperatorFactory, PacedScan
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX
+from argosy.sql.base.rows import Rows, Value
+from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan
 from argosy.sql.expression.compiler import compile_scalar
-from argosy.sql.planner.plan import SystemScan
+from argosy.sql.expression.value_lists import InSet
+from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import tuple_getter
 
 
-def build_system_scan(node: SystemScan) -> OperatorFactory:
-    """Return the operator factory for a SystemScan node."""
-    environment, values = compile_scalar(node.environment), [compile_scalar(each) for each in node.values]
-    keys, positions = (tuple(each.position for each in fields) for fields in (node.keys, node.fields))
-    project = tuple_getter(positions) if positions else lambda _: ()
+class _DeferredScan:
+    """An operator whose source can be created only after other operators have run."""
 
-    def batches(execution: ExecutionContext) -> Iterator[Rows]:
+    def __init__(self, start: Callable[[], Coro[Operator]]) -> None:
+        self._start = start
+        self._source: Operator | None = None
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the next batch of rows."""
+        source = self._source = self._source or (yield from self._start())
+        rows = yield from source.next()
+        self.exhausted = source.exhausted
+        return rows
+
+
+def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], OperatorFactory]) -> OperatorFactory:
+    """Return the operator factory for a SystemScan node. `build` compiles the queries of its key sources."""
+    environment = compile_scalar(node.environment)
+    values = [compile_scalar(each) for each in node.values]
+    keys = tuple(each.position for each in node.keys)
+    sources = [(each.column, build(each.query)) for each in node.key_sources]
+    project = tuple_getter(tuple(each.position for each in node.fields)) if node.fields else lambda _: ()
+
+    def batches(execution: ExecutionContext, among: dict[str, set[Value]]) -> Iterator[Rows]:
         table = environment(execution.params).session("system_table", node.schema, node.name)
-        rows = table.rows and table.find(keys, tuple(value(execution.params) for value in values))
+        if table is None:
+            return
+        equal = tuple(value(execution.params) for value in values)
+        rows = environment(execution.params).session("system_rows", table, keys, equal, among)
         for start in range(0, len(rows), BATCH_ROWS):
             yield list(map(project, rows[start : start + BATCH_ROWS]))
 
-    return lambda execution: PacedScan(execution, batches(execution))
+    def start_scan(execution: ExecutionContext) -> Coro[Operator]:
+        among: dict[str, set[Value]] = {}
+        for column, factory in sources:
+            found = yield from _collect(factory(execution))
+            if found is not None:
+                among[column] = found & among.get(column, found)
+        return PacedScan(execution, batches(execution, among))
+
+    return lambda execution: _DeferredScan(lambda: start_scan(execution))
+
+
+def _collect(source: Operator) -> Coro[set[Value] | None]:
+    """Return the values of a key source other than NULL, or None if they are too many or a subquery has failed."""
+    found: set[Value] = set()
+    while (rows := (yield from source.next())) is not None:
+        for (cell,) in rows:
+            values = cell.items if isinstance(cell, Array) else cell.values if isinstance(cell, InSet) else (cell,)
+            if isinstance(cell, SqlError) or len(found) + len(values) > KEYS_MAX:
+                return None
+            found.update(values)
+    return found - {None}

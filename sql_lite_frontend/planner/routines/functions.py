@@ -18,7 +18,9 @@ from argosy.sql.parser.utility.block_ast import Program
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums, resolve_types, resolved_type
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
-from argosy.sql.storage.catalog import Schema, all_routines
+from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.catalog_dependency import dependency_of
+from argosy.sql.storage.mirror.sections import OVERLOADS
 from argosy.sql.storage.namespaces import RELATIONS, find_name
 from argosy.sql.storage.routines import Routine, Trigger
 from argosy.txn.client.transaction import KvTransaction
@@ -84,7 +86,8 @@ def load_functions(schema: Schema, transaction: KvTransaction) -> Coro[Functions
     """Return the functions of a catalog version."""
     if isinstance(schema.functions, Functions) and schema.caching:
         return schema.functions
-    routines = yield from all_routines(transaction)
+    entries = (yield from dependency_of(transaction).section(transaction, OVERLOADS)).entries()
+    routines = [each for entry in sorted(entries, key=lambda entry: entry.key) for each in entry.descriptor.routines]
     oids = {oid for each in routines for oid in (each.result_oid, *(own.type_oid for own in each.parameters))}
     infos = {oid: ANY_RECORD.info if oid == TRIGGER.oid else type_of_oid(oid) for oid in sorted(oids)}
     texts = {

@@ -65,6 +65,11 @@ def default_sequence(column: Column) -> str:
     return nextval_sequence(parse_stored_expression(column.default_text)) if column.default_text else ""
 
 
+def used_sequences(table: Table) -> list[str]:
+    """Return the names of the sequences that the columns of a table own or draw from."""
+    return [name for each in table.columns for name in (each.sequence, default_sequence(each)) if name]
+
+
 def bind_default(column: Column, context: PlanContext) -> Expression:
     """Return the value of a column that a row leaves out. It raises 23502 if that is a forbidden NULL."""
     text = nextval_text(column.sequence) if column.identity else column.default_text

@@ -14,7 +14,10 @@ from argosy.sql.base.types import Typed, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
-from argosy.sql.storage.catalog import Column, Schema, all_tables
+from argosy.sql.storage.catalog import Column, Schema
+from argosy.sql.storage.catalog_dependency import find_by_term
+from argosy.sql.storage.catalog_searches import table_with_id
+from argosy.sql.storage.mirror.sections import ENUMS, USER_TYPES, Kind
 from argosy.txn.client.transaction import KvTransaction
 
 NamedType = EnumType | TypeDescriptor
@@ -22,17 +25,30 @@ D = TypeVar("D", bound=NamedType)
 
 
 def load_types(references: Iterable[Enumeration], schema: Schema, transaction: KvTransaction) -> Coro[list[NamedType]]:
-    """Return the enum types, composite types and domains, and the row types that the references stand for."""
-    types: list[NamedType] = [*(yield from schema.enums(transaction)), *(yield from schema.user_types(transaction))]
-    for wanted in references:
-        if any(_is_meant(wanted, each) for each in types):
-            continue
-        if wanted.id:
-            tables = [each for each in (yield from all_tables(transaction)) if each.id == wanted.id]
-        else:
-            tables = list(filter(None, [(yield from schema.table(transaction, wanted.name))]))
-        types += (TypeDescriptor(each.id, each.name, each.row_type, is_row_type=True) for each in tables)
-    return types
+    """Return the enum types, composite types, domains and row types that the references stand for."""
+    types: list[NamedType] = []
+    for wanted in dict.fromkeys(each.id or each.name for each in references):
+        found = schema.types.get(wanted) if schema.caching else None
+        if found := found or (yield from _load_type(wanted, schema, transaction)):
+            schema.types[wanted] = found
+            types.append(found)
+    return sorted(types, key=lambda each: isinstance(each, TypeDescriptor))  # An enum type hides a table of its name.
+
+
+def _load_type(wanted: int | str, schema: Schema, transaction: KvTransaction) -> Coro[NamedType | None]:
+    """Return the type with an id or a stored name, or None."""
+    kinds: tuple[Kind[NamedType], ...] = (ENUMS, USER_TYPES)
+    for kind in kinds:
+        if found := (yield from find_by_term(transaction, kind, _id_and_name, wanted, depends=not schema.caching)):
+            return found[0]
+    table = yield from (
+        table_with_id(transaction, wanted) if isinstance(wanted, int) else schema.table(transaction, wanted)
+    )
+    return None if table is None else TypeDescriptor(table.id, table.name, table.row_type, is_row_type=True)
+
+
+def _id_and_name(descriptor: NamedType) -> tuple[int, str]:
+    return descriptor.id, descriptor.name
 
 
 def resolve_types(

@@ -37,6 +37,7 @@ def prepare_commit(state: TransactionState, engine: EngineResources) -> Coro[boo
         yield from session.publish(state.outbox, transaction)
     state.prepare_commit()
     if transaction.loading is not None:
+        yield from state.catalog.prepare_commit(transaction)
         yield from transaction.loading.prepare_commit()
     if not transaction.has_writes:
         return False

@@ -12,7 +12,8 @@ from argosy.sql.statements.alter.actions import apply_action
 from argosy.sql.statements.alter.passes import alter_in_passes
 from argosy.sql.statements.definition.sequences import change_sequence
 from argosy.sql.statements.schema.context import SchemaContext
-from argosy.sql.storage.catalog import Table, all_tables
+from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.catalog_searches import table_with_primary_key
 
 # The prefixes of the SQLSTATEs that object to a definition, and not to the table's rows.
 DEFINITION_ERRORS = ("0A", "2B", "42", "55000")
@@ -76,10 +77,7 @@ def _renames_relation(action: changes.Action) -> bool:
 
 def _table_of_index(context: SchemaContext, target: ast.TableName) -> Coro[Table | None]:
     found = yield from context.schema.index(context.transaction, target.name)
-    tables = [found[0]] if found else (yield from all_tables(context.transaction))
-    return next(
-        (each for each in tables if found or sibling_name(each.name, each.primary_key_constraint) == target.name), None
-    )
+    return found[0] if found else (yield from table_with_primary_key(context.transaction, target.name))
 
 
 def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]:

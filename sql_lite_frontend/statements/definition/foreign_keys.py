@@ -16,6 +16,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.statements.table import column_positions
 from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
+from argosy.sql.storage.catalog_searches import tables_with_constraint
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.row_decoder import KeyValues
 from argosy.txn.client.transaction import KvTransaction
@@ -147,9 +148,9 @@ def set_constraints(statement: ast.SetConstraints, schema: Schema, state: Transa
     """Execute SET CONSTRAINTS. The checks that become immediate run now. Raises 42704, 42809 or 23503."""
     modes = {"": statement.deferred}
     if statement.names:
-        tables = yield from all_tables(state.transaction)
         for name in statement.names:
-            if not any(name in each.constraint_names for each in tables):
+            tables = yield from tables_with_constraint(state.transaction, name)
+            if not tables:
                 raise SqlError("42704", f"constraint {name} does not exist")
             deferrable = any(key.name == name and key.deferrable for each in tables for key in each.foreign_keys)
             deferrable |= any(index.name == name and index.deferrable for each in tables for index in each.indexes)

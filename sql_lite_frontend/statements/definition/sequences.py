@@ -16,9 +16,9 @@ from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.planner.columns import column_position
-from argosy.sql.planner.stored.defaults import default_sequence, nextval_text
+from argosy.sql.planner.stored.defaults import default_sequence, nextval_text, used_sequences
 from argosy.sql.storage.catalog import Column, Schema, Sequence, Table
-from argosy.sql.storage.catalog_dependency import find_in_catalog
+from argosy.sql.storage.catalog_dependency import find_by_term
 from argosy.sql.storage.catalog_writes import (
     Rng,
     allocate_id,
@@ -27,8 +27,8 @@ from argosy.sql.storage.catalog_writes import (
     put_sequence,
     put_table,
 )
-from argosy.sql.storage.descriptor_encoding import decode_table
-from argosy.sql.storage.key_encoding import TABLES_PREFIX, new_counter_id, sequence_counter_key, sequence_key
+from argosy.sql.storage.key_encoding import new_counter_id, sequence_counter_key, sequence_key
+from argosy.sql.storage.mirror.sections import TABLES
 from argosy.sql.storage.namespaces import RELATIONS
 from argosy.txn.client.transaction import KvTransaction
 
@@ -160,15 +160,7 @@ def _set_owner(sequence: Sequence, owner: ast.Column | None, state: TransactionS
 
 def _tables_using(name: str, transaction: KvTransaction) -> Coro[list[Table]]:
     """Return the tables that have a column which owns the sequence or draws from it."""
-
-    def select(_: bytes, stored: bytes) -> Table | None:
-        table = decode_table(stored)
-        uses = (
-            each.sequence == name or (each.default_text and default_sequence(each) == name) for each in table.columns
-        )
-        return table if any(uses) else None
-
-    return find_in_catalog(transaction, TABLES_PREFIX, select)
+    return find_by_term(transaction, TABLES, used_sequences, name)
 
 
 def _with_column(table: Table, position: int, **changes: Any) -> Table:

@@ -20,7 +20,7 @@ from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.statements.namespaces.creation import new_name, schema_exists
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.source_text import replace_whole_names
-from argosy.sql.storage.catalog import all_tables
+from argosy.sql.storage.catalog_searches import table_with_primary_key
 from argosy.sql.storage.namespaces import INDEXES, RELATIONS, ROUTINES, TYPES
 
 # The field that names what a statement creates.
@@ -119,10 +119,10 @@ def _find_index(context: SchemaContext, index: ast.TableName) -> Coro[ast.TableN
         (yield from context.path()).candidates(index.written),
     )
     if len(candidates) > 1 or name not in candidates:
-        tables = yield from all_tables(context.transaction)
-        keys = {sibling_name(each.name, each.primary_key_constraint) for each in tables}
         is_found = (yield from context.schema.index(context.transaction, name)) is not None
-        name = next((each for each in candidates if each in keys or (is_found and each == name)), name)
+        for each in candidates:
+            if (is_found and each == name) or (yield from table_with_primary_key(context.transaction, each)):
+                return index.resolved(each)
     return index.resolved(name)
 
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from itertools import chain
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.pg_types import pg_type_of, type_of_oid
@@ -23,10 +22,11 @@ from argosy.sql.statements.schema.comments import COMMENT_BYTES_MAX
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.views import drop_view, meaning_or_error
 from argosy.sql.storage.catalog import Table, View
-from argosy.sql.storage.catalog_dependency import find_in_catalog
+from argosy.sql.storage.catalog_dependency import find_by_term
 from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version
-from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_descriptor
-from argosy.sql.storage.key_encoding import ROUTINES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, encode_value, row_type_use_key
+from argosy.sql.storage.descriptor_encoding import decode_descriptor, encode_descriptor
+from argosy.sql.storage.key_encoding import ROUTINES_PREFIX, encode_value, row_type_use_key
+from argosy.sql.storage.mirror.sections import OVERLOADS, TABLES, VIEWS
 from argosy.sql.storage.routines import INPUT_MODES, Overloads, Routine, RoutineParameter
 
 PARAMETERS_MAX = 100
@@ -209,32 +209,29 @@ def drop_named(context: SchemaContext, name: str) -> Coro[None]:
 
 
 def _calls(text: str, name: str, parse: Callable[[str], object] = parse_stored_expression) -> bool:
-    if bare_name(name).lower() not in text.lower():
-        return False
-    return any(
-        name in PUBLIC_PATH.candidates(each.name)
-        for each in find_nodes(parse(text), ast.Call)
-        if not is_temporary(each.name)
-    )
+    return bare_name(name).lower() in text.lower() and name in _called_names(parse(text))
+
+
+def _called_names(tree: object) -> list[str]:
+    names = (each.name for each in find_nodes(tree, ast.Call) if not is_temporary(each.name))
+    return [each for name in names for each in PUBLIC_PATH.candidates(name)]
+
+
+def _used_functions(owner: Table | View) -> list[str | int]:
+    """Return the names that the texts of a table or a view call, and the ids of the functions of its triggers."""
+    if isinstance(owner, View):
+        return [*_called_names(parse_view_query(owner.text))]
+    texts = (*(each.default_text for each in owner.columns), *(each.condition for each in owner.triggers))
+    trees = tuple(map(parse_stored_expression, filter(None, texts)))
+    return [*_called_names(trees), *(each.routine_id for each in owner.triggers)]
 
 
 def _named_by(context: SchemaContext, name: str, routine_id: int = 0) -> Coro[tuple[Sequence[Table], Sequence[View]]]:
     """Return the tables and the views whose texts call a name, and the tables with triggers for a function."""
-
-    def table(_: bytes, stored: bytes) -> Table | None:
-        found = decode_table(stored)
-        texts = (*(each.default_text for each in found.columns), *(each.condition for each in found.triggers))
-        uses = any(each.routine_id == routine_id for each in found.triggers) or any(
-            _calls(each, name) for each in texts
-        )
-        return found if uses else None
-
-    def view(_: bytes, stored: bytes) -> View | None:
-        found = decode_descriptor(View, stored)
-        return found if _calls(found.text, name, parse_view_query) else None
-
-    tables = yield from find_in_catalog(context.transaction, TABLES_PREFIX, table)
-    return tables, (yield from find_in_catalog(context.transaction, VIEWS_PREFIX, view))
+    tables = yield from find_by_term(context.transaction, TABLES, _used_functions, name)
+    tables += yield from find_by_term(context.transaction, TABLES, _used_functions, routine_id)
+    views = yield from find_by_term(context.transaction, VIEWS, _used_functions, name)
+    return list({each.name: each for each in tables}.values()), views
 
 
 def drop_function(context: SchemaContext, routine: Routine, cascade: bool) -> Coro[None]:
@@ -264,16 +261,21 @@ def drop_function(context: SchemaContext, routine: Routine, cascade: bool) -> Co
             context.save(old, new)
 
 
+def _type_oids(routine: Routine) -> list[int]:
+    return [routine.result_oid, *(each.type_oid for each in routine.parameters)]
+
+
+def _signature_oids(found: Overloads) -> list[int]:
+    return [oid for each in found.routines for oid in _type_oids(each)]
+
+
 def drop_users_of_type(context: SchemaContext, oids: Sequence[int], cascade: bool, subject: str) -> Coro[None]:
     """Drop the functions that take or return one of these types with `cascade`, and otherwise raise 2BP01."""
-
-    def select(_: bytes, stored: bytes) -> list[Routine] | None:
-        found = decode_descriptor(Overloads, stored).routines
-        return [
-            each for each in found if not {each.result_oid, *(own.type_oid for own in each.parameters)}.isdisjoint(oids)
-        ] or None
-
-    for each in chain.from_iterable((yield from find_in_catalog(context.transaction, ROUTINES_PREFIX, select))):
+    users: dict[int, Routine] = {}
+    for oid in oids:
+        for found in (yield from find_by_term(context.transaction, OVERLOADS, _signature_oids, oid)):
+            users |= {each.id: each for each in found.routines if oid in _type_oids(each)}
+    for each in users.values():
         if not cascade and not is_temporary(each.name):  # Another session's function must not hold up a change.
             raise dependency_error(subject, f"function {each.name}", -1)
         yield from drop_function(context, each, cascade=True)

@@ -19,8 +19,9 @@ from argosy.sql.statements.definition.foreign_keys import with_parent_spelling
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.source_text import replace_names
 from argosy.sql.storage.catalog import Schema, Table
-from argosy.sql.storage.catalog_dependency import find_in_catalog
-from argosy.sql.storage.key_encoding import REFERENCES_PREFIX, references_prefix
+from argosy.sql.storage.catalog_dependency import find_by_term
+from argosy.sql.storage.key_encoding import encode_value, references_prefix
+from argosy.sql.storage.mirror.sections import REFERENCES, ReferenceKey
 from argosy.txn.client.transaction import KvTransaction
 
 
@@ -73,15 +74,16 @@ def _existing_relations(statement: Statement) -> list[ast.TableName]:
     return []
 
 
+def _parent_in_lower_case(reference: ReferenceKey) -> list[bytes]:
+    return [reference.key.removesuffix(encode_value(reference.child)).lower()] if reference.child else []
+
+
 def adopt_references(context: SchemaContext, parent: Table) -> Coro[None]:
     """Respell the foreign keys that have named a new table or its columns before it existed."""
-    transaction, prefix = context.transaction, references_prefix(parent.name).lower()
-
-    def select(key: bytes, child_name: bytes) -> bytes | None:
-        return child_name if key.lower().startswith(prefix) else None
-
-    for child_name in (yield from find_in_catalog(transaction, REFERENCES_PREFIX, select)):
-        child = yield from context.table(ast.TableName(child_name.decode(), ""))
+    transaction = context.transaction
+    prefix = references_prefix(parent.name).lower()
+    for reference in (yield from find_by_term(transaction, REFERENCES, _parent_in_lower_case, prefix)):
+        child = yield from context.table(ast.TableName(reference.child, ""))
         keys = []
         for each in child.foreign_keys:
             is_meant = (yield from context.schema.spelling(transaction, each.parent)) == parent.name

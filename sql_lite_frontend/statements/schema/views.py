@@ -28,10 +28,9 @@ from argosy.sql.planner.stored.views import expand_views, load_views, parse_view
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.source_text import rename_at, replace_table
 from argosy.sql.storage.catalog import Column, Table, View
-from argosy.sql.storage.catalog_dependency import find_in_catalog
+from argosy.sql.storage.catalog_searches import views_reading
 from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version, put_view
-from argosy.sql.storage.descriptor_encoding import decode_descriptor
-from argosy.sql.storage.key_encoding import VIEWS_PREFIX, view_key
+from argosy.sql.storage.key_encoding import view_key
 
 Meaning = list[object]  # a plan without its names, in which each column of a table is identified by its id
 Meanings = list[tuple[View, Meaning]]
@@ -102,12 +101,7 @@ def _put(context: SchemaContext, view: View, text: str) -> None:
 
 def dependent_views(context: SchemaContext, name: str) -> Coro[list[View]]:
     """Return the views that name this table or view."""
-
-    def select(_: bytes, stored: bytes) -> View | None:
-        view = decode_descriptor(View, stored)
-        return view if name in view.dependencies else None
-
-    return find_in_catalog(context.transaction, VIEWS_PREFIX, select)
+    return views_reading(context.transaction, name)
 
 
 def drop_view(context: SchemaContext, name: str) -> Coro[None]:

@@ -17,11 +17,14 @@ from argosy.sql.statements.alter.columns import drop_column
 from argosy.sql.statements.routines.functions import drop_users_of_type
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.views import drop_view
-from argosy.sql.statements.types.uses import contains_type, uses_type
-from argosy.sql.storage.catalog import Table, View, all_tables, all_views
+from argosy.sql.statements.types.uses import contains_type, named_types
+from argosy.sql.storage.catalog import Table, View
+from argosy.sql.storage.catalog_dependency import find_by_term
+from argosy.sql.storage.catalog_searches import used_type_ids
 from argosy.sql.storage.catalog_writes import bump_catalog_version
 from argosy.sql.storage.descriptor_encoding import encode_descriptor
 from argosy.sql.storage.key_encoding import enum_key, row_type_use_key, user_type_key
+from argosy.sql.storage.mirror.sections import TABLES, USER_TYPES, VIEWS
 
 
 class Users(NamedTuple):
@@ -35,15 +38,12 @@ class Users(NamedTuple):
 def users_of(context: SchemaContext, used: NamedType) -> Coro[Users]:
     """Return the tables, views and other types that use a type, directly or inside another type."""
     transaction = context.transaction
-    types = yield from context.schema.user_types(transaction)
+    views = yield from find_by_term(transaction, VIEWS, used_type_ids, used.id)
+    views += yield from find_by_term(transaction, VIEWS, named_types, used.name)
     return Users(
-        [each for each in (yield from all_tables(transaction)) if uses_type(each, used)],
-        [each for each in (yield from all_views(transaction)) if uses_type(each, used)],
-        [
-            each
-            for each in types
-            if each.id != used.id and any(part.id == used.id for part in nested_types(each.declared))
-        ],
+        (yield from find_by_term(transaction, TABLES, used_type_ids, used.id)),
+        sorted({each.name: each for each in views}.values(), key=lambda each: each.name),
+        sorted((yield from find_by_term(transaction, USER_TYPES, used_type_ids, used.id)), key=lambda each: each.id),
     )
 
 

@@ -30,7 +30,8 @@ from argosy.sql.statements.types.uses import (
     updated_type,
     updated_view,
 )
-from argosy.sql.storage.catalog import Column, Table, View, all_views
+from argosy.sql.storage.catalog import Column, Table, View
+from argosy.sql.storage.catalog_searches import views_reading
 from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version, put_view
 from argosy.sql.storage.descriptor_encoding import encode_descriptor, spell_declared
 from argosy.sql.storage.key_encoding import enum_key, user_type_key
@@ -146,8 +147,8 @@ def _require_unmentioned(
 ) -> Coro[None]:
     """Raise 0A000 if a stored text has the label as a literal. Nothing shows whether it means the label or text."""
     owners: list[Table | View] = [*tables, *views]
-    names = {each.name for each in owners}
-    owners += [each for each in (yield from all_views(context.transaction)) if names.intersection(each.dependencies)]
+    for name in [each.name for each in owners]:
+        owners += yield from views_reading(context.transaction, name)
     for each in owners:
         if mentions_label(each, label):
             message = f'renaming a label of type "{enum.name}" that the definition of {each.name} uses is not supported'

@@ -16,6 +16,7 @@ from argosy.sql.planner.stored.enums import NamedType, references_in
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.statements.schema.source_text import replace_whole_names
+from argosy.sql.storage.catalog_searches import used_type_ids
 from argosy.sql.storage.descriptors import Column, Index, Table, View
 
 
@@ -29,11 +30,14 @@ def contains_type(column: Column, used: NamedType) -> bool:
     return any(each.id == used.id for each in nested_types(column.full_type.declared))
 
 
-def uses_type(owner: Table | View, enum: NamedType) -> bool:
-    """Return whether a table or a view depends on the type. A table's texts name only the types of its columns."""
-    return any(contains_type(each, enum) for each in owner.columns) or (
-        isinstance(owner, View) and bool(_locations(owner.text, parse_view_query, enum.name))
-    )
+def uses_type(owner: Table | View, used: NamedType) -> bool:
+    """Return whether a table or a view depends on the type."""
+    return used.id in used_type_ids(owner) or (isinstance(owner, View) and used.name in named_types(owner))
+
+
+def named_types(view: View) -> list[str]:
+    """Return the types that the text of a view names. A table's texts name only the types of its columns."""
+    return [each.name for each in references_in(parse_view_query(view.text))] if postgres_source(view.text) else []
 
 
 def _locations(text: str, parse: Callable[[str], object], name: str) -> list[int]:

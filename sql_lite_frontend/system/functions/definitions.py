@@ -21,7 +21,7 @@ from argosy.sql.system.printing import definitions
 from argosy.sql.system.printing.expressions import BOOL
 from argosy.sql.system.printing.fragments import Style
 from argosy.sql.system.rows.relations import PG_CLASS
-from argosy.sql.system.rows.tables import table_rows
+from argosy.sql.system.rows.tables import find_rows
 
 ALL_WRITES = 28  # the bits of UPDATE, INSERT and DELETE in the result of pg_relation_is_updatable
 _INDEX_METHOD_PROPERTIES = {
@@ -136,7 +136,7 @@ def _function_definition(routine: Routine) -> str:
 
 
 def _description(context: SystemContext, key: dict[int, int]) -> str | None:
-    rows = table_rows(system_relations()[PG_CATALOG, "pg_description"], context).find(tuple(key), tuple(key.values()))
+    rows = find_rows(system_relations()[PG_CATALOG, "pg_description"], context, tuple(key), tuple(key.values()), {})
     return rows[0][3] if rows else None
 
 

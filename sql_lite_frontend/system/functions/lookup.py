@@ -52,12 +52,7 @@ def _type_oid(context: SystemContext, text: str) -> int | None:
 
 def _user_type(context: SystemContext, schema: str, name: str) -> PgType | None:
     """Return the type that a user has defined under a name, which is sought along the path if it has no schema."""
-    named = {
-        type_schema(each): each
-        for each in sorted(context.objects.types.values(), reverse=True, key=lambda each: each.oid)
-        if each.name == name
-    }
-    return next((named[each] for each in context.schemas_for(schema) if each in named), None)
+    return next(filter(None, (context.objects.named_type(each, name) for each in context.schemas_for(schema))), None)
 
 
 def type_is_visible(context: SystemContext, oid: int) -> bool | None:

@@ -11,10 +11,11 @@ from argosy.sql.base.system.relations import PG_CATALOG
 from argosy.sql.planner.system.listing import builtin_casts
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
+from argosy.sql.system.groups import ObjectGroup
 from argosy.sql.system.objects import NAMESPACES, OWNER_OID
 from argosy.sql.system.printing.definitions import source_of
 from argosy.sql.system.rows import routines
-from argosy.sql.system.rows.registry import Row, RowSource
+from argosy.sql.system.rows.registry import KeyedSource, Row, RowSource
 from argosy.sql.system.rows.relations import node_tree
 from argosy.sql.system.type_names import OIDS, type_schema
 
@@ -26,17 +27,17 @@ def _function(name: str) -> NamedOid:
     return named_oid(builtins.oids_by_name()[name][0], name)
 
 
-def _types(context: SystemContext) -> Iterator[Row]:
-    yield from _builtin_types()
-    for each in context.objects.types.values():
-        if each.oid not in context.objects.row_types:
+def _types(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    if group.is_builtin:
+        yield from _builtin_types()
+    for each in group.types.values():
+        if each.oid not in group.row_types:
             namespace = context.objects.namespaces[type_schema(each)]
             yield {**_type_row(each), "typnamespace": namespace, **_user_type_fields(each)}
-    types = context.objects.types
-    record = next(each for each in _builtin_types() if each["typname"] == "record")
-    for oid, relation in context.objects.row_types.items():
+    types = group.types
+    for oid, relation in group.row_types.items():
         yield dict(
-            record, oid=oid, typname=relation.name, typtype="c",
+            _record_type(), oid=oid, typname=relation.name, typtype="c",
             typnamespace=context.objects.namespaces[relation.schema],
             typcategory="C", typrelid=relation.oid, typarray=types[oid].array_oid if oid in types else 0,
         )  # fmt: skip
@@ -63,6 +64,11 @@ def _builtin_types() -> list[Row]:
     return list(map(_type_row, PG_TYPES))
 
 
+@cache
+def _record_type() -> Row:
+    return next(each for each in _builtin_types() if each["typname"] == "record")
+
+
 def _type_row(kind: PgType) -> Row:
     names = ("typinput", "typoutput", "typreceive", "typsend")
     return dict(
@@ -76,9 +82,9 @@ def _type_row(kind: PgType) -> Row:
     )  # fmt: skip
 
 
-def _functions(context: SystemContext) -> Iterator[Row]:
-    yield from routines.functions(context)
-    for oid, each in builtins.functions().items():
+def _functions(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    yield from routines.functions(context, group)
+    for oid, each in builtins.functions().items() if group.is_builtin else ():
         yield dict(
             oid=oid, proname=each.name, pronamespace=NAMESPACE, proowner=OWNER_OID, procost=1.0, prokind=each.kind,
             prolang=builtins.LANGUAGES["internal"], proisstrict=each.strict, provolatile=each.volatility,
@@ -153,8 +159,8 @@ def _tablespaces(_: SystemContext) -> Iterator[Row]:
 
 
 ROW_SOURCES = (
-    RowSource("pg_type", _types),
-    RowSource("pg_proc", _functions),
+    KeyedSource("pg_type", _types),
+    KeyedSource("pg_proc", _functions),
     RowSource("pg_operator", _operators),
     RowSource("pg_cast", _casts),
     RowSource("pg_am", _access_methods),

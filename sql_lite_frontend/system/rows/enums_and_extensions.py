@@ -5,12 +5,13 @@ from collections.abc import Iterator
 from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.relations import PG_CATALOG
 from argosy.sql.system.context import SystemContext
+from argosy.sql.system.groups import ObjectGroup
 from argosy.sql.system.objects import NAMESPACES, OWNER_OID
-from argosy.sql.system.rows.registry import Row, RowSource
+from argosy.sql.system.rows.registry import KeyedSource, Row, RowSource
 
 
-def _labels(context: SystemContext) -> Iterator[Row]:
-    for oid, (type_oid, position, label) in context.objects.labels.items():
+def _labels(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for oid, (type_oid, position, label) in group.labels.items():
         yield dict(oid=oid, enumtypid=type_oid, enumsortorder=float(position), enumlabel=label)
 
 
@@ -30,7 +31,7 @@ def _available_extensions(context: SystemContext) -> Iterator[Row]:
 
 
 ROW_SOURCES = (
-    RowSource("pg_enum", _labels),
+    KeyedSource("pg_enum", _labels),
     RowSource("pg_extension", _extensions),
     RowSource("pg_available_extensions pg_available_extension_versions", _available_extensions),
 )

@@ -10,7 +10,8 @@ from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.stored.views import parse_view_query
-from argosy.sql.system.objects import CatalogObjects, Constraint, Relation
+from argosy.sql.system.catalog import CatalogObjects
+from argosy.sql.system.objects import Constraint, Relation
 
 
 def grouped_keys(view: Relation, objects: CatalogObjects) -> Iterator[Constraint]:

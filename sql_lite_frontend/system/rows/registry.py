@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from argosy.sql.base.rows import Value
 from argosy.sql.system.context import SystemContext
+from argosy.sql.system.groups import ObjectGroup
 
 # A row by column name. A column that it leaves out is NULL, or else zero, false or empty if it cannot be NULL. Names
 # that the table does not have are ignored, so that similar tables can share a source.
@@ -26,4 +27,12 @@ class RowSource(NamedTuple):
 
     names: str  # separated by spaces
     compute: Compute
+    lifetime: Lifetime = Lifetime.CATALOG
+
+
+class KeyedSource(NamedTuple):
+    """A `RowSource` for tables in `TABLE_KEYS`. It computes the rows of one group of objects."""
+
+    names: str
+    compute: Callable[[SystemContext, ObjectGroup], Iterable[Row]]
     lifetime: Lifetime = Lifetime.CATALOG

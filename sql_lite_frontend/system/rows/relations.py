@@ -15,14 +15,15 @@ from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 from argosy.sql.storage.terms import is_unbuilt
 from argosy.sql.system.builtins import COLLATIONS, HEAP_OID, INDEX_METHODS, operator_class
+from argosy.sql.system.catalog import CatalogObjects
 from argosy.sql.system.context import SystemContext
+from argosy.sql.system.groups import ObjectGroup
 from argosy.sql.system.objects import (
     NAMESPACES,
     OWNER_OID,
     SCHEMA_OWNER,
     SCHEMA_OWNER_OID,
     Attribute,
-    CatalogObjects,
     Constraint,
     Relation,
     identity_code,
@@ -30,7 +31,7 @@ from argosy.sql.system.objects import (
 from argosy.sql.system.printing.definitions import index_attributes, used_columns
 from argosy.sql.system.rows import routines
 from argosy.sql.system.rows.grouped_keys import grouped_keys
-from argosy.sql.system.rows.registry import Row, RowSource
+from argosy.sql.system.rows.registry import KeyedSource, Row
 from argosy.sql.system.type_names import find_type, type_schema
 
 PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE, PG_TYPE, PG_EXTENSION = (
@@ -57,14 +58,14 @@ def constraint_columns(constraint: Constraint) -> tuple[int, ...]:
     return used_columns(constraint.table, constraint.source.text) if constraint.kind == "c" else constraint.columns
 
 
-def _namespaces(context: SystemContext) -> Iterator[Row]:
-    for name, oid in context.objects.namespaces.items():
+def _namespaces(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for name, oid in group.namespaces.items():
         owner, acl = (SCHEMA_OWNER_OID, PUBLIC_ACL) if name == PUBLIC else (OWNER_OID, None)
         yield dict(oid=oid, nspname=name, nspowner=owner, nspacl=acl)
 
 
-def _classes(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.relations.values():
+def _classes(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.relations.values():
         yield dict(
             oid=each.oid, relname=each.name, relnamespace=context.objects.namespaces[each.schema], relowner=OWNER_OID,
             reltype=each.type_oid,
@@ -83,9 +84,9 @@ def _collation(attribute: Attribute) -> int:
     return of_type and COLLATIONS.get(attribute.column.collation, of_type)
 
 
-def _attributes(context: SystemContext) -> Iterator[Row]:
-    with_default = {(table, attribute.number) for table, attribute in context.objects.defaults.values()}
-    for relation in context.objects.relations.values():
+def _attributes(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    with_default = {(table, attribute.number) for table, attribute in group.defaults.values()}
+    for relation in group.relations.values():
         is_table = relation.kind == "r"
         for attribute in index_attributes(relation) if relation.kind == "i" else relation.attributes:
             number, column, type_oid, modifier = attribute
@@ -101,13 +102,13 @@ def _attributes(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-def _defaults(context: SystemContext) -> Iterator[Row]:
-    for oid, (table, attribute) in context.objects.defaults.items():
+def _defaults(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for oid, (table, attribute) in group.defaults.items():
         yield dict(oid=oid, adrelid=table.oid, adnum=attribute.number, adbin=node_tree("DEFAULT", oid))
 
 
-def _indexes(context: SystemContext) -> Iterator[Row]:
-    for table in context.objects.tables:
+def _indexes(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for table in group.tables:
         for each in table.indexes:
             index = each.source
             types = [attribute.type_oid for attribute in each.attributes[: len(index.columns)]]
@@ -128,14 +129,14 @@ def _indexes(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-def _constraints(context: SystemContext) -> Iterator[Row]:
-    for oid, (type_oid, name, _) in context.objects.domain_checks.items():
+def _constraints(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for oid, (type_oid, name, _) in group.domain_checks.items():
         yield dict(
             oid=oid, conname=name, contype="c", convalidated=True, contypid=type_oid,
             connamespace=context.objects.namespace_oid(context.objects.user_types[type_oid].name),
             confupdtype=" ", confdeltype=" ", confmatchtype=" ", conislocal=True, conbin=node_tree("CHECK", oid),
         )  # fmt: skip
-    for each in context.objects.constraints.values():
+    for each in group.constraints.values():
         source, columns = each.source, constraint_columns(each)
         row: dict[str, Value] = dict(
             oid=each.oid, conname=each.name, contype=each.kind,
@@ -156,8 +157,8 @@ def _constraints(context: SystemContext) -> Iterator[Row]:
         yield row
 
 
-def _sequences(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.sequences:
+def _sequences(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.sequences:
         source = each.source
         yield dict(
             seqrelid=each.oid, seqtypid=sequence_type(each), seqstart=source.start, seqincrement=source.increment,
@@ -165,61 +166,62 @@ def _sequences(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-def _rules(context: SystemContext) -> Iterator[Row]:
-    for oid, view in context.objects.rules.items():
+def _rules(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for oid, view in group.rules.items():
         yield dict(
             oid=oid, rulename="_RETURN", ev_class=view.oid, ev_type="1", ev_enabled="O", is_instead=True, ev_qual="<>",
             ev_action=node_tree("QUERY", view.oid),
         )  # fmt: skip
 
 
-def _descriptions(context: SystemContext) -> Iterator[Row]:
-    yield from routines.descriptions(context.objects)
-    yield dict(objoid=NAMESPACES[PUBLIC], classoid=PG_NAMESPACE, description=PUBLIC_COMMENT)
-    for schema in (each for each in context.objects.schemas if each.comment):
+def _descriptions(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    yield from routines.descriptions(group)
+    if group.is_builtin:
+        yield dict(objoid=NAMESPACES[PUBLIC], classoid=PG_NAMESPACE, description=PUBLIC_COMMENT)
+    for schema in (each for each in group.schemas if each.comment):
         yield dict(objoid=context.objects.namespaces[schema.name], classoid=PG_NAMESPACE, description=schema.comment)
-    for each in context.objects.relations.values():
+    for each in group.relations.values():
         columns = () if each.kind == "i" else each.attributes
         for number, comment in ((0, each.comment), *((column.number, column.column.comment) for column in columns)):
             if comment:
                 yield dict(objoid=each.oid, classoid=PG_CLASS, objsubid=number, description=comment)
-    for types in (context.objects.enums, context.objects.user_types):
+    for types in (group.enums, group.user_types):
         for oid in types:
             if comment := types[oid].comment:
                 yield dict(objoid=oid, classoid=PG_TYPE, description=comment)
-    for name in context.objects.extensions:
+    for name in group.extensions:
         yield dict(objoid=EXTENSIONS[name].oid, classoid=PG_EXTENSION, description=EXTENSIONS[name].description)
-    for constraint in context.objects.constraints.values():
+    for constraint in group.constraints.values():
         if constraint.comment:
             yield dict(objoid=constraint.oid, classoid=PG_CONSTRAINT, description=constraint.comment)
 
 
-def _dependencies(context: SystemContext) -> Iterator[Row]:
+def _dependencies(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     names = ("classid", "objid", "refclassid", "refobjid", "refobjsubid", "deptype")
     for source in (_relation_dependencies, _member_dependencies, _type_dependencies, routines.dependencies):
-        yield from (dict(zip(names, each, strict=True)) for each in source(context.objects))
+        yield from (dict(zip(names, each, strict=True)) for each in source(context.objects, group))
 
 
-def _type_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
-    for oid, descriptor in objects.user_types.items():
+def _type_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Iterator[tuple[Value, ...]]:
+    for oid, descriptor in group.user_types.items():
         for used in dict.fromkeys(each.id for each in nested_types(descriptor.declared) if each.id != descriptor.id):
             yield PG_TYPE, oid, PG_TYPE, FIRST_OBJECT_OID + used, 0, "n"
-    for oid in objects.composites:
+    for oid in group.composites:
         yield PG_CLASS, oid, PG_TYPE, oid, 0, "i"
-    for oid in objects.types.keys() & objects.row_types.keys():
+    for oid in group.types.keys() & group.row_types.keys():
         yield PG_TYPE, oid, PG_CLASS, oid, 0, "i"
         yield PG_TYPE, objects.types[oid].array_oid, PG_TYPE, oid, 0, "i"
-    for oid in (*objects.enums, *objects.user_types):
+    for oid in (*group.enums, *group.user_types):
         yield PG_TYPE, oid, PG_NAMESPACE, objects.namespaces[type_schema(objects.types[oid])], 0, "n"
         yield PG_TYPE, objects.types[oid].array_oid, PG_TYPE, oid, 0, "i"
-    for relation in (*objects.tables, *objects.views):
+    for relation in (*group.tables, *group.views):
         for each in relation.attributes:
             if (oid := int(each.domain.oid if each.domain else each.type_oid)) in objects.types:
                 yield PG_CLASS, relation.oid, PG_TYPE, oid, 0, "n"
 
 
-def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
-    for each in (*objects.tables, *objects.views, *objects.sequences):
+def _relation_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Iterator[tuple[Value, ...]]:
+    for each in (*group.tables, *group.views, *group.sequences):
         yield PG_CLASS, each.oid, PG_NAMESPACE, objects.namespaces[each.schema], 0, "n"
         if each.owner is not None:
             table, attribute = each.owner
@@ -238,7 +240,7 @@ def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...
                     position + 1 if position < FIRST_EXPRESSION else 0 for position in positions
                 ):
                     yield PG_CLASS, index.oid, PG_CLASS, each.oid, number, "a"
-    for oid, view in objects.rules.items():
+    for oid, view in group.rules.items():
         yield PG_REWRITE, oid, PG_CLASS, view.oid, 0, "i"
         for source in filter(None, (objects.find(name) for name in view.source.dependencies)):
             yield PG_REWRITE, oid, PG_CLASS, source.oid, 0, "n"
@@ -246,12 +248,12 @@ def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...
             yield PG_REWRITE, oid, PG_CONSTRAINT, key.oid, 0, "n"
 
 
-def _member_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
-    for oid, (table, attribute) in objects.defaults.items():
+def _member_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Iterator[tuple[Value, ...]]:
+    for oid, (table, attribute) in group.defaults.items():
         yield PG_ATTRDEF, oid, PG_CLASS, table.oid, attribute.number, "a"
         if sequence := objects.find(default_sequence(attribute.column)):
             yield PG_ATTRDEF, oid, PG_CLASS, sequence.oid, 0, "n"
-    for oid, each in objects.constraints.items():
+    for oid, each in group.constraints.items():
         for number in constraint_columns(each):
             yield PG_CONSTRAINT, oid, PG_CLASS, each.table.oid, number, "a"
         if each.parent is not None:
@@ -264,14 +266,14 @@ def _member_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]
 
 
 ROW_SOURCES = (
-    RowSource("pg_namespace", _namespaces),
-    RowSource("pg_class", _classes),
-    RowSource("pg_attribute", _attributes),
-    RowSource("pg_attrdef", _defaults),
-    RowSource("pg_index", _indexes),
-    RowSource("pg_constraint", _constraints),
-    RowSource("pg_sequence", _sequences),
-    RowSource("pg_rewrite", _rules),
-    RowSource("pg_description", _descriptions),
-    RowSource("pg_depend", _dependencies),
+    KeyedSource("pg_namespace", _namespaces),
+    KeyedSource("pg_class", _classes),
+    KeyedSource("pg_attribute", _attributes),
+    KeyedSource("pg_attrdef", _defaults),
+    KeyedSource("pg_index", _indexes),
+    KeyedSource("pg_constraint", _constraints),
+    KeyedSource("pg_sequence", _sequences),
+    KeyedSource("pg_rewrite", _rules),
+    KeyedSource("pg_description", _descriptions),
+    KeyedSource("pg_depend", _dependencies),
 )

@@ -15,10 +15,12 @@ from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.system import builtins
+from argosy.sql.system.catalog import CatalogObjects
 from argosy.sql.system.context import SystemContext
-from argosy.sql.system.objects import OWNER_OID, CatalogObjects
+from argosy.sql.system.groups import ObjectGroup
+from argosy.sql.system.objects import OWNER_OID
 from argosy.sql.system.printing.definitions import source_of
-from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
+from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row
 
 PG_PROC, PG_TRIGGER, _CLASS, _TYPE, _NAMESPACE, _REWRITE, _ATTRDEF = (
     system_relations()[PG_CATALOG, f"pg_{each}"].oid
@@ -31,9 +33,9 @@ def _vector(items: tuple[int, ...]) -> Array:
     return Array(items, ((0, len(items)),))
 
 
-def functions(context: SystemContext) -> Iterator[Row]:
+def functions(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     """Yield the rows of pg_proc."""
-    for oid, each in context.objects.routines.items():
+    for oid, each in group.routines.items():
         own, is_plain = each.parameters, all(one.mode == "i" for one in each.parameters)
         variadic = next((context.objects.type_of(one.type_oid).element for one in own if one.mode == "v"), None)
         yield dict(
@@ -50,9 +52,9 @@ def functions(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-def standard_functions(context: SystemContext) -> Iterator[Row]:
+def standard_functions(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     """Yield the rows of information_schema.routines."""
-    for oid, each in context.objects.routines.items():
+    for oid, each in group.routines.items():
         name, schema, result = bare_name(each.name), schema_of(each.name), TYPES_BY_OID.get(each.result_oid)
         yield dict(
             specific_catalog=context.backend.database, specific_schema=schema, specific_name=f"{name}_{oid}",
@@ -65,8 +67,8 @@ def standard_functions(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-def _triggers(context: SystemContext) -> Iterator[Row]:
-    for oid, (table, each) in context.objects.triggers.items():
+def _triggers(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for oid, (table, each) in group.triggers.items():
         yield dict(
             oid=oid, tgrelid=table.oid, tgname=each.name, tgfoid=FIRST_OBJECT_OID + each.routine_id,
             tgtype=each.for_each_row + 2 * each.is_before + sum(map(_EVENT_BITS.__getitem__, each.events)),
@@ -76,9 +78,9 @@ def _triggers(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-def _standard_triggers(context: SystemContext) -> Iterator[Row]:
+def _standard_triggers(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     database, counts = context.backend.database, dict[object, int]()
-    for table, each in context.objects.triggers.values():
+    for table, each in group.triggers.values():
         function, arguments = quote_name(context.objects.routine_of(each).name), map(quote_text, each.arguments)
         statement = f"EXECUTE FUNCTION {function}({', '.join(arguments)})"
         for event in (one for one in each.events if one != "TRUNCATE"):
@@ -93,32 +95,32 @@ def _standard_triggers(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-def descriptions(objects: CatalogObjects) -> Iterator[Row]:
+def descriptions(group: ObjectGroup) -> Iterator[Row]:
     """Yield the rows of pg_description."""
-    comments = [(oid, PG_PROC, each.comment) for oid, each in objects.routines.items()]
-    comments += [(oid, PG_TRIGGER, each.comment) for oid, (_, each) in objects.triggers.items()]
+    comments = [(oid, PG_PROC, each.comment) for oid, each in group.routines.items()]
+    comments += [(oid, PG_TRIGGER, each.comment) for oid, (_, each) in group.triggers.items()]
     return (dict(objoid=oid, classoid=kind, description=text) for oid, kind, text in comments if text)
 
 
-def dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
+def dependencies(objects: CatalogObjects, group: ObjectGroup) -> Iterator[tuple[Value, ...]]:
     """Yield the rows of pg_depend, by which pg_dump orders its output."""
-    for oid, each in objects.routines.items():
+    for oid, each in group.routines.items():
         yield PG_PROC, oid, _NAMESPACE, objects.namespace_oid(each.name), 0, "n"
         for used in dict.fromkeys((each.result_oid, *(one.type_oid for one in each.parameters))):
             if used not in TYPES_BY_OID:
                 yield PG_PROC, oid, _TYPE, used, 0, "n"
-    for oid, (table, trigger) in objects.triggers.items():
+    for oid, (table, trigger) in group.triggers.items():
         yield PG_TRIGGER, oid, _CLASS, table.oid, 0, "a"
         yield PG_TRIGGER, oid, PG_PROC, FIRST_OBJECT_OID + trigger.routine_id, 0, "n"
     if not objects.routines:
         return
     trees: list[tuple[int, int, object]] = [
-        (_REWRITE, oid, parse_view_query(each.source.text)) for oid, each in objects.rules.items()
+        (_REWRITE, oid, parse_view_query(each.source.text)) for oid, each in group.rules.items()
     ]
-    texts = ((oid, each.column.default_text) for oid, (_, each) in objects.defaults.items())
+    texts = ((oid, each.column.default_text) for oid, (_, each) in group.defaults.items())
     for kind, user, tree in trees + [(_ATTRDEF, oid, parse_stored_expression(text)) for oid, text in texts if text]:
         called = {each.name for each in find_nodes(tree, ast.Call)}
         yield from ((kind, user, PG_PROC, oid, 0, "n") for oid, each in objects.routines.items() if each.name in called)
 
 
-ROW_SOURCES = (RowSource("pg_trigger", _triggers), RowSource("triggers", _standard_triggers, Lifetime.USER))
+ROW_SOURCES = (KeyedSource("pg_trigger", _triggers), KeyedSource("triggers", _standard_triggers, Lifetime.USER))

@@ -9,10 +9,11 @@ from argosy.sql.base.system.qualified import bare_name, is_temporary, schema_of
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
+from argosy.sql.system.groups import ObjectGroup
 from argosy.sql.system.objects import SCHEMA_OWNER, Attribute, Constraint, Relation, identity_code
 from argosy.sql.system.printing.definitions import check_text, default_text, source_of, view_definition
 from argosy.sql.system.rows import routines
-from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
+from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import constraint_columns, sequence_type
 
 CONSTRAINT_TYPES = {"p": "PRIMARY KEY", "u": "UNIQUE", "f": "FOREIGN KEY", "c": "CHECK"}
@@ -33,8 +34,8 @@ def _table(context: SystemContext, relation: Relation) -> dict[str, Value]:
     return _named(context, "table", relation.name, relation.schema)
 
 
-def _tables_and_views(context: SystemContext) -> list[Relation]:
-    return [each for each in context.objects.relations.values() if each.kind in "rv"]
+def _tables_and_views(group: ObjectGroup) -> list[Relation]:
+    return [each for each in group.relations.values() if each.kind in "rv"]
 
 
 def _type_names(context: SystemContext, kind: PgType) -> dict[str, Value]:
@@ -56,8 +57,8 @@ def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[
     )  # fmt: skip
 
 
-def _schemata(context: SystemContext) -> Iterator[Row]:
-    for name in context.objects.namespaces:
+def _schemata(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for name in group.namespaces:
         owner = SCHEMA_OWNER if name == PUBLIC else context.backend.user
         yield dict(catalog_name=context.backend.database, schema_name=name, schema_owner=owner)
 
@@ -80,16 +81,16 @@ def _collations(context: SystemContext) -> Iterator[Row]:
 # -- Relations -------------------------------------------------------------------------------------------------------
 
 
-def _tables(context: SystemContext) -> Iterator[Row]:
-    for each in _tables_and_views(context):
+def _tables(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in _tables_and_views(group):
         kind = ("LOCAL TEMPORARY" if is_temporary(each.stored_name) else "BASE TABLE") if each.kind == "r" else "VIEW"
         yield dict(_table(context, each), table_type=kind, is_insertable_into=_yes(each.is_writable), is_typed="NO")
 
 
-def _columns(context: SystemContext) -> Iterator[Row]:
-    with_default = {(table, attribute.number) for table, attribute in context.objects.defaults.values()}
+def _columns(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    with_default = {(table, attribute.number) for table, attribute in group.defaults.values()}
     by_type: dict[tuple[int, int], dict[str, Value]] = {}
-    for relation in _tables_and_views(context):
+    for relation in _tables_and_views(group):
         for attribute in relation.attributes:
             number, column, key = attribute.number, attribute.column, (attribute.type_oid, attribute.modifier)
             if key not in by_type:
@@ -122,8 +123,8 @@ def _identity(context: SystemContext, attribute: Attribute) -> dict[str, Value]:
     )  # fmt: skip
 
 
-def _domains(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.user_types.values():
+def _domains(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.user_types.values():
         if isinstance(domain := each.declared, Domain):
             yield dict(
                 _named(context, "domain", bare_name(each.name), schema_of(each.name))
@@ -133,9 +134,9 @@ def _domains(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-def _attributes(context: SystemContext) -> Iterator[Row]:
+def _attributes(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     """Yield the fields of composite types. The `udt` columns name the composite type, not the type of the field."""
-    for composite in context.objects.composites.values():
+    for composite in group.composites.values():
         for each in composite.attributes:
             names = _type_names(context, each.domain or type_names.find_type(each.type_oid))
             declared = each.column.declared
@@ -149,8 +150,8 @@ def _attributes(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-def _element_types(context: SystemContext) -> Iterator[Row]:
-    for relation in _tables_and_views(context):
+def _element_types(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for relation in _tables_and_views(group):
         for each in relation.attributes:
             if element := type_names.find_type(each.type_oid).element:
                 yield dict(
@@ -159,24 +160,24 @@ def _element_types(context: SystemContext) -> Iterator[Row]:
                 )  # fmt: skip
 
 
-def _views(context: SystemContext) -> Iterator[Row]:
+def _views(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     flags = ("updatable", "insertable_into", "trigger_updatable", "trigger_deletable", "trigger_insertable_into")
-    for each in _tables_and_views(context):
+    for each in _tables_and_views(group):
         if each.kind == "v":
             row = _table(context, each) | {f"is_{flag}": "NO" for flag in flags}
             yield dict(row, view_definition=view_definition(each), check_option="NONE")
 
 
-def _view_tables(context: SystemContext) -> Iterator[Row]:
-    for view in context.objects.views:
+def _view_tables(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for view in group.views:
         for name in view.source.dependencies:
             yield _named(context, "view", view.name, view.schema) | _named(
                 context, "table", bare_name(name), schema_of(name)
             )
 
 
-def _sequences(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.sequences:
+def _sequences(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.sequences:
         if each.owner is None or not identity_code(each.owner[1].column):
             source = each.source
             yield dict(
@@ -186,9 +187,9 @@ def _sequences(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-def _routines(context: SystemContext) -> Iterator[Row]:
-    yield from routines.standard_functions(context)
-    for oid, each in builtins.functions().items():
+def _routines(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    yield from routines.standard_functions(context, group)
+    for oid, each in builtins.functions().items() if group.is_builtin else ():
         result = TYPES_BY_OID[each.result]
         yield dict(
             _named(context, "specific", f"{each.name}_{oid}", PG_CATALOG)
@@ -199,9 +200,9 @@ def _routines(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-def _parameters(context: SystemContext) -> Iterator[Row]:
+def _parameters(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     modes = {"i": "IN", "v": "IN", "o": "OUT", "t": "OUT", "b": "INOUT"}
-    for oid, routine in context.objects.routines.items():
+    for oid, routine in group.routines.items():
         specific = _named(context, "specific", f"{bare_name(routine.name)}_{oid}", schema_of(routine.name))
         for number, own in enumerate(routine.parameters, 1):
             yield dict(
@@ -209,7 +210,7 @@ def _parameters(context: SystemContext) -> Iterator[Row]:
                 parameter_mode=modes[own.mode], parameter_name=own.name or None, is_result="NO", as_locator="NO",
                 parameter_default=source_of(own.default) if own.default else None, dtd_identifier=str(number),
             )  # fmt: skip
-    for oid, each in builtins.functions().items():
+    for oid, each in builtins.functions().items() if group.is_builtin else ():
         for number, type_oid in enumerate(each.arguments, 1):
             yield dict(
                 _named(context, "specific", f"{each.name}_{oid}", PG_CATALOG) | _type_columns(context, type_oid),
@@ -221,9 +222,9 @@ def _parameters(context: SystemContext) -> Iterator[Row]:
 # -- Constraints -----------------------------------------------------------------------------------------------------
 
 
-def _not_null_constraints(context: SystemContext) -> Iterator[dict[str, Value]]:
+def _not_null_constraints(context: SystemContext, group: ObjectGroup) -> Iterator[dict[str, Value]]:
     """Yield a CHECK for each NOT NULL column, as the standard has it."""
-    for table in context.objects.tables:
+    for table in group.tables:
         for number, column, _, _ in table.attributes:
             if column.not_null:
                 name = f"{context.objects.namespaces[table.schema]}_{table.oid}_{number}_not_null"
@@ -240,26 +241,26 @@ def _constraint(context: SystemContext, constraint: Constraint, table: Relation 
     )
 
 
-def _constraints(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.constraints.values():
+def _constraints(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.constraints.values():
         yield dict(
             _constraint(context, each), constraint_type=CONSTRAINT_TYPES[each.kind], enforced="YES",
             is_deferrable=_yes(each.kind != "c" and each.source.deferrable),
             initially_deferred=_yes(each.kind != "c" and each.source.initially_deferred),
             nulls_distinct="YES" if each.kind == "u" else None,
         )  # fmt: skip
-    yield from _not_null_constraints(context)
+    yield from _not_null_constraints(context, group)
 
 
-def _checks(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.constraints.values():
+def _checks(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.constraints.values():
         if each.kind == "c":
             yield dict(_constraint(context, each), check_clause=check_text(each))
-    yield from _not_null_constraints(context)
+    yield from _not_null_constraints(context, group)
 
 
-def _key_columns(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.constraints.values():
+def _key_columns(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.constraints.values():
         parent_key = each.index.source.columns if each.kind == "f" and each.index else None
         for offset, number in enumerate(each.columns):
             yield dict(
@@ -269,20 +270,20 @@ def _key_columns(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-def _constraint_columns(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.constraints.values():
+def _constraint_columns(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.constraints.values():
         table = each.parent or each.table
         for number in each.parent_columns if each.kind == "f" else constraint_columns(each):
             yield dict(_constraint(context, each, table), column_name=table.attributes[number - 1].column.name)
 
 
-def _constraint_tables(context: SystemContext) -> Iterator[Row]:
-    constraints = context.objects.constraints.values()
+def _constraint_tables(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    constraints = group.constraints.values()
     return (_constraint(context, each, each.parent) for each in constraints if each.parent or each.kind in "pu")
 
 
-def _foreign_keys(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.constraints.values():
+def _foreign_keys(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.constraints.values():
         if each.kind == "f":
             key, index = each.source, each.index
             is_constraint = index is not None and (index.source.is_primary or index.source.constraint)
@@ -304,47 +305,47 @@ def _grants(context: SystemContext, privileges: tuple[str, ...]) -> Iterator[dic
             yield dict(grantor=user, grantee=user, privilege_type=each, is_grantable="NO")
 
 
-def _table_privileges(context: SystemContext) -> Iterator[Row]:
-    for relation in (*context.objects.tables, *context.objects.views):
+def _table_privileges(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for relation in (*group.tables, *group.views):
         for each in _grants(context, TABLE_PRIVILEGES):
             yield dict(each | _table(context, relation), with_hierarchy=_yes(each["privilege_type"] == "SELECT"))
 
 
-def _column_privileges(context: SystemContext) -> Iterator[Row]:
-    for relation in (*context.objects.tables, *context.objects.views):
+def _column_privileges(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for relation in (*group.tables, *group.views):
         for each in _grants(context, COLUMN_PRIVILEGES):
             for attribute in relation.attributes:
                 yield dict(each | _table(context, relation), column_name=attribute.column.name)
 
 
-def _usage_privileges(context: SystemContext) -> Iterator[Row]:
-    for sequence in context.objects.sequences:
+def _usage_privileges(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for sequence in group.sequences:
         for each in _grants(context, ("USAGE",)):
             yield dict(each | _named(context, "object", sequence.name, sequence.schema), object_type="SEQUENCE")
 
 
 ROW_SOURCES = (
-    RowSource("schemata", _schemata, Lifetime.USER),
+    KeyedSource("schemata", _schemata, Lifetime.USER),
     RowSource("information_schema_catalog_name enabled_roles", _session, Lifetime.USER),
     RowSource("character_sets", _character_sets, Lifetime.USER),
     RowSource("collations", _collations, Lifetime.USER),
-    RowSource("tables", _tables, Lifetime.USER),
-    RowSource("columns column_udt_usage", _columns, Lifetime.USER),
-    RowSource("domains", _domains, Lifetime.USER),
-    RowSource("attributes", _attributes, Lifetime.USER),
-    RowSource("element_types", _element_types, Lifetime.USER),
-    RowSource("views", _views, Lifetime.USER),
-    RowSource("view_table_usage", _view_tables, Lifetime.USER),
-    RowSource("sequences", _sequences, Lifetime.USER),
-    RowSource("routines", _routines, Lifetime.USER),
-    RowSource("parameters", _parameters, Lifetime.USER),
-    RowSource("table_constraints", _constraints, Lifetime.USER),
-    RowSource("check_constraints", _checks, Lifetime.USER),
-    RowSource("key_column_usage", _key_columns, Lifetime.USER),
-    RowSource("constraint_column_usage", _constraint_columns, Lifetime.USER),
-    RowSource("constraint_table_usage", _constraint_tables, Lifetime.USER),
-    RowSource("referential_constraints", _foreign_keys, Lifetime.USER),
-    RowSource("table_privileges role_table_grants", _table_privileges, Lifetime.STATEMENT),
-    RowSource("column_privileges role_column_grants", _column_privileges, Lifetime.STATEMENT),
-    RowSource("usage_privileges role_usage_grants", _usage_privileges, Lifetime.STATEMENT),
+    KeyedSource("tables", _tables, Lifetime.USER),
+    KeyedSource("columns column_udt_usage", _columns, Lifetime.USER),
+    KeyedSource("domains", _domains, Lifetime.USER),
+    KeyedSource("attributes", _attributes, Lifetime.USER),
+    KeyedSource("element_types", _element_types, Lifetime.USER),
+    KeyedSource("views", _views, Lifetime.USER),
+    KeyedSource("view_table_usage", _view_tables, Lifetime.USER),
+    KeyedSource("sequences", _sequences, Lifetime.USER),
+    KeyedSource("routines", _routines, Lifetime.USER),
+    KeyedSource("parameters", _parameters, Lifetime.USER),
+    KeyedSource("table_constraints", _constraints, Lifetime.USER),
+    KeyedSource("check_constraints", _checks, Lifetime.USER),
+    KeyedSource("key_column_usage", _key_columns, Lifetime.USER),
+    KeyedSource("constraint_column_usage", _constraint_columns, Lifetime.USER),
+    KeyedSource("constraint_table_usage", _constraint_tables, Lifetime.USER),
+    KeyedSource("referential_constraints", _foreign_keys, Lifetime.USER),
+    KeyedSource("table_privileges role_table_grants", _table_privileges, Lifetime.STATEMENT),
+    KeyedSource("column_privileges role_column_grants", _column_privileges, Lifetime.STATEMENT),
+    KeyedSource("usage_privileges role_usage_grants", _usage_privileges, Lifetime.STATEMENT),
 )

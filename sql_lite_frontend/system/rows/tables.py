@@ -1,56 +1,147 @@
-"""The rows of system tables as tuples. Each table is computed when a statement first reads it."""
+"""The rows of system tables as tuples. The rows of an object are computed when a statement first asks for them."""
 
-from functools import cache
+from collections.abc import Collection, Hashable, Iterable, Mapping
+from functools import cache, lru_cache
+from typing import NamedTuple
 
 from argosy.sql.base.arrays import Array
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.system.keys import TABLE_KEYS, Key
 from argosy.sql.base.system.named_oid import named_oid
-from argosy.sql.base.system.relations import INFORMATION_SCHEMA, SystemColumn, SystemRelation
+from argosy.sql.base.system.relations import INFORMATION_SCHEMA, SystemColumn, SystemRelation, system_relations
 from argosy.sql.base.types import Type
 from argosy.sql.planner.system.tables import system_type
-from argosy.sql.system.context import SystemContext, TableRows
+from argosy.sql.system.catalog import Owner
+from argosy.sql.system.context import SystemContext, TableParts, TableRows
+from argosy.sql.system.groups import ObjectGroup, builtin_group
 from argosy.sql.system.rows import activity, builtin, enums_and_extensions, relations, routines, standard, views
-from argosy.sql.system.rows.registry import Compute, Lifetime
+from argosy.sql.system.rows.owners import find_owners
+from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSource
 
 _MODULES = (activity, builtin, enums_and_extensions, relations, routines, standard, views)
-ROW_SOURCES = {name: each for module in _MODULES for each in module.ROW_SOURCES for name in each.names.split()}
+ROW_SOURCES: dict[str, RowSource | KeyedSource] = {
+    name: each for module in _MODULES for each in module.ROW_SOURCES for name in each.names.split()
+}
+BUILTIN_PARTS_KEPT = 256
 _BLANKS = {Type.BOOLEAN: False, Type.INTEGER: 0, Type.REAL: 0.0, Type.TEXT: "", Type.BLOB: b""}
 
 
-def table_rows(relation: SystemRelation, context: SystemContext) -> TableRows:
-    """Return the rows of a system table as a statement sees them. Each ends with its `tableoid`."""
-    found = context.statement_tables.get(relation.oid)
-    if found is None:
-        found = context.statement_tables[relation.oid] = _cached_rows(relation, context)
-    return found
+def find_rows(
+    relation: SystemRelation,
+    context: SystemContext,
+    positions: tuple[int, ...],
+    values: tuple[Value, ...],
+    among: Mapping[str, Collection[Value]],
+) -> Rows:
+    """Return the rows in which the columns at `positions` equal `values`, and key columns are `among` given values.
+
+    Each row ends with its `tableoid`.
+    """
+    if None in values or not all(among.values()):
+        return []
+    source = ROW_SOURCES[relation.name]
+    parts = _parts(relation, source.lifetime, context)
+    if isinstance(source, RowSource):
+        if None not in parts:
+            parts[None] = _as_tuples(relation, source.compute(context), context)
+        return parts[None].find(positions, values)
+    names = _layout(relation.schema, relation.name).names
+    wanted = {**among, **{names[position]: (value,) for position, value in zip(positions, values, strict=True)}}
+    keys = {key: wanted[column] for column, key in TABLE_KEYS[relation.name].items() if column in wanted}
+    table = _KeyedTable(relation, source, context, parts)
+    rows = [row for part in (table.builtin_part(), *table.parts_with(keys)) for row in part.find(positions, values)]
+    for column, allowed in among.items():
+        position = names.index(column)
+        rows = [row for row in rows if row[position] in allowed]
+    return rows
 
 
-def _cached_rows(relation: SystemRelation, context: SystemContext) -> TableRows:
-    if relation.name not in ROW_SOURCES:
-        return TableRows([])
-    _, compute, lifetime = ROW_SOURCES[relation.name]
-    if lifetime is Lifetime.STATEMENT:
-        return _compute(relation, compute, context)
-    tables, backend = context.cache().tables, context.backend
-    key = (backend.user, backend.database, context.path.temporary) if lifetime is Lifetime.USER else None
-    cached = tables.get(relation.oid)
-    if cached is None or cached[0] != key:
-        cached = tables[relation.oid] = key, _compute(relation, compute, context)
-    return cached[1]
+class _KeyedTable(NamedTuple):
+    """A table of `TABLE_KEYS` as one statement sees it."""
+
+    relation: SystemRelation
+    source: KeyedSource
+    context: SystemContext
+    parts: TableParts
+
+    def builtin_part(self) -> TableRows:
+        """Return the rows of the built-in objects, which are the same in all catalog versions."""
+        backend = self.context.backend
+        names = (backend.user, backend.database) if self.source.lifetime is Lifetime.USER else None
+        return self._part(
+            builtin_group(),
+            self.parts if self.source.lifetime is Lifetime.STATEMENT else _builtin_parts(self.relation.oid, names),
+        )
+
+    def parts_with(self, keys: Mapping[Key, Collection[Value]]) -> list[TableRows]:
+        """Return parts that include all other rows with these keys.
+
+        The many rows of a wide key are kept as one part, whose hash indexes then serve a correlated subquery.
+        """
+        objects = self.context.objects
+        is_wide = all(key >= Key.TYPE_KIND and len(values) == 1 for key, values in keys.items())
+        name = tuple((key, *values) for key, values in keys.items()) if is_wide else ()
+        if name in self.parts:
+            return [self.parts[name]]
+        owners = find_owners(objects, keys)
+        if owners is None:
+            return [self._joined(None, objects.all_owners)]
+        if is_wide and owners:
+            return [self._joined(name, owners)]
+        return [self._part(objects.group(each), self.parts) for each in owners]
+
+    def _joined(self, name: Hashable, owners: list[Owner]) -> TableRows:
+        if name not in self.parts:
+            groups = map(self.context.objects.group, owners)
+            found = (row for each in groups for row in self.source.compute(self.context, each))
+            self.parts[name] = _as_tuples(self.relation, found, self.context)
+        return self.parts[name]
+
+    def _part(self, group: ObjectGroup, parts: TableParts) -> TableRows:
+        if group not in parts:
+            parts[group] = _as_tuples(self.relation, self.source.compute(self.context, group), self.context)
+        return parts[group]
 
 
-def _compute(relation: SystemRelation, compute: Compute, context: SystemContext) -> TableRows:
-    blank = {each.name: _blank(each) for each in relation.columns}
-    # A merged dictionary keeps the order of the first, and has the names that the table lacks at its end.
-    found = compute(context)
+@lru_cache(BUILTIN_PARTS_KEPT)
+def _builtin_parts(_table_oid: int, _user_and_database: tuple[str, str] | None) -> TableParts:
+    return {}
+
+
+def _parts(relation: SystemRelation, lifetime: Lifetime, context: SystemContext) -> TableParts:
+    """Return the cache of a table's rows. A statement keeps it, even if another user replaces the shared one."""
+    if relation.oid not in context.statement_tables and lifetime is not Lifetime.STATEMENT:
+        tables = context.cache().tables
+        backend = context.backend
+        key = (backend.user, backend.database, context.path.temporary) if lifetime is Lifetime.USER else None
+        if relation.oid not in tables or tables[relation.oid][0] != key:
+            tables[relation.oid] = key, {}
+        context.statement_tables[relation.oid] = tables[relation.oid][1]
+    return context.statement_tables.setdefault(relation.oid, {})
+
+
+class _Layout(NamedTuple):
+    names: tuple[str, ...]
+    blank: Row  # the values of the columns that a row leaves out
+    schema_columns: list[str]
+
+
+@cache
+def _layout(schema: str, name: str) -> _Layout:
+    blank = {each.name: _blank(each) for each in system_relations()[schema, name].columns}
+    schema_columns = [each for each in blank if each.endswith("_schema") or each == "schema_name"]
+    return _Layout((*blank, "tableoid"), blank, schema_columns)
+
+
+def _as_tuples(relation: SystemRelation, found: Iterable[Row], context: SystemContext) -> TableRows:
+    _, blank, names = _layout(relation.schema, relation.name)
     if relation.schema == INFORMATION_SCHEMA:  # It hides the temporary objects of other sessions.
-        names = [each for each in blank if each.endswith("_schema") or each == "schema_name"]
         found = (row for row in found if not any(context.is_foreign_temporary(row.get(each) or "") for each in names))
+    # A merged dictionary keeps the order of the first, and has the names that the table lacks at its end.
     rows = (tuple({**blank, **row}.values())[: len(blank)] for row in found)
     return TableRows([(*each, relation.oid) for each in rows])
 
 
-@cache
 def _blank(column: SystemColumn) -> Value:
     if not column.not_null:
         return None

@@ -10,17 +10,18 @@ from argosy.sql.storage.key_encoding import table_prefix
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.lookup import to_alias
+from argosy.sql.system.groups import ObjectGroup
 from argosy.sql.system.objects import DATABASE_OID, OWNER_OID
 from argosy.sql.system.printing.definitions import index_definition, view_definition
-from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
+from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import sequence_type
 from argosy.sql.system.type_names import format_type
 
 HIDDEN_PASSWORD = "********"  # PostgreSQL shows this for every role, whether or not it has a password.
 
 
-def _tables(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.relations.values():
+def _tables(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.relations.values():
         if each.kind == "r":
             yield dict(
                 schemaname=each.schema, tablename=each.name, tableowner=context.backend.user,
@@ -28,23 +29,23 @@ def _tables(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-def _views(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.relations.values():
+def _views(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.relations.values():
         if each.kind == "v":
             owner = context.backend.user
             yield dict(schemaname=each.schema, viewname=each.name, viewowner=owner, definition=view_definition(each))
 
 
-def _indexes(context: SystemContext) -> Iterator[Row]:
-    for table in context.objects.tables:
+def _indexes(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for table in group.tables:
         for each in table.indexes:
             yield dict(
                 schemaname=table.schema, tablename=table.name, indexname=each.name, indexdef=index_definition(each)
             )
 
 
-def _sequences(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.sequences:
+def _sequences(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.sequences:
         source, oid = each.source, sequence_type(each)
         yield dict(
             schemaname=each.schema, sequencename=each.name, sequenceowner=context.backend.user,
@@ -57,18 +58,18 @@ def _sequences(context: SystemContext) -> Iterator[Row]:
 # Argosy keeps no statistics of the use of tables and indexes, so the counters in these views are NULL.
 
 
-def _table_statistics(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.tables:
+def _table_statistics(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.tables:
         yield dict(relid=each.oid, schemaname=each.schema, relname=each.name, n_live_tup=context.size(each).rows)
 
 
-def _table_reads(context: SystemContext) -> Iterator[Row]:
-    for each in context.objects.tables:
+def _table_reads(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.tables:
         yield dict(relid=each.oid, schemaname=each.schema, relname=each.name)
 
 
-def _index_statistics(context: SystemContext) -> Iterator[Row]:
-    for table in context.objects.tables:
+def _index_statistics(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for table in group.tables:
         for each in table.indexes:
             yield dict(
                 relid=table.oid,
@@ -163,13 +164,13 @@ def _time_zones(context: SystemContext) -> Iterator[Row]:
 
 
 ROW_SOURCES = (
-    RowSource("pg_tables", _tables, Lifetime.USER),
-    RowSource("pg_views", _views, Lifetime.USER),
-    RowSource("pg_indexes", _indexes),
-    RowSource("pg_sequences", _sequences, Lifetime.STATEMENT),
-    RowSource("pg_stat_user_tables pg_stat_all_tables", _table_statistics, Lifetime.STATEMENT),
-    RowSource("pg_statio_user_tables pg_statio_all_tables", _table_reads),
-    RowSource("pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes", _index_statistics),
+    KeyedSource("pg_tables", _tables, Lifetime.USER),
+    KeyedSource("pg_views", _views, Lifetime.USER),
+    KeyedSource("pg_indexes", _indexes),
+    KeyedSource("pg_sequences", _sequences, Lifetime.STATEMENT),
+    KeyedSource("pg_stat_user_tables pg_stat_all_tables", _table_statistics, Lifetime.STATEMENT),
+    KeyedSource("pg_statio_user_tables pg_statio_all_tables", _table_reads),
+    KeyedSource("pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes", _index_statistics),
     RowSource("pg_database pg_stat_database", _databases, Lifetime.STATEMENT),
     RowSource("pg_locks", _locks, Lifetime.STATEMENT),
     RowSource("pg_authid", _authorizations, Lifetime.STATEMENT),

@@ -7,7 +7,7 @@ import pytest
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import SqlEngine
-from argosy.sql.storage.key_encoding import NEXT_ID_KEY, VERSION_KEY
+from argosy.sql.storage.key_encoding import CHANGE_LOG_KEY, NEXT_ID_KEY, VERSION_KEY
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
@@ -112,7 +112,7 @@ def test_drop_commits_even_if_cleanup_fails(table, purging, monkeypatch, error):
     assert table("SELECT count(*) FROM t") == [(2,)]
     table("DROP TABLE t")
     stored_keys = [key for key, _ in table._run(table.engine.database.scan())]
-    assert stored_keys == [VERSION_KEY, NEXT_ID_KEY], "the next DROP must delete the leftover data"
+    assert stored_keys == [VERSION_KEY, CHANGE_LOG_KEY, NEXT_ID_KEY], "the next DROP must delete the leftover data"
 
 
 @pytest.mark.parametrize("later", ["BEGIN; COMMIT", "INSERT INTO t VALUES (-1, 'z')"])

@@ -10,6 +10,7 @@ from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.listening import Feed
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.session.sources import simulated_sources
+from argosy.sql.storage.catalog import Table, all_tables
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.testing.checkers.history import Violation
 from argosy.txn.client.database import KvDatabase
@@ -33,6 +34,16 @@ class SimulatedSession(PostgresSession):
     def feed(self) -> Feed:
         """The notifications of the session's client."""
         return self._engine.feed
+
+    def stored_tables(self) -> Coro[list[Table]]:
+        """Scan the descriptors as the last statement saw them, without adding a dependency to its transaction."""
+        transaction = self._transactions.transaction
+        assert transaction is not None, "a transaction is open"
+        reads = transaction.state.take_reads()
+        tables = yield from all_tables(transaction)
+        transaction.state.take_reads()
+        transaction.state.add_reads(reads)
+        return tables
 
     def lose_locks(self) -> Coro[bool]:
         """Release the open transaction's locks without its knowledge, and return whether it had asked for any."""

@@ -1,0 +1,80 @@
+"""The change log, which lists the keys that the latest schema changes have written (rule SC1).
+
+A version is random and names one state of the catalog. A record is therefore true at every timestamp, so the log is
+read outside the transaction and causes no conflict of its own. The log may lack any record.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.node.base.coroutine import Coro
+from argosy.sql.storage.key_encoding import CHANGE_LOG_KEY, VERSION_BYTES, VERSION_KEY, prefix_end
+from argosy.sql.storage.mirror.sections import KINDS
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+
+RECORD_BYTES_MAX = 64 << 10
+HISTORY_BYTES_MAX = 4 << 10  # for the records before the newest one
+
+
+class Change(NamedTuple):
+    """A record of the log: the mirrored keys of `version` and `parent` are equal, except for `keys`."""
+
+    version: bytes
+    parent: bytes | None
+    keys: tuple[bytes, ...]
+
+    @property
+    def size(self) -> int:
+        """The approximate size in bytes."""
+        return 2 * VERSION_BYTES + sum(map(len, self.keys))
+
+
+def read_log(database: KvDatabase) -> Coro[list[Change]]:
+    """Return the records, newest first."""
+    stored = yield from database.get(CHANGE_LOG_KEY)
+    return [] if stored is None else [Change(*each) for each in decode_plain(stored)]
+
+
+def log_change(transaction: KvTransaction, parent: bytes | None) -> Coro[None]:
+    """Record the writes of a transaction that is about to replace the version `parent`."""
+    version = transaction.state.writes[transaction.range_key(VERSION_KEY)]
+    change = Change(version, parent, tuple(key for kind in KINDS for key in own_writes(transaction, kind.prefix)))
+    if change.size > RECORD_BYTES_MAX:
+        return
+    records = [tuple(change)]
+    size = 0
+    for each in (yield from read_log(transaction.database)):
+        size += each.size
+        if size > HISTORY_BYTES_MAX:
+            break
+        records.append(tuple(each))
+    transaction.put(CHANGE_LOG_KEY, encode_plain(tuple(records)))
+
+
+def keys_between(log: Sequence[Change], one: bytes | None, other: bytes | None) -> list[bytes] | None:
+    """Return the keys in which two versions can differ, or None if the log does not connect them."""
+    for version, ancestor in ((one, other), (other, one)):
+        keys: list[bytes] = []
+        for change in log:
+            if change.version == version:
+                keys += change.keys
+                version = change.parent
+                if version == ancestor:
+                    return keys
+    return None
+
+
+def own_writes(transaction: KvTransaction, prefix: bytes) -> dict[bytes, bytes | None]:
+    """Return the buffered writes of a transaction under a prefix of the catalog."""
+    state = transaction.state
+    start = transaction.range_key(prefix)
+    end = prefix_end(start)
+    if state.is_large:
+        written: list[bytes] = []
+        while key := transaction.first_write(written[-1] + b"\x00" if written else start, end):
+            written.append(key)
+    else:
+        written = list(state.written_keys(start, end))
+    return {prefix + key[len(start) :]: state.writes[key] for key in written}

@@ -30,12 +30,14 @@ aborts that attempt, the retry builds the index online.
 Only the first transaction concerns open writers. With firm locks, it waits for them (rule N11).
 """
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from math import inf
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.executor.locks import StaleSnapshot, is_lockable, lock_storage
 from argosy.sql.parser.schema.changes import CreateIndex
@@ -52,19 +54,20 @@ from argosy.sql.statements.table import (
 )
 from argosy.sql.storage.catalog import Index, SchemaCache, Table
 from argosy.sql.storage.catalog_writes import Rng, mark_dropped, put_table, unregister_index
-from argosy.sql.storage.index_entries import entry_encoder
+from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder
 from argosy.sql.storage.key_encoding import backfill_key, prefix_end
-from argosy.sql.storage.row_decoder import compile_decoder
+from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 from argosy.sql.storage.statistics.sampling import estimate_rows
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.locker import Locker
-from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.contention.modes import PREFIX_EXCLUSIVE
 from argosy.txn.protocol.errors import Aborted, LockTimeout, OutcomeUnknown, Unavailable
 
 # Most rows per batch. A batch is one scan page, which is also bounded by bytes and by keys visited: 2,000 large rows
 # could take gigabytes.
 BACKFILL_BATCH_ROWS = 2_000
+BACKFILL_BATCH_TERMS = 8_000  # A batch of a GIN index ends with the row that reaches this many entries.
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,6 +235,8 @@ def _read_batch(table: Table, index: Index, transaction: KvTransaction, limit: i
     stored = yield from transaction.get(backfill_key(table.storage_id, index.id))
     rows_done, start = (0, table.prefix) if stored is None else decode_plain(stored)
     page = yield from transaction.scan_page(start, prefix_end(table.prefix), limit)
+    if index.term_classes:
+        return _term_batch(page, lambda pairs: entry_values(decode_rows(pairs, ())), encoder, rows_done)
     new_entries = unique_entries(table, encoder, entry_values(decode_rows(page.rows, ())))
     if index.unique:
         existing = yield from transaction.get_many(new_entries)
@@ -240,6 +245,19 @@ def _read_batch(table: Table, index: Index, transaction: KvTransaction, limit: i
             if stored_value is not None and stored_value != new_value:
                 raise duplicate_key_error(table, index, stored_value)
     return BackfillBatch(new_entries, rows_done + len(page.rows), page.resume_key)
+
+
+def _term_batch(
+    page: ScanPage, entries_of: Callable[[KeyValues], Rows], encoder: IndexEncoder, rows_done: int
+) -> BackfillBatch:
+    """Return the GIN entries of as many rows of a page as fit into a batch."""
+    entries: dict[bytes, bytes | None] = {}
+    for count, (key, value) in enumerate(page.rows):
+        if len(entries) >= BACKFILL_BATCH_TERMS:
+            return BackfillBatch(entries, rows_done + count, key)
+        own = entries_of([(key, value)])
+        entries.update(zip(encoder.keys(own), encoder.values(own), strict=True))
+    return BackfillBatch(entries, rows_done + len(page.rows), page.resume_key)
 
 
 def _write_batch(batch: BackfillBatch, table: Table, index: Index, transaction: KvTransaction, rng: Rng) -> None:

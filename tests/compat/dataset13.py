@@ -1,6 +1,7 @@
 """The additional data in archives of format 13 and later: the statistics of a table, and a GIN index with entries."""
 
 import argosy
+from argosy.sql.integrity.check import SqlCheck
 from tests.compat.dataset8 import connect
 
 FIRST_FORMAT = 13
@@ -26,5 +27,9 @@ def verify(db: argosy.Database) -> None:
         assert pg("SELECT reltuples FROM pg_class WHERE relname = 'tickets'") == [(40,)]
         common = pg("SELECT tablename, most_common_vals::text FROM pg_stats WHERE n_distinct = 1 ORDER BY 1")
         assert common == [("by_state", "{DONE}"), ("tickets", "{done}")]
+        assert pg("SELECT count(*) FROM pg_index WHERE indcheckxmin") == [(0,)]
         assert pg("SELECT id FROM tickets WHERE tags @> '{tag7}'") == [(7,)]
         assert pg("""SELECT id FROM tickets WHERE extra @> '{"n": 8}'""") == [(8,)]
+        check = SqlCheck(pg.engine.workspace)  # A query may prefer to scan so small a table.
+        pg.wait(pg.engine.database.run(check.check_database))
+        assert (check.report.indexes, check.report.damaged, check.report.unchecked) == (3, [], [])

@@ -8,6 +8,7 @@ from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.integrity.check import check_databases
 from argosy.sql.statements import index
 from argosy.sql.statements.schema import key_forms
+from argosy.txn.protocol.errors import Unavailable
 from tests.sql.support.damage import store_rows
 
 WRITES = """
@@ -51,6 +52,21 @@ def test_every_writer_keeps_the_entries_right(pg, run, lookups, batch_size, monk
     assert not damage(pg)
 
 
+def test_an_interrupted_build_is_written_but_not_read(pg, run, lookups, monkeypatch):
+    def interrupt(*_):
+        raise Unavailable("the test ends the build")
+
+    monkeypatch.setattr(index, "BACKFILL_BATCH_TERMS", 4)
+    pg("CREATE TABLE t (id int PRIMARY KEY, a int[]); INSERT INTO t SELECT n, '{1,2}' FROM generate_series(1, 9) n")
+    with monkeypatch.context() as patch:
+        patch.setattr(index, "_backfill_batches", interrupt)
+        assert pg.error("CREATE INDEX CONCURRENTLY i ON t USING gin (a)").state == "55000"
+    pg("UPDATE t SET a = '{2,3}', id = 10 - id")
+    assert (pg.value("SELECT count(*) FROM t WHERE a @> '{2}'"), lookups) == (9, [])
+    pg("CREATE INDEX CONCURRENTLY i ON t USING gin (a)")
+    assert run.verify_indexes("t") == {"i": 18}
+
+
 def test_an_update_writes_only_the_changed_terms(pg, monkeypatch):
     pg("CREATE TABLE t (a int[]); CREATE INDEX ON t USING gin (a); INSERT INTO t VALUES ('{1,2,3,4}')")
     written = {}
@@ -61,10 +77,8 @@ def test_an_update_writes_only_the_changed_terms(pg, monkeypatch):
 
 
 def test_the_check_finds_missing_and_stray_terms(pg):
-    pg(
-        "CREATE TABLE t (id int PRIMARY KEY, a int[]); CREATE INDEX ON t USING gin (a)")
-    pg("INSERT INTO t VALUES (1, '{1,2}')"
-    )
+    pg("CREATE TABLE t (id int PRIMARY KEY, a int[]); CREATE INDEX ON t USING gin (a)")
+    pg("INSERT INTO t VALUES (1, '{1,2}')")
     store_rows(pg, "t", [(1, Array([2, 3, 4]))], in_indexes=False)
     assert damage(pg) == {"missing_entry": 1, "stray_entry": 1}
     pg("REINDEX TABLE t")

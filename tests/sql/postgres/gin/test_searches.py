@@ -80,10 +80,8 @@ def test_a_partial_index_serves_only_its_rows(pg, lookups):
 
 
 def test_an_operand_can_be_any_expression_without_a_column(pg, lookups):
-    pg(
-        "CREATE TABLE t (n int, a int[]); CREATE INDEX ON t USING gin (a)")
-    pg("INSERT INTO t VALUES (1, '{1,2}'), (2, '{2}')"
-    )
+    pg("CREATE TABLE t (n int, a int[]); CREATE INDEX ON t USING gin (a)")
+    pg("INSERT INTO t VALUES (1, '{1,2}'), (2, '{2}')")
     assert pg("SELECT (SELECT count(*) FROM t WHERE a @> ARRAY[o.n]) FROM t o") == [(1,), (2,)]
     assert pg("SELECT n FROM t WHERE a <@ (SELECT a FROM t WHERE n = 2)") == [(2,)]
     assert pg("SELECT n FROM t WHERE n > 5 AND a @> ARRAY[1 / $1]", 0) == []

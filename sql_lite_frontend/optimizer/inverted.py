@@ -11,7 +11,7 @@ from argosy.sql.optimizer.implication import implies
 from argosy.sql.planner import plan
 from argosy.sql.planner.stored.indexes import bind_index_predicate, key_expressions
 from argosy.sql.storage.descriptors import Index
-from argosy.sql.storage.statistics.model import TableStatistics
+from argosy.sql.storage.statistics.model import ColumnStatistics, TableStatistics
 from argosy.sql.storage.terms import OPERATOR_CLASSES, term_query
 
 COMMUTED = {"@>": "<@", "<@": "@>", "&&": "&&"}
@@ -56,16 +56,25 @@ def lookup_share(
     lookup: plan.InvertedLookup, statistics: TableStatistics, value_of: Callable[[Expression], Constant | None]
 ) -> float:
     """Estimate the share of the table's rows that a lookup finds. `value_of` returns None for an unknown value."""
+    known = statistics.terms.get(lookup.index.id)
+    common = {} if known is None else known.common
+    other_share = DEFAULT_TERM_SHARE if known is None else _uncommon_share(known, statistics.rows)
     shares = []
     for test in lookup.tests:
         operand = value_of(test.operand)
         if operand is None:
-            shares.append(DEFAULT_TERM_SHARE)
+            shares.append(DEFAULT_TERM_SHARE if known is None else min(1.0, known.width / known.distinct))
             continue
         try:
             query = term_query(lookup.index, test.offset, test.operator, operand.value)
         except SqlError:  # The statement fails only if it evaluates the operand for a row.
             continue
-        shares += [1.0 - prod(1.0 - DEFAULT_TERM_SHARE for _ in terms) for terms in query]
+        shares += [1.0 - prod(1.0 - common.get(term, other_share) for term in sorted(terms)) for terms in query]
     # The terms of one value are often correlated, and a lookup may fetch all rows of its rarest set.
     return min(shares, default=1.0)
+
+
+def _uncommon_share(terms: ColumnStatistics, rows: float) -> float:
+    """Return the average share of the terms that are not listed as common, and at least that of one row."""
+    average = (terms.width - sum(terms.common.values())) / max(1.0, terms.distinct - len(terms.common))
+    return min(1.0, max(average, 1.0 / max(rows, 1.0)))

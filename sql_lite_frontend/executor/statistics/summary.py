@@ -1,5 +1,7 @@
 """The statistics of a table's columns and indexed expressions, computed from a sample."""
 
+from dataclasses import replace
+
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.errors import SqlError
@@ -8,15 +10,16 @@ from argosy.sql.base.types import JSON_TYPES, Type
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.planner.plan import table_fields
-from argosy.sql.planner.stored.indexes import bind_index_expressions
+from argosy.sql.planner.stored.indexes import bind_index_expressions, compile_entries
 from argosy.sql.storage.descriptors import Table
-from argosy.sql.storage.statistics.distributions import describe
+from argosy.sql.storage.statistics.distributions import describe, describe_terms
 from argosy.sql.storage.statistics.model import ColumnStatistics
-from argosy.sql.storage.statistics.records import StatisticsRecord, Subject, decode_rows, subjects_of
+from argosy.sql.storage.statistics.records import TERMS, StatisticsRecord, Subject, decode_rows, subjects_of
 from argosy.txn.client.sampling import Sample
 
 POINTS_PER_COLUMN = 100  # common values, and buckets of a histogram
 POINTS_PER_TABLE = 2_000
+TERM_SAMPLE_BYTES = 512 << 10  # Terms come from only so much of a sample, because a row can have very many.
 
 
 def summarize(table: Table, sample: Sample, sampled_ts: int, workspace: Workspace) -> Coro[StatisticsRecord]:
@@ -30,6 +33,9 @@ def summarize(table: Table, sample: Sample, sampled_ts: int, workspace: Workspac
     subjects: dict[Subject, ColumnStatistics | None] = dict.fromkeys(subjects_of(table))
     points = max(1, min(POINTS_PER_COLUMN, POINTS_PER_TABLE // len(subjects)))
     for position, subject in enumerate(subjects if rows else ()):
+        if subject.number == TERMS:
+            subjects[subject] = yield from _summarize_terms(table, subject, sample, rows, workspace)
+            continue
         if subject.index_id:
             values = yield from _evaluate(table, subject, rows, workspace)
         else:
@@ -55,3 +61,20 @@ def _evaluate(table: Table, subject: Subject, rows: Rows, workspace: Workspace) 
     except SqlError:
         return []
     return [value for (value,) in results]
+
+
+def _summarize_terms(
+    table: Table, subject: Subject, sample: Sample, rows: Rows, workspace: Workspace
+) -> Coro[ColumnStatistics | None]:
+    """Return the statistics of a GIN index, or None if one of its expressions fails."""
+    index = next(each for each in table.indexes if each.id == subject.index_id)
+    step = 1 + sum(len(each.value) for each in sample.values) // TERM_SAMPLE_BYTES
+    terms: list[list[bytes]] = []
+    try:
+        entries_of = compile_entries(table, index)
+        for row in rows[::step]:
+            terms.append([term for term, _ in entries_of([row])])
+            yield from workspace.pace(len(terms[-1]))
+    except SqlError:
+        return None
+    return describe_terms(terms, replace(sample, values=sample.values[::step]), POINTS_PER_COLUMN)

@@ -35,6 +35,20 @@ def describe(values: Sequence[Value], sample: Sample, points: int, is_ordered: b
     )
 
 
+def describe_terms(terms: Sequence[Sequence[bytes]], sample: Sample, points: int) -> ColumnStatistics | None:
+    """Describe the GIN terms of each row of a sample. Returns None if no row has any."""
+    present = [(row.block, term) for row, own in zip(sample.values, terms, strict=True) for term in own]
+    if not present:
+        return None
+    common = _common_values(present, sample, points)
+    return ColumnStatistics(
+        null_share=sum(not each for each in terms) / len(terms),
+        distinct=len(common) + _distinct([each for each in present if each[1] not in common], sample),
+        width=len(present) / len(terms),
+        common={term: count / len(terms) for term, count in common.items()},
+    )
+
+
 def _width(value: Value) -> int:
     return len(encode_value(value))
 

@@ -26,3 +26,5 @@ class TableStatistics:
     columns: Mapping[int, ColumnStatistics] = field(default_factory=dict)  # by column ID
     # By the ID of the index and the number of the expression in it. Partial indexes have none.
     expressions: Mapping[tuple[int, int], ColumnStatistics] = field(default_factory=dict)
+    # By the ID of a GIN index. The values are its stored terms, and `width` is the average number of those in a row.
+    terms: Mapping[int, ColumnStatistics] = field(default_factory=dict)

@@ -18,12 +18,14 @@ from argosy.sql.storage.row_encoding import RowLayout, row_layout
 from argosy.sql.storage.statistics.model import ColumnStatistics, TableStatistics
 from argosy.txn.client.transaction import KvTransaction
 
+TERMS = -1  # the `number` of the subject that stands for the terms of a GIN index
+
 
 class Subject(NamedTuple):
     """A column or an indexed expression. A rollback frees ids, so the type and the text are part of its identity."""
 
     index_id: int  # 0 for a column
-    number: int  # the id of the column, or the number of the expression
+    number: int  # the id of the column, the number of the expression, or TERMS
     type_name: str
     text: str = ""
 
@@ -34,11 +36,13 @@ class Subject(NamedTuple):
 
 
 def subjects_of(table: Table) -> list[Subject]:
-    """Return the columns of a table, followed by the indexed expressions that have statistics."""
+    """Return the columns of a table, followed by the indexed expressions and GIN indexes that have statistics."""
     subjects = [Subject(0, each.id, each.type.value) for each in table.columns]
     for index in table.indexes:
         if not (index.predicate or index.method):
             subjects += [Subject(index.id, at, each.type.value, each.text) for at, each in enumerate(index.expressions)]
+        elif index.term_classes:
+            subjects.append(Subject(index.id, TERMS, Type.BLOB.value, f"{table.key_names(index)} {index.predicate}"))
     return subjects
 
 
@@ -51,8 +55,10 @@ class StatisticsRecord:
         self.sampled_ts = sampled_ts
         self.subjects = subjects
         columns = {key.number: each for key, each in subjects.items() if each and not key.index_id}
-        expressions = {(key.index_id, key.number): each for key, each in subjects.items() if each and key.index_id}
-        self.statistics = TableStatistics(rows, row_bytes, columns, expressions)
+        indexed = {key: each for key, each in subjects.items() if each and key.index_id}
+        expressions = {(key.index_id, key.number): each for key, each in indexed.items() if key.number != TERMS}
+        terms = {key.index_id: each for key, each in indexed.items() if key.number == TERMS}
+        self.statistics = TableStatistics(rows, row_bytes, columns, expressions, terms)
         self._covered: Table | None = None
 
     def covers(self, table: Table) -> bool:

@@ -109,6 +109,7 @@ def _execute_schema_change(
     if context.rules.ignores_case:
         text = yield from respelled_text(context, parsed.statement, parsed.text)
         parsed = parsed if text == parsed.text else engine.parse(text)
+    yield from state.catalog.follow_changes(state.transaction)
     context.loading.stores_new_types = False
     count = yield from change_schema(parsed, params, context)
     if context.loading.stores_new_types:

@@ -189,6 +189,10 @@ class CatalogDependency(Revalidation):
         if is_change and (yield from has_cluster_version(transaction.database, PLANS_VERSION)):
             yield from log_change(transaction, self._version)
 
+    def follow_changes(self, transaction: KvTransaction) -> Coro[None]:
+        """Let the engine's mirror follow the changes before the `current` schema."""
+        return self._schemas.mirror.follow(self._version, transaction.database.read_at(self.version_ts))
+
     def section(self, transaction: KvTransaction, kind: Kind[T]) -> Coro[Section[T]]:
         """Return all descriptors of a kind as the attempt or a snapshot sees them. This adds no dependency."""
         yield from transaction.ensure_start_ts()

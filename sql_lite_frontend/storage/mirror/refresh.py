@@ -23,6 +23,7 @@ class CatalogMirror:
     def __init__(self) -> None:
         self._latest: dict[Kind[object], _Committed] = {}
         self._log: list[Change] = []
+        self._log_read_for: bytes | None = None  # the version for which the log was read last
 
     def section(self, kind: Kind[T], version: bytes | None, snapshot: KvTransaction) -> Coro[Section[T]]:
         """Return a section as of a read-only `snapshot`, whose catalog has `version`."""
@@ -36,11 +37,18 @@ class CatalogMirror:
         self._latest[kind] = _Committed(version, section)
         return section
 
+    def follow(self, version: bytes | None, snapshot: KvTransaction) -> Coro[None]:
+        """Update the sections in use as far as the log allows, so that no later statement has a backlog to work off."""
+        for kind, known in list(self._latest.items()):
+            if (yield from self._changed_keys(known.version, version, snapshot)) is not None:
+                yield from self.section(kind, version, snapshot)
+
     def _changed_keys(self, old: bytes | None, new: bytes | None, snapshot: KvTransaction) -> Coro[list[bytes] | None]:
         if old == new:
             return []
-        if keys_between(self._log, new, old) is None:
+        if new != self._log_read_for and keys_between(self._log, new, old) is None:
             self._log = yield from read_log(snapshot.database)
+            self._log_read_for = new
         return keys_between(self._log, new, old)
 
 

@@ -18,6 +18,7 @@ T_co = TypeVar("T_co", covariant=True)
 # the index, so it must be defined at the top level of a module.
 Terms = Callable[[T], Iterable[Hashable]]
 RECENT_KEYS_MAX = 32
+INDEXED_CHANGES_MAX = 256  # After more changes at once, the indexes are built again on demand, which can be paced.
 
 
 @dataclass(frozen=True, eq=False)
@@ -92,7 +93,7 @@ class _Layer(Generic[T]):
     def merged(self, recent: "_Layer[T]") -> "_Layer[T]":
         """Return a layer with the changes in `recent`, and with no deletions."""
         merged = _Layer({key: entry for key, entry in (self.entries | recent.entries).items() if entry})
-        if len(recent.entries) > len(self.entries):  # The indexes are then built on demand, which can be paced.
+        if len(recent.entries) > INDEXED_CHANGES_MAX:
             return merged
         replaced = _Layer({key: self.entries.get(key) for key in recent.entries})
         for index, old in self.indexes.items():

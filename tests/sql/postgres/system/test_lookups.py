@@ -141,8 +141,18 @@ def test_work_for_one_table_does_not_grow_with_the_catalog(pg, other, add_tenant
     few = measure((*CHANGES, *REFLECTION))
     add_tenant("second")
     pg("CREATE TABLE more (id serial PRIMARY KEY, parent int REFERENCES more)")
-    measure(CHANGES)  # Each section reads the new objects once.
+    measure(CHANGES[-1:])  # Each section reads the new objects once.
     assert measure((*CHANGES, *REFLECTION)) == few
+
+
+def test_a_long_migration_leaves_no_backlog(pg, work, monkeypatch):
+    monkeypatch.setattr(change_log, "HISTORY_BYTES_MAX", 0)
+    pg(TABLES)
+    for name in "abcd":
+        pg(f"CREATE TABLE {name} (k int)")
+    work.clear()
+    assert pg.value(TABLES) == "a b c d"
+    assert (work["descriptors"], work["sections"]) == (1, 0)
 
 
 def test_another_gateway_reads_only_what_has_changed(pg, other, work):

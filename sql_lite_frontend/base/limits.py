@@ -44,11 +44,10 @@ BATCH_ROWS = 1_024  # rows per batch, unless an operator passes on a whole scan 
 COLUMN_ROWS_MIN = 16  # From this many rows on, a batch is encoded by columns.
 PAGE_ROWS_MAX = 1 << 20  # The growing limit of a scan with LIMIT stops here, which allows the full read-ahead.
 LOOKUP_KEYS = 256  # keys per batched lookup
-LOOKUP_SPANS = 64  # spans that a lookup join reads concurrently
-LOOKUP_ROWS = 1_000  # most rows on one side of a join for which the other side is looked up instead of scanned
+LOOKUP_SPANS = 64  # spans that a scan or a lookup join reads concurrently
 FEW_LOOKUPS = 32  # So many keys are looked up even in a small table, which keeps the read set narrow.
-KEY_LOOKUP_COST, SPAN_LOOKUP_COST = 3, 20  # reading one key or one short span, in scanned rows
-PROBE_COST = 200  # the same for one run of a correlated subquery, whose requests are not batched with any others
+SHORT_SPAN_ROWS = 256  # the first page of each of those spans
+SUBQUERY_RUNS = 32  # runs of a correlated subquery that share their round trips
 LOOKUP_CACHE_SIZE = 50_000  # unique keys whose rows a lookup join caches
 SPANS_MAX = 1_000  # spans per scan
 # Most values of a subquery that are looked up by key. Beyond that the table is scanned, since it may have fewer rows.

@@ -7,7 +7,7 @@ scan.py          table scans, index scans, point reads and VALUES
 pushed/          scans and aggregations that run at the ranges
 key_sources/     GIN lookups, and unions of index scans
 index_pages.py   the order of long index entries
-join.py          hash, lookup and adaptive joins
+join.py          hash joins
 aggregation.py   GROUP BY
 query/           sorts, DISTINCT, set operations, FULL JOIN, recursion and series
 window/          window functions

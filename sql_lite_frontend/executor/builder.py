@@ -7,10 +7,11 @@ from typing import assert_never
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.user_types import nested_types
+from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.executable import CompiledInitPlan, Executable
-from argosy.sql.executor.join import build_join
+from argosy.sql.executor.join import build_hash_join
 from argosy.sql.executor.key_sources.operator import build_key_source_scan
 from argosy.sql.executor.locks import ROW_MODES, FirstRow
 from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
@@ -22,19 +23,23 @@ from argosy.sql.executor.operators import (
 from argosy.sql.executor.pushed.operators import build_merge, build_partial_scan, build_pushed_scan
 from argosy.sql.executor.pushed.translation import push_aggregation, push_scan
 from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
+from argosy.sql.executor.query.lookup_join import build_lookup_join
+from argosy.sql.executor.query.ordered import build_merge_append, build_ordered_groups, build_sort
 from argosy.sql.executor.query.recursion import build_recursive, build_series, build_work_table
 from argosy.sql.executor.query.row_locks import build_lock
 from argosy.sql.executor.query.sets import build_lateral, build_project_set
 from argosy.sql.executor.query.single_rows import input_for
-from argosy.sql.executor.query.sort import build_sort
 from argosy.sql.executor.scan import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
 from argosy.sql.executor.subquery import build_apply
 from argosy.sql.executor.system.scan import build_system_scan
 from argosy.sql.executor.window.operator import build_window
 from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.expression.nodes import Expression, Parameter, split_conjuncts, walk
-from argosy.sql.optimizer.joins.estimates import TableRows
+from argosy.sql.optimizer.estimates.knowledge import Knowledge
+from argosy.sql.optimizer.estimates.rows import Estimator
 from argosy.sql.optimizer.optimizer import optimize
+from argosy.sql.optimizer.search.operators import alternatives
+from argosy.sql.optimizer.search.paths import Search
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Planned
 from argosy.sql.planner import plan
@@ -57,17 +62,25 @@ def prepare(
     statistics: Mapping[bytes, TableStatistics] | None = None,
     routines: RoutineBinder | None = None,
     for_client: bool = True,
+    values: Callable[[int | None], Row] | None = None,
 ) -> plan.PreparedPlan:
-    """Plan and optimize a query, INSERT, UPDATE or DELETE for the known statistics of tables. Raises SqlError."""
+    """Plan and optimize a query, INSERT, UPDATE or DELETE for the known statistics of tables. Raises SqlError.
+
+    `values` returns the parameters for which the plan should be best, with the environment at the given position.
+    """
     if any(each.type is Type.UNKNOWN for each in param_types):
         inferred = list(param_types)  # This plan is discarded, because it may have used a parameter before its type.
         _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query, routines), for_client)
         param_types = [TypeInfo(Type.TEXT, True) if each.type is Type.UNKNOWN else each for each in inferred]
     context = PlanContext(tables, param_types, param_positions, plan_query, routines)
     query_plan = _plan_statement(statement, context, for_client)
-    table_rows = TableRows(statistics or {})
-    root = optimize(query_plan.root, table_rows)
-    init_plans = tuple(replace(each, query=optimize(each.query, table_rows)) for each in context.init_plans)
+    # An expression that reaches the session can have effects, so then none that uses the environment is evaluated.
+    position = (
+        context.environment_parameter.position if context.environment_parameter and not context.uses_session else None
+    )
+    knowledge = Knowledge(statistics or {}, values(position) if values else None, position)
+    search = Search(Estimator(knowledge), context.new_parameter, alternatives)
+    root, init_plans = optimize(query_plan.root, context.init_plans, search)
     parts = (*(each.query for each in init_plans), root)
     targets = tuple(each.table for each in parts if isinstance(each, plan.Write))
     if runs_code := context.calls_routines or any(each.triggers for each in targets):
@@ -79,7 +92,7 @@ def prepare(
         init_plans,
         context.extra_params,
         environment,
-        tuple(table_rows.used.values()),
+        tuple(knowledge.tables.values()) if search.has_chosen else (),
         context.uses_session,
         param_types=tuple(param_types),
         takes_locks=context.takes_locks,
@@ -89,6 +102,7 @@ def prepare(
         targets=targets,
         calls_table_function=context.calls_table_function,
         calls_stable_reader=context.calls_stable_reader,
+        measures=tuple(knowledge.measures.values()) if search.has_chosen else (),
     )
 
 
@@ -241,8 +255,10 @@ def _build_node(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
             return build_merge(node, pushdown, instrument(node.source, build_partial_scan(node, pushdown)))
         case plan.Values():
             return build_values(node)
+        case plan.Join(lookup=True):
+            return build_lookup_join(node, build_operator(node.left, instrument))
         case plan.Join():
-            return build_join(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
+            return build_hash_join(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
         case plan.Lateral():
             return build_lateral(
                 node, input_for(node, build_operator(node.source, instrument)), build_operator(node.query, instrument)
@@ -252,9 +268,8 @@ def _build_node(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
                 node, input_for(node, build_operator(node.source, instrument)), build_operator(node.query, instrument)
             )
         case plan.SetOperation():
-            return build_set_operation(
-                node, build_operator(node.left, instrument), build_operator(node.right, instrument)
-            )
+            build = build_merge_append if node.order else build_set_operation
+            return build(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
         case plan.Recursive():
             return build_recursive(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
         case plan.SystemScan():
@@ -272,6 +287,8 @@ def _build_over_source(node: plan.Unary, source: OperatorFactory, instrument: In
             return build_project_set(node, source)
         case plan.Filter() | plan.Project():
             return build_map(input_for(node, source), compile_map(node))
+        case plan.GroupBy() | plan.Distinct() if node.order:
+            return build_ordered_groups(node, source)
         case plan.GroupBy():
             return build_aggregation(node, source)
         case plan.Sort():

@@ -26,6 +26,7 @@ from argosy.sql.executor.writes.queue import EventRunner
 from argosy.sql.executor.writes.statement import Outcome, WritePlan
 from argosy.sql.expression.compiler import ParamRows
 from argosy.sql.functions.environment import Environment
+from argosy.sql.optimizer.estimates.knowledge import value_class, with_environment
 from argosy.sql.planner import plan
 from argosy.sql.storage.transaction import SqlTransaction
 
@@ -55,6 +56,7 @@ class Executable:
     - `point_plan` is set if the whole query is a read of one row by key.
     - `first_lock` is set if the statement locks the row at `point_span`, or reads nothing else.
     - `reads_before_effects` says that a run which its first read ends has done nothing, such as drawing a value.
+    - `variants` holds the plans to use instead for each class of parameter values, if this one has measures.
     """
 
     prepared: plan.PreparedPlan
@@ -68,11 +70,18 @@ class Executable:
     point_plan: PointPlan | None = None
     first_lock: FirstRow | None = None
     reads_before_effects: bool = field(init=False)
+    variants: "dict[tuple[int, ...], Executable]" = field(init=False)
 
     def __post_init__(self) -> None:
+        self.variants = {}
         draws = self.writer is not None and self.writer.draws_values and not self.writer.draws_only_hidden_keys
         writers = draws or any(each.writer for each in self.init_plans)
         self.reads_before_effects = not (writers or self.prepared.uses_session)
+
+    def class_of(self, params: Row, state: TransactionState) -> tuple[int, ...]:
+        """Return the key in `variants` for the values of an execution."""
+        prepared = self.prepared
+        return value_class(prepared.measures, with_environment(params, prepared.environment, state.environment))
 
     def first_key(self, params: Row) -> bytes | None:
         """Return the key that the plan reads first, if the parameters determine it."""

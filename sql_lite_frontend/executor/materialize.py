@@ -134,7 +134,8 @@ def build_materialize(node: plan.Materialize, source: OperatorFactory, fallback:
     def make(execution: ExecutionContext) -> Operator:
         cache = execution.materialized.get(id(node))
         if not isinstance(cache, MaterializedRows):
-            own = replace(execution, materialized={})  # A reference cycle would keep the temporary file open.
+            # A reference cycle would keep the temporary file open. No other run may proceed while the cache is read.
+            own = replace(execution, materialized={}, runs=1)
             cache = execution.materialized[id(node)] = MaterializedRows(own, source(own), keys)
         return MaterializeOperator(execution, cache, tuple(value(execution.params) for value in values), fallback)
 

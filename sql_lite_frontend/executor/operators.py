@@ -7,7 +7,7 @@ An operator executes one plan node. Its parent pulls rows from it in batches, th
 The functions of a node are generated once, when the plan is compiled, and are shared by all executions.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
@@ -16,6 +16,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.memory import Reservation
 from argosy.sql.base.rows import Row, Rows, Value
+from argosy.sql.executor.query.interleaving import all_of, interleave, shared
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, Partitions, SpillFile, Spool
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_scalar
@@ -35,6 +36,7 @@ class ExecutionContext:
 
     For an adaptive scan, `materialized` holds the number of its probes.
     In a recursive query, `hash_tables` keeps the hash tables of joins from one iteration to the next.
+    `runs` is the number of runs of a correlated subquery that proceed together, this one included.
     """
 
     transaction: SqlTransaction
@@ -42,6 +44,31 @@ class ExecutionContext:
     materialized: "dict[int, MaterializedRows | int]" = field(default_factory=dict)
     workspace: Workspace = field(default_factory=Workspace)
     hash_tables: dict[int, tuple[dict[Row, Rows], Reservation]] | None = None
+    runs: int = 1
+
+    def read(self, request: Coro[T]) -> Coro[T]:
+        """Return the result of a read of keys. It shares its round trip with those of the other runs."""
+        return request if self.runs == 1 else shared(request)
+
+    def read_all(self, requests: Iterable[Coro[T]]) -> Coro[tuple[T, ...]]:
+        """Return the results of concurrent reads of keys."""
+        yield from self.transaction.ensure_start_ts()
+        return (yield from self.read(all_of(requests)))
+
+    def for_outer_row(self, positions: Sequence[int], values: Row, runs: int) -> "ExecutionContext":
+        """Return the context for one of `runs` simultaneous runs of a subquery, with `values` as parameters."""
+        params = list(self.params)
+        for position, value in zip(positions, values, strict=True):
+            params[position] = value
+        return ExecutionContext(self.transaction, params, self.materialized, self.workspace, runs=self.runs * runs)
+
+    def finish_runs(self, runs: Sequence[Coro[None]]) -> Coro[None]:
+        """Execute runs whose contexts come from `for_outer_row`."""
+        if len(runs) == 1:
+            yield from runs[0]
+        elif runs:
+            yield from self.transaction.ensure_start_ts()
+            yield from interleave(runs, self.read)
 
     def with_params(self, params: Sequence[Value]) -> "ExecutionContext":
         """Return the context for a part of the plan that runs with other parameters."""

@@ -11,10 +11,18 @@ from functools import partial
 from itertools import count, repeat
 from operator import call
 
-from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.datatypes.keys import NULL
-from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_KEYS, LOOKUP_SPANS, PAGE_ROWS_MAX, SPANS_MAX
+from argosy.sql.base.limits import (
+    BATCH_ROWS,
+    KEYS_MAX,
+    LOOKUP_KEYS,
+    LOOKUP_SPANS,
+    PAGE_ROWS_MAX,
+    SHORT_SPAN_ROWS,
+    SPANS_MAX,
+)
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
@@ -33,10 +41,11 @@ from argosy.sql.expression.nodes import (
 from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, encode_value, prefix_end
-from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, prefix_span, stored_key, widen_to_buckets
+from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, stored_key, widen_to_buckets
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout
 from argosy.txn.client.reads.read_ahead import PAGES_AHEAD_MAX
+from argosy.txn.client.transaction import ScanPage
 
 PAGE_BYTES = 2 << 20  # the memory of a full page of stored rows
 FIRST_LOOKUP_KEYS = 32
@@ -52,7 +61,7 @@ class BatchLookup:
 
     def values(self, execution: ExecutionContext, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys`, and fit `size` to the largest value so far."""
-        values = yield from execution.transaction.get_many(keys)
+        values = yield from execution.read(execution.transaction.get_many(keys))
         self._largest = max(self._largest, max(map(len, filter(None, values)), default=0))
         self.size = max(1, min(LOOKUP_KEYS, LOOKUP_BYTES // self._largest))
         return values
@@ -183,6 +192,8 @@ class SpanEvaluator:
 
 def _compile_bound(bound: plan.Bound, is_high: bool) -> Callable[[Sequence[Value]], bytes | None]:
     """Compile a bound into a function that returns its part of the key, or None if its value is NULL."""
+    if bound == plan.ABOVE_NULL:
+        return lambda params: prefix_end(NULL)
     first, further = compile_scalar(bound.value), [compile_scalar(each) for each in bound.further]
 
     def encode(params: Sequence[Value]) -> bytes | None:
@@ -215,7 +226,7 @@ def page_sizes(workspace: Workspace, limit_hint: int | None) -> Iterator[int | N
 
 
 class SpanScan:
-    """A paged scan of a table or an index."""
+    """A paged scan of a table or an index. The first pages of several spans share a round trip."""
 
     def __init__(
         self,
@@ -233,21 +244,45 @@ class SpanScan:
         self._spans = span.bounds(execution.params)
         if not reverse:
             self._spans.reverse()
+        self._first_pages: dict[tuple[bytes, bytes], ScanPage] = {}
+        self._first_page_rows = min(limit_hint or SHORT_SPAN_ROWS, SHORT_SPAN_ROWS)
+        self._width = LOOKUP_SPANS if limit_hint is None else 1  # With a limit, it grows with each round trip.
+        self._is_inside_span = False
         self.exhausted = not self._spans
 
     def next(self) -> Coro[Rows | None]:
         """Return the rows of the next page that satisfy the condition."""
         if self.exhausted:
             return None
-        start, end = self._spans.pop()
+        if len(self._spans) > 1 and not self._first_pages and not self._is_inside_span:
+            yield from self._read_first_pages()
+        execution = self._execution
+        transaction = execution.transaction
+        pairs: KeyValues = []
+        while True:
+            start, end = span = self._spans.pop()
+            page = self._first_pages.pop(span, None)
+            if page is None:
+                page = yield from execution.read(
+                    transaction.scan_page(start, end, next(self._page_sizes), self._reverse)
+                )
+            if self._encoder is not None:
+                page = yield from in_full_key_order(transaction, page, span, self._reverse, self._encoder.full_keys)
+            pairs += page.rows
+            self._is_inside_span = page.resume_key is not None
+            if page.resume_key is not None:
+                self._spans.append((start, page.resume_key) if self._reverse else (page.resume_key, end))
+            if self._is_inside_span or not self._first_pages or len(pairs) >= BATCH_ROWS:
+                self.exhausted = not self._spans
+                return (yield from execution.decode(self._decode, pairs))
+
+    def _read_first_pages(self) -> Coro[None]:
+        spans = self._spans[-max(1, self._width // self._execution.runs) :]
+        self._width = min(4 * self._width, LOOKUP_SPANS)
         transaction = self._execution.transaction
-        page = yield from transaction.scan_page(start, end, next(self._page_sizes), self._reverse)
-        if self._encoder is not None:
-            page = yield from in_full_key_order(transaction, page, (start, end), self._reverse, self._encoder.full_keys)
-        if page.resume_key is not None:
-            self._spans.append((start, page.resume_key) if self._reverse else (page.resume_key, end))
-        self.exhausted = not self._spans
-        return (yield from self._execution.decode(self._decode, page.rows))
+        reads = [transaction.scan_page(start, end, self._first_page_rows, self._reverse) for start, end in spans]
+        pages = yield from self._execution.read_all(reads)
+        self._first_pages = dict(zip(spans, pages, strict=True))
 
 
 class PointPlan:
@@ -296,7 +331,8 @@ class PointGet:
         key = self._point_plan.span.point_key(params)
         if key is None:
             return []
-        return self._point_plan.decode_row(key, (yield from self._execution.transaction.get(key)), params)
+        value = yield from self._execution.read(self._execution.transaction.get(key))
+        return self._point_plan.decode_row(key, value, params)
 
 
 class BatchPointGet:
@@ -318,32 +354,6 @@ class BatchPointGet:
         del self._keys[-len(keys) :]
         self.exhausted = not self._keys
         return (yield from self._execution.decode(self._decode, (yield from self._lookup.pairs(self._execution, keys))))
-
-
-class MultiSpanScan:
-    """An operator that scans several key prefixes concurrently.
-
-    The output is unordered. For a long prefix it includes the other entries of the prefix's bucket.
-    """
-
-    def __init__(self, execution: ExecutionContext, keys: Iterable[bytes], decode: RowDecoder) -> None:
-        self._execution = execution
-        self._decode = decode
-        self._spans = list(dict.fromkeys(map(prefix_span, keys)))
-        self.exhausted = not self._spans
-
-    def next(self) -> Coro[Rows | None]:
-        """Return the rows of the next page of each of up to LOOKUP_SPANS spans."""
-        if self.exhausted:
-            return None
-        yield from self._execution.transaction.ensure_start_ts()
-        spans, self._spans = self._spans[:LOOKUP_SPANS], self._spans[LOOKUP_SPANS:]
-        pages = yield from Gather(tuple(self._execution.transaction.scan_page(start, end) for start, end in spans))
-        self._spans += [
-            (page.resume_key, end) for page, (_, end) in zip(pages, spans, strict=True) if page.resume_key is not None
-        ]
-        self.exhausted = not self._spans
-        return (yield from self._execution.decode(self._decode, [row for page in pages for row in page.rows]))
 
 
 class IndexLookup:

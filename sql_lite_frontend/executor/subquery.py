@@ -6,12 +6,14 @@ Cardinality and data errors (SQLSTATE classes 21 and 22) are stored as the resul
 used, because a CASE may never use it.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import takewhile
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import ELEMENTS_MAX, Array, accumulate
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval
+from argosy.sql.base.limits import BATCH_ROWS, SUBQUERY_RUNS
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type
@@ -89,6 +91,7 @@ class ApplyOperator:
 
     Results are cached, so the subquery runs once per combination of outer values as long as the cache fits in memory.
     `cache_key` returns the key in the cache for the outer values. It is None if the subquery is volatile.
+    Up to `width` runs share their round trips.
     """
 
     def __init__(
@@ -99,6 +102,7 @@ class ApplyOperator:
         keys: BatchFunction,
         query: OperatorFactory,
         cache_key: Callable[[Row], Row] | None,
+        width: int,
     ) -> None:
         self._execution = execution
         self._source = source
@@ -109,6 +113,8 @@ class ApplyOperator:
         self._results: dict[Row, Value] = {}
         self._memory = execution.workspace.reserve()
         self._pending: Rows = []
+        self._width = max(1, width // execution.runs)
+        self._batch_rows = SUBQUERY_RUNS  # It grows, so that a limit above spares most runs.
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
@@ -117,28 +123,36 @@ class ApplyOperator:
         if rows is None:
             self.exhausted = True
             return None
-        execution, output = self._execution, Rows()
-        for row, values in zip(rows, self._keys(rows, execution.params), strict=True):
-            key = () if self._cache_key is None else self._cache_key(values)
-            if self._cache_key is None or key not in self._results:
-                if self._memory.is_full:
-                    self._results = {}
-                    self._memory.release()
-                    break
-                result = self._results[key] = yield from self._evaluate(values)
-                self._memory.add_bytes(_estimate_result_bytes(key, result))
-                yield from execution.workspace.pace(0, execution.transaction)
-            output.append((*row, self._results[key]))
+        if self._cache_key is None or self._memory.is_full:
+            self._results = {}
+            self._memory.release()
+        arguments = self._keys(rows[: self._batch_rows], self._execution.params)
+        self._batch_rows = min(4 * self._batch_rows, BATCH_ROWS)
+        keys = list(map(self._cache_key, arguments)) if self._cache_key else [(each,) for each in range(len(arguments))]
+        missing = {key: values for key, values in zip(keys, arguments, strict=True) if key not in self._results}
+        queue = iter(missing.items())
+        runs = min(self._width, len(missing))
+        yield from self._execution.finish_runs([self._evaluate(queue, runs) for _ in range(runs)])
+        done = takewhile(self._results.__contains__, keys)
+        output = [(*row, self._results[key]) for row, key in zip(rows, done, strict=False)]
         self._pending = rows[len(output) :]
         self.exhausted = self._source.exhausted and not self._pending
         return output
 
-    def _evaluate(self, key: Row) -> Coro[Value]:
-        params = list(self._execution.params)
-        for position, value in zip(self._positions, key, strict=True):
-            params[position] = value
-        execution = self._execution.with_params(params)
-        return evaluate_subquery(self._kind, self._query(execution), execution)
+    def _evaluate(self, queue: Iterator[tuple[Row, Row]], runs: int) -> Coro[None]:
+        """Run the subquery for outer values from a queue that `runs` callers share, until the cache is full."""
+        for key, values in queue:
+            execution = self._execution.for_outer_row(self._positions, values, runs)
+            result = self._results[key] = yield from evaluate_subquery(self._kind, self._query(execution), execution)
+            self._memory.add_bytes(_estimate_result_bytes(key, result))
+            yield from execution.workspace.pace(0, execution.transaction)
+            if self._memory.is_full:
+                return
+
+
+def simultaneous_runs(query: plan.Node) -> int:
+    """Return how many runs of a correlated subquery may proceed together."""
+    return SUBQUERY_RUNS if plan.contains(query, plan.Scan) and not plan.is_volatile(query) else 1
 
 
 def _estimate_result_bytes(key: Row, result: Value) -> int:
@@ -163,4 +177,5 @@ def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactor
     keys = compile_projection(node.arguments, node.source.fields)
     is_inexact = any((each.type.element or each.type) in INEXACT_TYPES for each in node.arguments)
     cache_key = None if plan.is_volatile(node.query) else _exact_key if is_inexact else tuple
-    return lambda execution: ApplyOperator(execution, source(execution), node, keys, query, cache_key)
+    width = simultaneous_runs(node.query)
+    return lambda execution: ApplyOperator(execution, source(execution), node, keys, query, cache_key, width)

@@ -1,4 +1,4 @@
-"""The rule that removes unused columns from scans and projections. Volatile ones stay, for their effects."""
+"""The rule that removes unused columns, subqueries and left joins. Volatile ones stay, for their effects."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -6,6 +6,7 @@ from functools import partial
 
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.optimizer.outer_joins import keeps_each_row_once
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 
@@ -17,7 +18,10 @@ def prune_columns(root: plan.Node) -> plan.Node:
 
 def _prune(node: plan.Node, needed: dict[Field, None]) -> plan.Node:
     match node:
-        case plan.Scan() | plan.SystemScan():
+        case plan.Scan():
+            fields = tuple(each for each in node.all_fields if each in needed)
+            return node if fields == node.fields else replace(node, fields=fields, unpruned_fields=node.all_fields)
+        case plan.SystemScan():
             return replace(node, fields=tuple(each for each in node.fields if each in needed))
         case plan.Project():
             node = _prune_outputs(node, needed)
@@ -62,18 +66,18 @@ def _own_inputs(node: plan.Node) -> Iterable[Expression | None] | None:
     return None
 
 
-def _prune_join(node: plan.Join, needed: dict[Field, None]) -> plan.Join:
+def _prune_join(node: plan.Join, needed: dict[Field, None]) -> plan.Node:
+    if needed.keys().isdisjoint(node.right.fields) and keeps_each_row_once(node):
+        return _prune(node.left, needed)
     needed = needed | nodes.referenced_fields(node.condition, *node.left_keys, *node.right_keys)
-    left, right = _prune(node.left, needed), _prune(node.right, needed)
-    # A lookup scan replaces one side of the join at run time, so it must produce the same fields.
-    left_lookup = node.left_lookup and replace(node.left_lookup, fields=left.fields)
-    right_lookup = node.right_lookup and replace(node.right_lookup, fields=right.fields)
-    return replace(node, left=left, right=right, left_lookup=left_lookup, right_lookup=right_lookup)
+    return map_children(node, partial(_prune, needed=needed))
 
 
 def _prune_outputs(node: plan.Project, needed: dict[Field, None]) -> plan.Project:
     pairs = zip(node.expressions, node.fields, strict=True)
     kept = [(value, field) for value, field in pairs if field in needed or nodes.is_volatile(value)]
+    if len(kept) == len(node.fields):
+        return node
     return replace(node, expressions=tuple(each for each, _ in kept), fields=tuple(each for _, each in kept))
 
 

@@ -1,6 +1,6 @@
 """The rule that copies a predicate on one column to the columns that an inner join makes equal to it."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import chain
 
@@ -18,7 +18,7 @@ def propagate_constants(root: plan.Node) -> plan.Node:
 
 
 def _propagate(node: plan.Filter | plan.Join) -> plan.Node:
-    if isinstance(node, plan.Join) and node.outer:
+    if isinstance(node, plan.Join) and node.kind != "inner":
         return node
     known = dict.fromkeys(_known_conjuncts(node))
     pairs = [pair for conjunct in known if (pair := equated_fields(conjunct)) is not None]
@@ -38,10 +38,18 @@ def _propagate(node: plan.Filter | plan.Join) -> plan.Node:
 
 def _known_conjuncts(node: plan.Node) -> Iterator[Expression]:
     """Yield the conjuncts that filters and inner joins guarantee for all rows of `node`."""
-    if isinstance(node, plan.Filter) or (isinstance(node, plan.Join) and not node.outer):
+    if isinstance(node, plan.Filter) or (isinstance(node, plan.Join) and node.kind == "inner"):
         yield from split_conjuncts(node.condition)
         for each in plan.children(node):
             yield from _known_conjuncts(each)
+    elif isinstance(node, plan.Join) and not node.full:
+        yield from _known_conjuncts(node.left)
+
+
+def implied_for_matches(join: plan.Join, conjuncts: Iterable[Expression]) -> list[Expression]:
+    """Return the predicates that hold for the matches of rows on one side of a join that satisfy `conjuncts`."""
+    pairs = list(filter(None, map(equated_fields, split_conjuncts(join.condition))))
+    return [implied for each in conjuncts for pair in pairs if (implied := _transfer_predicate(each, *pair))]
 
 
 def equated_fields(conjunct: Expression) -> tuple[Field, Field] | None:

@@ -7,8 +7,10 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, conjoin, split_conjuncts
+from argosy.sql.optimizer.conditions import equality_operands
+from argosy.sql.optimizer.constant_propagation import implied_for_matches
 from argosy.sql.optimizer.projection_merge import trivial_outputs
-from argosy.sql.optimizer.visitor import equality_operands, is_bound_by, transform_up
+from argosy.sql.optimizer.visitor import is_bound_by, original_value, transform_up
 from argosy.sql.planner import plan
 
 Conjuncts = tuple[Expression, ...]
@@ -65,14 +67,16 @@ def push_filters(root: plan.Node) -> plan.Node:
 
 def _push_filter(node: plan.Node) -> plan.Node:
     if isinstance(node, plan.Filter):
-        return _push(node.source, split_conjuncts(node.condition))
+        return push_conjuncts(node.source, split_conjuncts(node.condition))
     if isinstance(node, plan.Join) and node.condition is not None and not node.full:
         left, right, rest = _partition_conjuncts(node, split_conjuncts(node.condition))
-        if node.outer:
+        if node.kind in ("left", "anti"):
             left, rest = (), (*left, *rest)
-        volatile = [] if node.outer else [each for each in rest if nodes.is_volatile(each)]
+        volatile = [] if node.kind != "inner" else [each for each in rest if nodes.is_volatile(each)]
         condition = conjoin(*(each for each in rest if each not in volatile))
-        pushed = replace(node, left=_push(node.left, left), right=_push(node.right, right), condition=condition)
+        pushed = replace(
+            node, left=push_conjuncts(node.left, left), right=push_conjuncts(node.right, right), condition=condition
+        )
         return plan.with_filter(pushed, conjoin(*volatile))
     return node
 
@@ -92,24 +96,26 @@ def _partition_conjuncts(node: plan.Join, conjuncts: Iterable[Expression]) -> tu
     return tuple(left), tuple(right), tuple(rest)
 
 
-def _push(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
+def push_conjuncts(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
+    """Return `node` filtered by `conjuncts`, each of which is evaluated as early as possible."""
     if not conjuncts:
         return node
     if volatile := [each for each in conjuncts if nodes.is_volatile(each)]:
         return plan.with_filter(
-            _push(node, tuple(each for each in conjuncts if each not in volatile)), conjoin(*volatile)
+            push_conjuncts(node, tuple(each for each in conjuncts if each not in volatile)), conjoin(*volatile)
         )
     match node:
         case plan.Scan():
-            return replace(node, condition=conjoin(node.condition, *conjuncts))
+            known = split_conjuncts(node.condition)
+            return replace(node, condition=conjoin(*known, *(each for each in conjuncts if each not in known)))
         case plan.SystemScan():
             return _push_keys(node, conjuncts)
         case plan.Join() if not node.full:
             return _push_into_join(node, conjuncts)
         case plan.Filter():
-            return _push(node.source, (*split_conjuncts(node.condition), *conjuncts))
+            return push_conjuncts(node.source, (*split_conjuncts(node.condition), *conjuncts))
         case plan.Distinct() | plan.Sort() | plan.Lock(limit=None, offset=None):
-            return replace(node, source=_push(node.source, conjuncts))
+            return replace(node, source=push_conjuncts(node.source, conjuncts))
         case plan.Project():
             return _push_through(node, conjuncts, trivial_outputs(node))
         case plan.GroupBy() if node.keys:
@@ -117,6 +123,8 @@ def _push(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
             return _push_through(node, conjuncts, {field: key for field, key in keys if not nodes.is_volatile(key)})
         case plan.Apply() | plan.ProjectSet() | plan.Lateral():
             return _push_to_source(node, conjuncts)
+        case plan.Window() | plan.DistinctOn():
+            return _push_to_partitions(node, conjuncts)
         case plan.SetOperation():
             return _push_into_operands(node, conjuncts)
     return plan.with_filter(node, conjoin(*conjuncts))
@@ -124,24 +132,36 @@ def _push(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
 
 def _push_into_join(node: plan.Join, conjuncts: Conjuncts) -> plan.Node:
     left, right, rest = _partition_conjuncts(node, conjuncts)
-    if node.outer:
-        return plan.with_filter(replace(node, left=_push(node.left, left)), conjoin(*right, *rest))
-    condition = conjoin(node.condition, *rest)
-    return replace(node, left=_push(node.left, left), right=_push(node.right, right), condition=condition)
+    implied = _partition_conjuncts(node, implied_for_matches(node, left))[1]
+    node = replace(node, left=push_conjuncts(node.left, left))
+    if node.kind != "inner":
+        return plan.with_filter(replace(node, right=push_conjuncts(node.right, implied)), conjoin(*right, *rest))
+    right += tuple(each for each in implied if each not in right)
+    return replace(node, right=push_conjuncts(node.right, right), condition=conjoin(node.condition, *rest))
+
+
+def _push_to_partitions(node: plan.Window | plan.DistinctOn, conjuncts: Conjuncts) -> plan.Node:
+    """Push down the conjuncts that keep or discard whole partitions."""
+    keys = {
+        original_value(node.source, each) for each in (node.partition if isinstance(node, plan.Window) else node.keys)
+    }
+    return _push_through(
+        node, conjuncts, {each: each for each in node.source.fields if original_value(node.source, each) in keys}
+    )
 
 
 def _push_to_source(node: plan.Apply | plan.ProjectSet | plan.Lateral, conjuncts: Conjuncts) -> plan.Node:
     """Push down the conjuncts that use none of the fields which `node` adds to its source."""
     added = set(node.fields).difference(node.source.fields)
     rest = tuple(each for each in conjuncts if not added.isdisjoint(nodes.referenced_fields(each)))
-    source = _push(node.source, tuple(each for each in conjuncts if each not in rest))
+    source = push_conjuncts(node.source, tuple(each for each in conjuncts if each not in rest))
     return plan.with_filter(replace(node, source=source), conjoin(*rest))
 
 
 def _push_into_operands(node: plan.SetOperation, conjuncts: Conjuncts) -> plan.Node:
     def push(operand: plan.Node) -> plan.Node:
         mapping = dict[Expression, Expression](zip(node.fields, operand.fields, strict=True))
-        return _push(operand, tuple(nodes.substitute(each, mapping.get) for each in conjuncts))
+        return push_conjuncts(operand, tuple(nodes.substitute(each, mapping.get) for each in conjuncts))
 
     # INTERSECT and EXCEPT need no filter on the right side, whose fields may be nullable where the output's are not.
     return replace(node, left=push(node.left), right=push(node.right) if node.operator == "union" else node.right)
@@ -161,12 +181,16 @@ def _push_keys(scan: plan.SystemScan, conjuncts: Conjuncts) -> plan.Node:
 
 
 def _push_through(
-    node: plan.Project | plan.GroupBy, conjuncts: Conjuncts, mapping: dict[Expression, Expression]
+    node: plan.Project | plan.GroupBy | plan.Window | plan.DistinctOn,
+    conjuncts: Conjuncts,
+    mapping: dict[Expression, Expression],
 ) -> plan.Node:
-    """Push down the conjuncts whose fields are all in `mapping`: a projection's trivial outputs or group keys."""
+    """Push down the conjuncts whose fields are all in `mapping`, which has their values in the source."""
     pushable = tuple(
         conjunct for conjunct in conjuncts if all(each in mapping for each in nodes.referenced_fields(conjunct))
     )
     rest = tuple(conjunct for conjunct in conjuncts if conjunct not in pushable)
-    pushed = replace(node, source=_push(node.source, tuple(nodes.substitute(each, mapping.get) for each in pushable)))
+    pushed = replace(
+        node, source=push_conjuncts(node.source, tuple(nodes.substitute(each, mapping.get) for each in pushable))
+    )
     return plan.with_filter(pushed, conjoin(*rest))

@@ -20,14 +20,14 @@ DEFAULT_TERM_SHARE = 0.002
 
 
 def inverted_lookups(scan: plan.Scan) -> list[plan.InvertedLookup]:
-    """Return a lookup for each built GIN index that can serve the condition. No field may have been pruned yet."""
+    """Return a lookup for each built GIN index that can serve the condition."""
     lookups = []
     for index in scan.table.indexes:
         if not index.term_classes or index.building:
             continue
-        keys = [fold(each) for each in key_expressions(index, scan.fields)]
+        keys = [fold(each) for each in key_expressions(index, scan.all_fields)]
         tests = {each: test for each in split_conjuncts(scan.condition) if (test := _term_test(each, index, keys))}
-        predicate = bind_index_predicate(index, scan.fields)
+        predicate = bind_index_predicate(index, scan.all_fields)
         if tests and (predicate is None or implies(scan.condition, fold(predicate))):
             lookups.append(plan.InvertedLookup(index, tuple(tests), tuple(tests.values())))
     return lookups

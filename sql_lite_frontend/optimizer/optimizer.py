@@ -1,55 +1,67 @@
-"""The optimizer's entry point, which applies the rewrite rules in a fixed order."""
+"""The optimizer's entry point. It rewrites a plan by rules, and then searches for its cheapest form."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial, reduce
 
 from argosy.sql.optimizer.column_pruning import prune_columns
 from argosy.sql.optimizer.constant_propagation import propagate_constants
+from argosy.sql.optimizer.disjunctions import factor_disjunctions
 from argosy.sql.optimizer.filter_pushdown import fold_constants, push_filters
-from argosy.sql.optimizer.index_selection import select_indexes
-from argosy.sql.optimizer.join_selection import select_joins
-from argosy.sql.optimizer.joins.disjunctions import factor_disjunctions
-from argosy.sql.optimizer.joins.estimates import TableRows
-from argosy.sql.optimizer.joins.order import order_joins
+from argosy.sql.optimizer.limits import push_limits
 from argosy.sql.optimizer.materialization import materialize_scans
+from argosy.sql.optimizer.outer_joins import simplify_outer_joins
 from argosy.sql.optimizer.projection_merge import merge_projections
-from argosy.sql.optimizer.sort_limit import eliminate_sorts, optimize_min_max, push_limits
+from argosy.sql.optimizer.search.paths import Search
+from argosy.sql.optimizer.subqueries import join_subqueries
 from argosy.sql.optimizer.system_keys import add_system_keys
 from argosy.sql.optimizer.visitor import Rule
 from argosy.sql.planner import plan
 
-# These rules put the conditions in place, which the estimates for the join order rely on.
-LOGICAL_RULES: tuple[Rule, ...] = (
-    fold_constants,  # First, so that the other rules see simplified expressions.
-    factor_disjunctions,
-    propagate_constants,  # Before pushdown, so that derived predicates are pushed down too.
-    push_filters,  # Before index and join selection, which use the conditions on scans and joins.
-    merge_projections,  # Before the rules that look for a scan directly below a projection.
-)
-PHYSICAL_RULES: tuple[Rule, ...] = (
-    optimize_min_max,  # Before index selection, which can then choose an index for the order that it needs.
-    select_indexes,  # Before join selection, because a narrowed left scan favors a lookup join.
-    select_joins,
-    eliminate_sorts,  # Before limit pushdown, so that a limit can reach the scan.
-    push_limits,
-)
 
-
-def rules(table_rows: TableRows) -> tuple[Rule, ...]:
-    """Return all rules in the order in which they are applied."""
+def rules(search: Search) -> tuple[Rule, ...]:
+    """Return the rules that follow `join_subqueries`, in the order in which they are applied."""
     return (
-        *LOGICAL_RULES,
-        partial(order_joins, table_rows=table_rows),
-        *PHYSICAL_RULES,
-        partial(materialize_scans, table_rows=table_rows),  # After all rules that expect a scan in its original place.
-        prune_columns,  # Last, because conditions that became spans do not need their columns.
+        fold_constants,  # First, so that the other rules see simplified expressions.
+        simplify_outer_joins,
+        factor_disjunctions,
+        propagate_constants,  # Before pushdown, so that derived predicates are pushed down too.
+        push_filters,
+        prune_columns,  # Before the search, which must know whether an index has all columns.
+        merge_projections,
+        partial(choose_methods, search=search),
+        push_limits,
+        partial(materialize_scans, search=search),  # After all rules that expect a scan in its original place.
+        prune_columns,  # Again, because the chosen methods need other columns.
         add_system_keys,  # It copies finished parts of the plan.
     )
 
 
-def optimize(root: plan.Root, table_rows: TableRows) -> plan.Root:
-    """Apply all rules to a plan."""
-    return reduce(apply_rule, rules(table_rows), root)
+def choose_methods(root: plan.Node, search: Search) -> plan.Node:
+    """Return the cheapest form of a plan."""
+    return search.unordered(root).node
+
+
+def optimize(
+    root: plan.Root, init_plans: Sequence[plan.InitPlan], search: Search
+) -> tuple[plan.Root, tuple[plan.InitPlan, ...]]:
+    """Return the optimized plans of a statement, and of those uncorrelated subqueries that have not become joins."""
+    joinable: dict[int, plan.Node] = {}
+    join = partial(join_subqueries, uncorrelated=joinable)
+    subqueries = []
+    for each in init_plans:
+        query = apply_rule(each.query, join)
+        subqueries.append(replace(each, query=query))
+        if each.kind in ("in", "in rows") and isinstance(query, plan.Node) and not plan.is_volatile(query):
+            joinable[each.position] = query
+    root = apply_rule(root, join)
+    unused = joinable.keys() - plan.parameters_in((root, *subqueries)) if joinable else ()
+    optimized = []
+    for each in (each for each in subqueries if each.position not in unused):
+        query = reduce(apply_rule, rules(search), each.query)
+        optimized.append(replace(each, query=query))
+        search.estimator.add_subquery(optimized[-1])
+    return reduce(apply_rule, rules(search), root), tuple(optimized)
 
 
 def apply_rule(root: plan.Root, rule: Rule) -> plan.Root:

@@ -14,7 +14,8 @@ from argosy.sql.base.system.keys import TABLE_KEYS, Key
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts
-from argosy.sql.optimizer.visitor import equality_operands, map_children, transform_up
+from argosy.sql.optimizer.conditions import equality_operands
+from argosy.sql.optimizer.visitor import map_children, transform_up
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.session import call_session
 
@@ -81,7 +82,7 @@ def add_system_keys(root: plan.Node) -> plan.Node:
     for each in parts:
         if isinstance(each, plan.Join) and not each.full:
             _add_feeds(inputs, each, source=each.left, target=each.right)
-            if not each.outer and getattr(each, "kind", "") != "anti":
+            if each.kind in ("inner", "semi"):
                 _add_feeds(inputs, each, source=each.right, target=each.left)
     for each_input in inputs.values():
         each_input.is_final = not each_input.feeds

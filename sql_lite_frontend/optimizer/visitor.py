@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Expression, Operation
+from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.planner import plan
 
 Rule = Callable[[plan.Node], plan.Node]
@@ -20,10 +20,14 @@ def map_children(node: plan.Node, rule: Rule) -> plan.Node:
     if isinstance(node, plan.Leaf):
         return node
     if isinstance(node, plan.Binary):
-        return replace(node, left=rule(node.left), right=rule(node.right))
+        left = rule(node.left)
+        right = rule(node.right)
+        return node if left is node.left and right is node.right else replace(node, left=left, right=right)
     source = rule(node.source)
     if isinstance(node, plan.Correlated):
         return replace(node, source=source, query=rule(node.query))
+    if source is node.source:
+        return node
     if isinstance(node, plan.CachedScan):
         assert isinstance(source, plan.Scan), "a rule must not replace a cached scan by another kind of node"
         return replace(node, source=source)
@@ -36,9 +40,11 @@ def is_bound_by(expression: Expression, node: plan.Node) -> bool:
     return bool(used) and all(each in node.fields for each in used) and not nodes.is_volatile(expression)
 
 
-def equality_operands(conjunct: Expression) -> tuple[tuple[Expression, Expression], ...]:
-    """Return the operands of an equality in both orders, or an empty tuple for a volatile one or another expression."""
-    if not isinstance(conjunct, Operation) or conjunct.name != "=" or nodes.is_volatile(conjunct):
-        return ()
-    left, right = conjunct.arguments
-    return (left, right), (right, left)
+def original_value(node: plan.Node, value: Expression) -> Expression:
+    """Return the field of which `value` is a copy for a window, or else `value`. `node` is the window or its sort."""
+    while isinstance(node, plan.Window | plan.Sort | plan.Filter):
+        node = node.source
+    if isinstance(node, plan.Project) and value in node.fields:
+        original = node.expressions[node.fields.index(value)]
+        return original if isinstance(original, Field) else value
+    return value

@@ -145,7 +145,7 @@ class DmlPlanner:
             if scope.tables.count(scan.alias) > 1:
                 message = f"table name {scan.alias} appears more than once in the statement"
                 raise SqlError("42701", message, statement.table.location, "give one of them an alias, as in t AS u")
-            source = plan.Join(scan, others, False, None)
+            source = plan.Join(scan, others, "inner", None)
         if statement.where is None:
             return scan, scope, source
         clause = ClauseBinder(self._context, scope)

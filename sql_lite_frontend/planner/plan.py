@@ -5,14 +5,15 @@ where they consume the rows of their source. The optimizer rewrites the tree, an
 operators.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, is_dataclass
+from typing import Literal
 
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.storage.catalog import Check, Index, Table
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
@@ -34,6 +35,9 @@ class Bound:
     value: Expression
     inclusive: bool
     further: tuple[Expression, ...] = ()
+
+
+ABOVE_NULL = Bound(NULL, inclusive=False)  # the lower bound that selects all values other than NULL
 
 
 def is_subquery_values(value: Expression) -> bool:
@@ -99,7 +103,7 @@ class Scan:
 
     `limit_hint` estimates how many rows are needed, and sets the size of the first page. `original_condition` is the
     condition before part of it was turned into `span`. `index_expressions` holds the expressions of the index.
-    `table_rows` is the estimated size of the table, or 0 if the plan does not depend on it.
+    `unpruned_fields` has a field for each column of the table, once `fields` has only those that are needed.
 
     With `key_sources`, a scan of the whole primary index reads only the rows whose keys one of them finds. They only
     save work, since `condition` is complete.
@@ -115,13 +119,23 @@ class Scan:
     limit_hint: Expression | None = None
     original_condition: Expression | None = None
     index_expressions: tuple[Expression, ...] = ()
-    table_rows: int = 0
+    unpruned_fields: tuple[Field, ...] = ()
     key_sources: "tuple[Scan | InvertedLookup, ...]" = ()
 
+    @property
+    def all_fields(self) -> tuple[Field, ...]:
+        """The fields of all columns, by position."""
+        return self.unpruned_fields or self.fields
+
+    def has_unique_key(self, values: Iterable[Expression]) -> bool:
+        """Return whether `values` include all columns of a unique index."""
+        positions = {each.position for each in values if isinstance(each, Field)}
+        return any(each.unique and positions.issuperset(each.columns) for each in self.table.readable_indexes)
+
     def key_expression(self, position: int) -> Expression:
-        """Return the field or expression at one of `index.entry_columns`. No field may have been pruned yet."""
+        """Return the field or expression at one of `index.entry_columns`."""
         return (
-            self.fields[position]
+            self.all_fields[position]
             if position < FIRST_EXPRESSION
             else self.index_expressions[position - FIRST_EXPRESSION]
         )
@@ -230,34 +244,48 @@ def with_filter(source: "Node", condition: Expression | None) -> "Node":
     return source if condition is None else Filter(source, condition)
 
 
+JoinKind = Literal["inner", "left", "full", "semi", "anti"]
+
+
 @dataclass(frozen=True, slots=True)
 class Join:
-    """A join. If `outer` is true, left rows without a match are padded with NULLs. With `full`, so are right rows.
+    """A join, in which a pair of rows matches if `left_keys` equal `right_keys` and `condition` holds.
 
-    A pair of rows matches if `left_keys` equal `right_keys` and `condition` holds. If `lookup` is true, the right side
-    is a scan of an index that starts with the right keys, and its rows are fetched on demand. Otherwise the right side
-    is held in memory, with two alternatives that are chosen at run time:
+    A left join pads the left rows without a match with NULLs, and a full join also the right ones. A semi-join produces
+    the left rows that have a match, and an anti-join those that have none. These two have only the left fields.
 
-    - `right_lookup` is the scan for looking up right rows if the left side has few rows. Its index starts with the
-      first `lookup_keys` right keys.
-    - `left_lookup` is the scan for looking up left rows if the right side has few keys.
+    With `lookup`, the right side is a scan of an index that starts with the right keys. Its rows are fetched on demand,
+    and the output has the order of the left side. Otherwise the right side is stored in a hash table, and that order is
+    certain only with `keeps_order`.
     """
 
     left: "Node"
     right: "Node"
-    outer: bool
+    kind: JoinKind
     condition: Expression | None
     left_keys: tuple[Expression, ...] = ()
     right_keys: tuple[Expression, ...] = ()
     lookup: bool = False
-    right_lookup: Scan | None = None
-    left_lookup: Scan | None = None
-    full: bool = False
-    lookup_keys: int = 0
-    fields: tuple[Field, ...] = field(init=False, compare=False)  # those of the left side, then those of the right side
+    keeps_order: bool = False
+    fields: tuple[Field, ...] = field(init=False, compare=False)
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "fields", (*self.left.fields, *self.right.fields))
+        object.__setattr__(self, "fields", self.left.fields + (() if self.only_filters else self.right.fields))
+
+    @property
+    def outer(self) -> bool:
+        """Whether the join pads left rows."""
+        return self.kind in ("left", "full")
+
+    @property
+    def full(self) -> bool:
+        """Whether the join also pads right rows."""
+        return self.kind == "full"
+
+    @property
+    def only_filters(self) -> bool:
+        """Whether the join is a semi-join or an anti-join."""
+        return self.kind in ("semi", "anti")
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,12 +310,16 @@ class Aggregate:
 
 @dataclass(frozen=True, slots=True)
 class GroupBy:
-    """An aggregation with one row per group: the keys, then the aggregates. Without keys it has exactly one row."""
+    """An aggregation with one row per group: the keys, then the aggregates. Without keys it has exactly one row.
+
+    With an `order`, the source is sorted by those keys, and their groups are emitted as soon as they are complete.
+    """
 
     source: "Node"
     keys: tuple[Expression, ...]
     aggregates: tuple[Aggregate, ...]
     fields: tuple[Field, ...]
+    order: "tuple[SortKey, ...]" = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -301,9 +333,13 @@ class Project:
 
 @dataclass(frozen=True, slots=True)
 class Distinct(PassThrough):
-    """The source rows without duplicates, in order of first appearance."""
+    """The source rows without duplicates, in order of first appearance if they fit in memory.
+
+    With an `order`, the source is sorted by those keys, and so is the output.
+    """
 
     source: "Node"
+    order: "tuple[SortKey, ...]" = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -365,6 +401,7 @@ class SetOperation:
 
     Without `all`, each row appears once. With `all`, its count is the sum, the minimum or the difference of its counts
     in the two inputs. If there is a `key`, a left row matches the right rows for which it returns the same.
+    A union has the left rows and then the right ones, unless it merges two inputs that have its `order`.
     """
 
     operator: str
@@ -373,6 +410,7 @@ class SetOperation:
     right: "Node"
     fields: tuple[Field, ...]
     key: Callable[[Row], Row] | None = field(default=None, compare=False)
+    order: "tuple[SortKey, ...]" = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -386,11 +424,15 @@ class SortKey:
 
 @dataclass(frozen=True, slots=True)
 class Sort(PassThrough):
-    """A sort. If `limit_hint` is set, only that many leading rows are needed."""
+    """A sort. If `limit_hint` is set, only that many leading rows are needed.
+
+    The source is already sorted by the first `presorted` keys.
+    """
 
     source: "Node"
     keys: tuple[SortKey, ...]
     limit_hint: Expression | None = None
+    presorted: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -477,6 +519,16 @@ class Window:
     def fields(self) -> tuple[Field, ...]:
         """The output fields: those of the source, then the results."""
         return (*self.source.fields, *self.results)
+
+    @property
+    def looks_only_back(self) -> bool:
+        """Whether no result depends on the rows that follow its own."""
+        return all(
+            each.frame.unit == "rows" and each.frame.end.direction <= 0
+            if each.aggregate
+            else each.name in ("row_number", "rank", "dense_rank")
+            for each in self.calls
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -718,17 +770,44 @@ def walk(node: Root) -> Iterator[Root]:
         stack += children(node)
 
 
+def contains(node: Root, kind: type[Node]) -> bool:
+    """Return whether a plan has a node of some kind."""
+    return any(isinstance(each, kind) for each in walk(node))
+
+
+def _contents(part: object) -> Iterator[object]:
+    """Yield the nodes of a plan, or of any part of one, and its operations and parameters at all depths."""
+    stack = [part]
+    while stack:
+        each = stack.pop()
+        if isinstance(each, tuple):
+            stack += each
+        elif isinstance(each, Operation):
+            yield each
+            stack += each.arguments
+        elif isinstance(each, Parameter):
+            yield each
+        elif not isinstance(each, _OPAQUE) and is_dataclass(each):
+            yield each
+            stack += [getattr(each, name) for name in each.__dataclass_fields__ if not name.endswith("fields")]
+
+
+_OPAQUE = (Field, Constant, Table, Index)
+
+
 def is_volatile(part: object) -> bool:
     """Return whether a plan, or any part of one, has a volatile expression or takes locks."""
-    if isinstance(part, Expression):
-        return nodes.is_volatile(part)
-    if isinstance(part, Lock):
-        return True
-    if isinstance(part, tuple):
-        return any(map(is_volatile, part))
-    if isinstance(part, Table | Index) or not is_dataclass(part):
-        return False
-    return any(is_volatile(getattr(part, name)) for name in part.__dataclass_fields__)
+    return any(isinstance(each, Lock) or (isinstance(each, Operation) and each.volatile) for each in _contents(part))
+
+
+def parameters_in(part: object) -> set[int]:
+    """Return the positions of the parameters that a plan, or any part of one, uses."""
+    return {each.position for each in _contents(part) if isinstance(each, Parameter)}
+
+
+def uses_parameters(part: object, positions: Collection[int]) -> bool:
+    """Return whether a plan, or any part of one, uses a parameter at one of `positions`."""
+    return bool(positions) and not parameters_in(part).isdisjoint(positions)
 
 
 def work_tables_read(node: Root) -> set[int]:
@@ -741,6 +820,9 @@ def reads_work_table(node: Root) -> bool:
     if isinstance(node, WorkTable | Recursive):
         return isinstance(node, WorkTable) or reads_work_table(node.left)
     return any(map(reads_work_table, children(node)))
+
+
+Measure = Callable[[Sequence[Value]], float | None]  # see sql_lite_frontend/optimizer/estimates/knowledge.py
 
 
 @dataclass(frozen=True, slots=True)
@@ -769,6 +851,7 @@ class PreparedPlan:
     calls_table_function: bool = False  # whether it calls a volatile function that may use tables
     calls_stable_reader: bool = False  # whether it calls any other function that may do so
     names_user_type: bool = False  # whether a cast or a parameter has an enum type, a composite type or a domain
+    measures: tuple[Measure, ...] = ()  # the estimates that depend on the values of the parameters
 
     @property
     def write(self) -> Write:

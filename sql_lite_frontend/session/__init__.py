@@ -7,6 +7,7 @@ sources.py       the system's and the simulator's clock and randomness for SQL f
 planned.py       queries, INSERT, UPDATE and DELETE, and their cached plans
 statement_runs.py  the snapshots and locks around one statement
 literal_insert.py  INSERTs of plain literals, which share one plan
+explain.py       EXPLAIN and EXPLAIN ANALYZE
 utility.py       dispatch of the statements without a cached plan
 schema_changes.py  dispatch of schema changes, and CREATE TABLE ... AS
 versions.py      the statements that need a later cluster version

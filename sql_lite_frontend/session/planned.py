@@ -28,6 +28,7 @@ from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.events import EventQueue, TableEvents
+from argosy.sql.optimizer.estimates.knowledge import with_environment
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, OtherVersion, ParameterSpec
 from argosy.sql.planner.binder import Binder
@@ -51,6 +52,8 @@ from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
 
 PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete | ast.WithWrites
+VARIANTS_MAX = 16  # plans of one statement
+VARIANT_CHARS_MAX = 16 << 10  # their number times the length of the statement
 LONG_PLANNING_CHARS = 8 << 10  # Planning takes a few microseconds for each character.
 
 
@@ -69,6 +72,8 @@ def execute_planned(
     cache_key = state.session.settings.plan_key(parsed.plan_key or (parsed.text, tuple(map(type, params))))
     if not (transaction.loading or reader) and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
+        if presumed is not None and presumed.prepared.measures:
+            presumed = presumed.variants.get(presumed.class_of(params, state))
         if presumed is not None and presumed.reads_before_effects:
             state.presume_schema(*pinned)
             if (result := (yield from _run_presumed(presumed, params, pinned[0], state))) is not None:
@@ -86,8 +91,11 @@ def execute_planned(
             return result
         if creates_non_finite(parsed):
             yield from require_postgres_version(engine)
-        types = parsed.param_types or parameter_types(params)
-        compiled = schema.cache_plan(cache_key, (yield from build_plan(parsed, parsed.statement, types, schema, state)))
+        compiled = schema.cache_plan(cache_key, (yield from _plan_for(params, parsed, schema, state)))
+        if compiled.prepared.measures:
+            compiled.variants[compiled.class_of(params, state)] = replace(compiled)  # The copy avoids a cycle.
+    elif compiled.prepared.measures:
+        compiled = yield from _variant(compiled, params, parsed, schema, state)
     if compiled.prepared.takes_locks:
         state.allow_row_locks()
     if reader is not None and transaction.loading and (yield from _were_redefined(compiled.prepared, reader, state)):
@@ -95,6 +103,24 @@ def execute_planned(
     return (
         yield from with_calls(partial(_run, compiled, params, schema, state, reader), compiled.prepared, schema, state)
     )
+
+
+def _plan_for(params: Row, parsed: CachedStatement, schema: Schema, state: TransactionState) -> Coro[Executable]:
+    return build_plan(parsed, parsed.statement, parsed.param_types or parameter_types(params), schema, state, params)
+
+
+def _variant(
+    cached: Executable, params: Row, parsed: CachedStatement, schema: Schema, state: TransactionState
+) -> Coro[Executable]:
+    """Return the plan for the class of an execution's values. The longer a statement is, the fewer plans it keeps."""
+    variants = cached.variants
+    key = cached.class_of(params, state)
+    if (variant := variants.get(key)) is None:
+        variant = yield from _plan_for(params, parsed, schema, state)
+        if variants and len(variants) >= min(VARIANTS_MAX, VARIANT_CHARS_MAX // len(parsed.text)):
+            del variants[next(iter(variants))]
+        variants[key] = variant
+    return variant
 
 
 def _were_redefined(prepared: PreparedPlan, reader: SqlTransaction, state: TransactionState) -> Coro[bool]:
@@ -131,12 +157,17 @@ def _run_presumed(
 
 
 def build_plan(
-    parsed: CachedStatement, statement: Any, param_types: Sequence[TypeInfo], schema: Schema, state: TransactionState
+    parsed: CachedStatement,
+    statement: Any,
+    param_types: Sequence[TypeInfo],
+    schema: Schema,
+    state: TransactionState,
+    params: Row | None = None,
 ) -> Coro[Executable]:
     """Plan and compile `statement`, which is or is inside `parsed`. Raises SqlError."""
     is_long = len(parsed.text) > LONG_PLANNING_CHARS
     prepared = yield from prepare_statement(
-        statement, parsed.param_spec, schema, state, param_types, is_long, parsed.for_client
+        statement, parsed.param_spec, schema, state, param_types, is_long, parsed.for_client, params
     )
     return (yield from state.workspace.compute(partial(_compile, prepared, parsed.dialect), is_long))
 
@@ -286,8 +317,9 @@ def prepare_statement(
     param_types: Sequence[TypeInfo],
     is_long: bool = False,
     for_client: bool = True,
+    params: Row | None = None,
 ) -> Coro[PreparedPlan]:
-    """Load the tables of a statement and plan it. `is_long` is as in `Workspace.compute`. Raises SqlError."""
+    """Load the tables of a statement and plan it for `params`, if known. `is_long` is as in `Workspace.compute`."""
     if not isinstance(statement, PLANNED_STATEMENTS):
         raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
     compute = state.workspace.compute
@@ -303,10 +335,11 @@ def prepare_statement(
         statement = yield from with_stored_names(statement, schema, state.transaction)
         statement = expand_views(statement, (yield from load_views(statement, schema, state.transaction)))
         tables = yield from load_tables(statement, schema, state.transaction)
+    values = None if params is None else partial(with_environment, params, environment=state.environment)
 
     def plan() -> PreparedPlan:
         known = state.statistics.known(tables.values())
-        return prepare(statement, tables, param_types, param_spec.positions, known, routines, for_client)
+        return prepare(statement, tables, param_types, param_spec.positions, known, routines, for_client, values)
 
     prepared, routines, has_types = None, None, False
     try:

@@ -1,19 +1,15 @@
 """Dispatch of the statements that have no cached plan: schema changes, EXPLAIN and SHOW."""
 
 from dataclasses import replace
-from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import APPLICATIONS_VERSION, ROUTINES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.sql.base.errors import SqlError, shown
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.relations import PUBLIC
-from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.restarts import lock_restarted_counters
-from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.locks import (
     TABLE_MODES,
     is_lockable,
@@ -21,7 +17,6 @@ from argosy.sql.executor.locks import (
     lock_written_descriptors,
 )
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.executor.writes.command import Command
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
@@ -29,15 +24,13 @@ from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, Creat
 from argosy.sql.parser.schema.namespaces import CreateSchema
 from argosy.sql.parser.schema.routines import CreateFunction, CreateTrigger
 from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify
-from argosy.sql.planner.plan import PreparedPlan
+from argosy.sql.session.explain import execute_explain
 from argosy.sql.session.loading import schema_context
-from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.schema_changes import change_schema
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
-from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
 from argosy.sql.statements.maintenance import maintain
 from argosy.sql.statements.schema.spelling import respelled_text
 from argosy.sql.statements.schema.writers import lock_changed_tables
@@ -45,8 +38,6 @@ from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
 from argosy.sql.storage.versions import needs_postgres_version
-
-TEXT = TypeInfo(Type.TEXT)
 
 
 def execute_utility(
@@ -58,19 +49,8 @@ def execute_utility(
     transaction = state.transaction
     schema = yield from state.current_schema()
     match parsed.statement:
-        case ast.Explain(statement, analyze):
-            if creates_non_finite(parsed):
-                yield from require_postgres_version(engine)
-            param_types = parsed.param_types or parameter_types(params or (None,) * parsed.param_spec.count)
-            prepared = yield from prepare_statement(statement, parsed.param_spec, schema, state, param_types)
-            if analyze:
-                if prepared.takes_locks:
-                    state.allow_row_locks()
-                run = partial(_explain_analyze, prepared, params, engine, schema, state)
-                lines = yield from with_calls(run, prepared, schema, state)
-            else:
-                lines = yield from _explain(prepared, params, engine)
-            return Result(("plan",), first_batch=[(shown(line),) for line in lines], column_types=(TEXT,))
+        case ast.Explain():
+            return (yield from execute_explain(parsed, params, engine, schema, state))
         case ast.Show() as statement:
             rows = yield from execute_show(statement, engine.database.router, schema, transaction)
             columns = SHOW_COLUMNS[statement.subject]
@@ -147,33 +127,3 @@ def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionSt
             names += [each for each in view.dependencies if each not in names]
         elif table is None and not (yield from schema.kind_of(transaction, name)):
             raise SqlError("42P01", f"table {name} does not exist")
-
-
-def _explain(prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources) -> Coro[list[str]]:
-    """Return the lines of EXPLAIN, with the ranges that each scan reads."""
-    range_notes = yield from locate_scans(prepared, engine.database, params)
-    return format_plan(prepared, lambda node: range_notes.get(id(node), ""))
-
-
-def _explain_analyze(
-    prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources, schema: Schema, state: TransactionState
-) -> Coro[list[str]]:
-    """Execute the statement and return the lines of EXPLAIN ANALYZE, with statistics for each operator."""
-    range_notes = yield from locate_scans(prepared, engine.database, params)
-    profiler, started = Profiler(engine.now), engine.now()
-    executable = compile_plan(prepared, profiler.instrument)
-    if prepared.targets:
-        outcome = yield from executable.run(params, Command(state, schema, prepared))
-        count = max(outcome.row_count, len(outcome.rows))
-    else:
-        with Command(state, schema, prepared) as command:
-            count = yield from count_rows(
-                executable.factory((yield from executable.start(command.reader, params, state)))
-            )
-    elapsed = engine.now() - started
-
-    def note(node: Any) -> str:
-        return "; ".join(filter(None, (range_notes.get(id(node)), profiler.annotation(node))))
-
-    verb = "gave" if executable.writer is None else "wrote"
-    return [*format_plan(prepared, note), f"{verb} {count:,} rows in {elapsed * 1000:.1f} ms, without the commit"]

@@ -26,19 +26,19 @@ from argosy.txn.client.database import KvDatabase
 Annotator = Callable[[plan.Root], str]  # Returns the annotation for a node's line.
 
 
-def format_plan(prepared: plan.PreparedPlan, annotate: Annotator) -> list[str]:
+def format_plan(prepared: plan.PreparedPlan, *annotators: Annotator) -> list[str]:
     """Format a plan and its uncorrelated subqueries as lines of text."""
-    lines = list(_format_tree(prepared.root, 0, annotate))
+    lines = list(_format_tree(prepared.root, 0, annotators))
     for each in prepared.init_plans:
-        lines += [f"{each.name}: {each.kind}, once", *_format_tree(each.query, 1, annotate)]
+        lines += [f"{each.name}: {each.kind}, once", *_format_tree(each.query, 1, annotators)]
     return lines
 
 
-def _format_tree(node: plan.Root, depth: int, annotate: Annotator) -> Iterator[str]:
-    annotation = annotate(node)
-    yield "  " * depth + _format_node(node) + (f"  ({annotation})" if annotation else "")
+def _format_tree(node: plan.Root, depth: int, annotators: Sequence[Annotator]) -> Iterator[str]:
+    annotations = filter(None, (each(node) for each in annotators))
+    yield "  " * depth + _format_node(node) + "".join(f"  ({each})" for each in annotations)
     for each in plan.children(node):
-        yield from _format_tree(each, depth + 1, annotate)
+        yield from _format_tree(each, depth + 1, annotators)
 
 
 def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequence[Value]) -> Coro[dict[int, str]]:
@@ -105,12 +105,19 @@ def _format_node(node: plan.Root) -> str:
             return _format_join(node)
         case plan.GroupBy():
             keys = f" by {_comma_list(node.keys)}" if node.keys else ""
-            return f"group{keys}: {_comma_list(map(_format_aggregate, node.aggregates))}"
+            return (
+                f"group{keys}{_format_input_order(node.order)}: {_comma_list(map(_format_aggregate, node.aggregates))}"
+            )
         case plan.Project():
             return f"project {_comma_list(node.expressions)}"
         case plan.Sort():
             limit_note = "" if node.limit_hint is None else f", keep {node.limit_hint}"
-            return "sort by " + ", ".join(_format_sort_key(key) for key in node.keys) + limit_note
+            return (
+                "sort by "
+                + ", ".join(_format_sort_key(key) for key in node.keys)
+                + _format_input_order(node.keys[: node.presorted])
+                + limit_note
+            )
         case plan.Lock():
             policies = {"wait": "", "nowait": " nowait", "skip": " skip locked"}
             return "lock " + ", ".join(
@@ -126,7 +133,7 @@ def _format_node(node: plan.Root) -> str:
             pairs = [f"{key} = {value}" for key, value in zip(node.keys, node.values, strict=True)]
             return f"keep rows{f' by {_comma_list(pairs)}' if pairs else ''}"
         case plan.SetOperation():
-            return f"{node.operator}{' all' if node.all else ''}"
+            return f"{node.operator}{' all' if node.all else ''}{_format_input_order(node.order)}"
         case plan.Insert():
             return f"insert {node.table.name}{_format_on_conflict(node)}{_format_returning(node)}"
         case plan.Update() | plan.Delete():
@@ -146,6 +153,8 @@ def _format_query_node(node: plan.Root) -> str:
             return f"window{partition}{order}: {_comma_list(calls)}"
         case plan.AdaptiveScan():
             return f"after {node.probes_max:,} outer rows, keep the rows of {node.source.table.name}"
+        case plan.Distinct():
+            return f"distinct{_format_input_order(node.order)}"
         case plan.DistinctOn():
             return f"distinct on {_comma_list(node.keys)}"
         case plan.Recursive():
@@ -194,6 +203,10 @@ def _format_sort_key(key: plan.SortKey) -> str:
     return f"{key.field}{' descending' if key.descending else ''}{'' if key.nulls_first else ', NULL last'}"
 
 
+def _format_input_order(keys: Sequence[plan.SortKey]) -> str:
+    return f", input sorted by {_comma_list(each.field for each in keys)}" if keys else ""
+
+
 def _format_aggregate(aggregate: plan.Aggregate) -> str:
     inner = "*" if aggregate.argument is None else str(aggregate.argument)
     separator = "" if aggregate.separator is None else f", {aggregate.separator!r}"
@@ -213,7 +226,9 @@ def _format_span(scan: plan.Scan) -> str:
     constraints = [_format_equality(name, values) for name, values in zip(names, scan.span.equal, strict=False)]
     next_column = names[len(scan.span.equal)] if len(scan.span.equal) < len(names) else ""
     for end, sign in ((scan.span.low, ">"), (scan.span.high, "<")):
-        if end is not None:
+        if end == plan.ABOVE_NULL:
+            constraints.append(f"{next_column} is not null")
+        elif end is not None:
             column, value = next_column, str(end.value)
             if end.further:
                 column = f"({_comma_list(names[len(scan.span.equal) :][: len(end.further) + 1])})"
@@ -248,22 +263,17 @@ def _format_equality(name: str, values: Sequence[Expression]) -> str:
     return f"{name} is null" if values[0] == plan.NULL else f"{name} = {values[0]}"
 
 
+def _index_label(scan: plan.Scan) -> str:
+    return "key" if scan.index.is_primary else f"index {scan.index.name}"
+
+
 def _format_join(join: plan.Join) -> str:
     method = "lookup" if join.lookup else "hash" if join.left_keys else "nested"
     keys = [f"{left} = {right}" for left, right in zip(join.left_keys, join.right_keys, strict=True)]
     on_clause = f" on {' and '.join(keys)}" if keys else ""
     where_clause = "" if join.condition is None else f" where {join.condition}"
-    alternatives = (
-        ("; if few on the left, right", join.right_lookup),
-        ("; if few on the right, left", join.left_lookup),
-    )
-    lookup_notes = [f"{label} by {_index_label(scan)}" for label, scan in alternatives if scan is not None]
-    side = "full " if join.full else "left " if join.outer else ""
-    return f"{method} {side}join{on_clause}{where_clause}{''.join(lookup_notes)}"
-
-
-def _index_label(scan: plan.Scan) -> str:
-    return "key" if scan.index.is_primary else f"index {scan.index.name}"
+    kind = "" if join.kind == "inner" else f"{join.kind} "
+    return f"{method} {kind}join{on_clause}{where_clause}"
 
 
 @dataclass(slots=True)

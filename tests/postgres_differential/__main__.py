@@ -19,6 +19,7 @@ from tests.live.postgres.server import running_server
 from tests.postgres_differential.comparison import Pair
 from tests.postgres_differential.scenario import TABLES, Scenario
 from tests.postgres_differential.values import Statement
+from tests.sql.support.distortion import DISTORTIONS, distorted_environment
 from tests.sql.support.shrinking import shrunk_environment
 
 FAILED_SEEDS_MAX = 5
@@ -77,7 +78,7 @@ def start_postgres(cleanup: ExitStack, settings: dict[str, str]) -> PostgresServ
     return server
 
 
-def start_servers(cleanup: ExitStack) -> list[Pair]:
+def start_servers(cleanup: ExitStack, plans: str | None = None) -> list[Pair]:
     """Return a pair with an ordinary node, and one with a node whose batches and budgets are tiny."""
     server = start_postgres(cleanup, {"fsync": "off", "jit": "off", "log_min_messages": "fatal"})
     encoder = cleanup.enter_context(psycopg.connect(server.url, autocommit=True))
@@ -85,7 +86,7 @@ def start_servers(cleanup: ExitStack) -> list[Pair]:
     encoder.execute("CREATE DATABASE compared TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'")
     theirs = cleanup.enter_context(psycopg.connect(server.url, dbname="compared", autocommit=True))
     pairs = []
-    for environment in (None, shrunk_environment(2)):
+    for environment in (plans and distorted_environment(plans), shrunk_environment(2)):
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="argosy-differential-")))
         ours = cleanup.enter_context(running_server(folder, env=environment))
         pairs.append(Pair(cleanup.enter_context(ours.connect()), theirs, encoder))
@@ -98,7 +99,8 @@ def start_servers(cleanup: ExitStack) -> list[Pair]:
 @click.option("--count", "seeds", type=click.IntRange(1), help="Run this many seeds. The default is 50.")
 @click.option("--seconds", type=click.FloatRange(0), help="Run fresh seeds, or those from --seed, for this long.")
 @click.option("--keep-going", is_flag=True, help="Report all differences, without the statements before them.")
-def main(seed, seeds, seconds, keep_going):
+@click.option("--plans", type=click.Choice(DISTORTIONS), help="Force these plans on the node of the even seeds.")
+def main(seed, seeds, seconds, keep_going, plans):
     """Run random statements on Argosy and on PostgreSQL, and compare the answers. Odd seeds run with tiny limits."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if seconds is None:
@@ -106,7 +108,7 @@ def main(seed, seeds, seconds, keep_going):
     first = seed if seed is not None else 1 if seconds is None else int(time.time()) * 1000
     counts, failed = Counter(), []
     with ExitStack() as cleanup:
-        pairs, started = start_servers(cleanup), time.monotonic()
+        pairs, started = start_servers(cleanup, plans), time.monotonic()
         for each in range(first, first + seeds) if seeds else count(first):
             differences, script = run_seed(pairs[each % 2], each, counts)
             counts["seeds"] += 1

@@ -9,6 +9,7 @@ import argosy
 from argosy import dbapi
 from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.base.lexical import quote_identifier
+from tests.sql.support.distortion import distort_plans
 from tests.sql.support.shrinking import shrink_batches, shrink_budgets
 from tests.sql.support.sync_session import open_session
 
@@ -49,6 +50,14 @@ def batch_size(request, monkeypatch):
         shrink_batches(monkeypatch, request.param)
         for name in {"run", "pg"}.intersection(request.fixturenames):
             shrink_budgets(monkeypatch, request.getfixturevalue(name).engine.workspace, request.param)
+    return request.param
+
+
+@pytest.fixture
+def distortion(request, monkeypatch):
+    """Mislead the optimizer in the way that indirect parametrization names; None changes nothing."""
+    if request.param is not None:
+        distort_plans(monkeypatch, request.param, request.node.name)
     return request.param
 
 

@@ -82,6 +82,7 @@ class PushedScan:
         limit_hint: int | None,
     ) -> None:
         self._pushed, self._decode = pushed, execution.decode
+        self._read = execution.read
         self._begin = partial(SpanComputation, transaction, program=pushed.pushdown.program, arguments=arguments)
         self._spans = [(start, end) for start, end in reversed(spans) if start < end]
         self._computation: SpanComputation | None = None
@@ -97,7 +98,7 @@ class PushedScan:
         computation = self._computation or self._begin(*self._spans.pop())
         computation.is_pushed = self._is_pushed
         limit = min(filter(None, (next(self._page_sizes), self._workspace.slice_rows)), default=None)
-        part = yield from computation.next(limit, self._wants_few)
+        part = yield from self._read(computation.next(limit, self._wants_few))
         self._is_pushed = computation.is_pushed
         self._computation = None if computation.is_done else computation
         self.exhausted = computation.is_done and not self._spans

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import takewhile
+from math import prod
 
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
@@ -31,6 +32,7 @@ from argosy.txn.protocol.programs import Declined
 
 # The partial aggregates from which each aggregate is computed.
 PARTIAL_AGGREGATES = {name: each.pushdown for name, each in PLANNED_AGGREGATES.items() if each.pushdown}
+PUSHED_SPANS_MAX = 8
 Partial = tuple[str, Expression | None]  # the name and the input of a partial aggregate
 
 
@@ -57,7 +59,7 @@ def push_scan(scan: plan.Scan) -> Pushdown | None:
     Only leading conjuncts are pushed down, so that each conjunct is evaluated for the same rows as without pushdown.
     A secondary index is left out, because the client must see the keys to order long entries.
     """
-    if scan.is_point or scan.reverse or scan.key_sources or not scan.index.is_primary:
+    if _has_many_spans(scan) or scan.is_point or scan.reverse or scan.key_sources or not scan.index.is_primary:
         return None
     conjuncts = nodes.split_conjuncts(scan.condition)
     pushed = tuple(takewhile(_is_pushable, conjuncts))
@@ -66,6 +68,11 @@ def push_scan(scan: plan.Scan) -> Pushdown | None:
     if not pushed and not _is_narrow(scan, fields):
         return None
     return _translate(scan, nodes.conjoin(*pushed), fields, None, residual)
+
+
+def _has_many_spans(scan: plan.Scan) -> bool:
+    """Return whether a plain scan saves many round trips, because it reads several spans at a time."""
+    return scan.span.has_subquery or prod(map(len, scan.span.equal)) > PUSHED_SPANS_MAX
 
 
 def _is_narrow(scan: plan.Scan, fields: Sequence[Field]) -> bool:
@@ -80,6 +87,8 @@ def push_aggregation(node: plan.GroupBy) -> Pushdown | None:
     """Return the program that computes the partial aggregates of a GroupBy over a scan, or None if there is none."""
     scan = node.source
     if not isinstance(scan, plan.Scan) or scan.is_point or scan.reverse or scan.key_sources or not scan.is_covering:
+        return None
+    if node.order or _has_many_spans(scan):
         return None
     if any(each.name not in PARTIAL_AGGREGATES or each.distinct or each.order for each in node.aggregates):
         return None

@@ -31,7 +31,9 @@ class CompiledJoin:
         self.node = node
         self.left_keys = compile_projection(node.left_keys, node.left.fields)
         self.right_keys = compile_projection(node.right_keys, node.right.fields)
-        self.condition = None if node.condition is None else compile_filter(node.condition, node.fields)
+        self.condition = (
+            None if node.condition is None else compile_filter(node.condition, node.left.fields + node.right.fields)
+        )
         self.right_padding = (None,) * len(node.right.fields) if node.outer else None
 
 

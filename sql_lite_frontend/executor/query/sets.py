@@ -1,12 +1,15 @@
 """The operators for set-returning functions and LATERAL. They compute a batch only when it is requested."""
 
+from collections import deque
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
 from itertools import islice, zip_longest
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
+from argosy.sql.executor.subquery import simultaneous_runs
 from argosy.sql.expression.compiler import BatchFunction, compile_projection
 from argosy.sql.planner import plan
 
@@ -60,8 +63,22 @@ def build_project_set(node: plan.ProjectSet, source: OperatorFactory) -> Operato
     return lambda execution: ProjectSetOperator(execution, source(execution), node, arguments)
 
 
+@dataclass(slots=True)
+class _Run:
+    """The query for one source row, and its joined `rows` that wait to be emitted. A match removes the `padding`."""
+
+    source_row: Row
+    query: Operator
+    padding: Row | None
+    rows: Rows = field(default_factory=list)
+    is_done: bool = False
+
+
 class LateralJoin:
-    """An operator that runs a query for each source row, and combines the row with each of its results."""
+    """An operator that runs a query for each source row, and combines the row with each of its results.
+
+    Up to `width` runs share the round trips for their first rows.
+    """
 
     def __init__(
         self,
@@ -70,6 +87,7 @@ class LateralJoin:
         node: plan.Lateral,
         arguments: BatchFunction,
         query: OperatorFactory,
+        width: int,
     ) -> None:
         self._execution = execution
         self._source = source
@@ -77,43 +95,56 @@ class LateralJoin:
         self._padding = (None,) * len(node.query.fields) if node.outer else None
         self._arguments = arguments
         self._query = query
-        self._pending: Rows = []  # the source rows that wait for their turn, last first
-        self._row: Row = ()
-        self._running: Operator | None = None
-        self._has_match = False
+        self._width = max(1, width // execution.runs)
+        self._pending = deque[Row]()  # the source rows that wait for their turn
+        self._runs = deque[_Run]()
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
         """Return the next batch of rows. Batches end with those of the source, so that none is read too early."""
-        if self._running is None and not self._pending:
+        if not self._runs and not self._pending:
             if (rows := (yield from self._source.next())) is None:
                 self.exhausted = True
                 return None
-            self._pending = rows[::-1]
+            self._pending += rows
         output = Rows()
-        while len(output) < BATCH_ROWS and (self._running is not None or self._pending):
-            running = self._running or self._start(self._pending.pop())
-            if rows := (yield from running.next()):
-                self._has_match = True
-                output += [self._row + each for each in rows]
-            if rows is None or running.exhausted:
-                self._running = None
-                if self._padding is not None and not self._has_match:
-                    output.append(self._row + self._padding)
-            yield from self._execution.workspace.pace(0, self._execution.transaction)
-        self.exhausted = self._source.exhausted and self._running is None and not self._pending
+        while len(output) < BATCH_ROWS and (self._runs or self._pending):
+            if not self._runs:
+                if output and self._width > 1:  # A limit above may spare the next round trip.
+                    break
+                yield from self._start_runs()
+            run = self._runs[0]
+            if not run.rows and not run.is_done:
+                yield from self._advance(run)
+            output += run.rows
+            run.rows = []
+            if run.is_done:
+                self._runs.popleft()
+        self.exhausted = self._source.exhausted and not self._runs and not self._pending
         return output
 
-    def _start(self, row: Row) -> Operator:
-        params = list(self._execution.params)
-        for position, value in zip(self._positions, self._arguments([row], params)[0], strict=True):
-            params[position] = value
-        self._row, self._has_match = row, False
-        self._running = self._query(self._execution.with_params(params))
-        return self._running
+    def _start_runs(self) -> Coro[None]:
+        rows = [self._pending.popleft() for _ in range(min(self._width, len(self._pending)))]
+        for row, values in zip(rows, self._arguments(rows, self._execution.params), strict=True):
+            execution = self._execution.for_outer_row(self._positions, values, len(rows))
+            self._runs.append(_Run(row, self._query(execution), self._padding))
+        yield from self._execution.finish_runs(list(map(self._advance, self._runs)))
+
+    def _advance(self, run: _Run) -> Coro[None]:
+        """Read from a run until it has rows or has ended."""
+        while not run.rows and not run.is_done:
+            rows = yield from run.query.next()
+            run.is_done = rows is None or run.query.exhausted
+            if rows:
+                run.rows = [run.source_row + each for each in rows]
+                run.padding = None
+            elif run.is_done and run.padding is not None:
+                run.rows = [run.source_row + run.padding]
+            yield from self._execution.workspace.pace(0, self._execution.transaction)
 
 
 def build_lateral(node: plan.Lateral, source: OperatorFactory, query: OperatorFactory) -> OperatorFactory:
     """Return the operator factory for a Lateral node."""
     arguments = compile_projection(node.arguments, node.source.fields)
-    return lambda execution: LateralJoin(execution, source(execution), node, arguments, query)
+    width = simultaneous_runs(node.query)
+    return lambda execution: LateralJoin(execution, source(execution), node, arguments, query, width)

@@ -11,7 +11,7 @@ from operator import itemgetter
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS, MERGED_RUNS, SORT_RUN_ROWS
 from argosy.sql.base.rows import Row, Rows, Value
-from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
+from argosy.sql.executor.operators import ExecutionContext, Operator
 from argosy.sql.executor.spill.spool import SpillFile, Spool, in_batches
 from argosy.sql.planner import plan
 
@@ -157,10 +157,3 @@ class SortOperator:
         in_memory.append(self._finish_run(pending))
         runs = [*spilled.runs(), *map(in_batches, in_memory)]
         return runs[0] if len(runs) == 1 else merge_runs(runs, self._order)
-
-
-def build_sort(node: plan.Sort, source: OperatorFactory) -> OperatorFactory:
-    """Return the operator factory for a Sort node."""
-    order = RowOrder(node.keys, [node.fields.index(key.field) for key in node.keys])
-    limit_hint = compile_row_count(node.limit_hint, "LIMIT")
-    return lambda execution: SortOperator(execution, source(execution), order, limit_hint(execution.params))

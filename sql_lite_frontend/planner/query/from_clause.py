@@ -165,7 +165,7 @@ def _join_node(
     if join.kind == "right":
         left, right = right, left
     if join.kind == "inner" and binder.pending_applies:
-        return plan.with_filter(binder.attach_applies(plan.Join(left, right, False, None)), condition)
+        return plan.with_filter(binder.attach_applies(plan.Join(left, right, "inner", None)), condition)
     for apply in binder.pending_applies:
         used = referenced_fields(*apply.arguments)
         if all(each in right.fields for each in used):
@@ -176,4 +176,5 @@ def _join_node(
             assert join.condition is not None, "a USING clause cannot contain subqueries"
             clause = f"ON of a {join.kind.upper()} JOIN if it refers to both sides"
             binder.reject_correlated(clause, join.condition.location)
-    return plan.Join(left, right, join.kind != "inner", condition, full=join.kind == "full")
+    kind: plan.JoinKind = "inner" if join.kind == "inner" else "full" if join.kind == "full" else "left"
+    return plan.Join(left, right, kind, condition)

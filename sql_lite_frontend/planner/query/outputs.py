@@ -231,16 +231,20 @@ def _project_last(
         node = node if limit is None and offset is None else plan.Limit(node, limit, offset)
         offset = None
     elif limit is not None:  # As in PostgreSQL, the outputs are also computed for the rows that OFFSET skips.
-        nullable = limit.nullable or offset.nullable
-        node = plan.Limit(
-            node, Operation("+", (limit, offset), Type.INTEGER, nullable, _rows_needed, strict=False), None
-        )
+        node = plan.Limit(node, rows_needed(limit, offset), None)
     outputs, fields, unknowns = _typed_outputs(outputs, names)
     node = plan.Project(node, tuple(outputs), tuple(fields))
     return QueryPlan(node if offset is None else plan.Limit(node, limit, offset), tuple(names), unknowns)
 
 
-def _rows_needed(limit: int | None, offset: int | None) -> int | None:
+def rows_needed(limit: Expression, offset: Expression | None) -> Expression:
+    """Return the number of rows that LIMIT and OFFSET read."""
+    if offset is None:
+        return limit
+    return Operation("+", (limit, offset), Type.INTEGER, limit.nullable or offset.nullable, _add_offset, strict=False)
+
+
+def _add_offset(limit: int | None, offset: int | None) -> int | None:
     return limit if limit is None or limit < 0 else limit + max(0, offset or 0)
 
 

@@ -15,6 +15,8 @@ import pytest
 from hypothesis import given, note
 from hypothesis import strategies as st
 
+from tests.sql.support.distortion import distort_plans
+
 EXAMPLES = 60
 NUMERIC = Context(prec=38, rounding=ROUND_HALF_UP)
 WIDE = Context(prec=500, rounding=ROUND_HALF_UP)
@@ -131,7 +133,8 @@ def test_random_expressions_match_decimal(run, example_settings):
 
 @pytest.mark.parametrize("indexed", [False, True], ids=["table scan", "index scan"])
 @pytest.mark.parametrize("discount, parameters", [("0.06", ()), (":d", {"d": 0.06}), (":d", {"d": Decimal("0.06")})])
-def test_tpch_q6_matches_decimal(run, indexed, discount, parameters):
+def test_tpch_q6_matches_decimal(run, indexed, discount, parameters, monkeypatch):
+    distort_plans(monkeypatch, "indexes")
     rng = Random(6)
     rows = [
         (key, Decimal(rng.randint(90_000, 10_000_000)) / 100, Decimal(rng.randint(0, 10)) / 100, rng.randint(1, 50))

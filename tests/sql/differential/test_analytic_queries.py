@@ -5,10 +5,10 @@ from random import Random
 
 import pytest
 
-from argosy.sql.optimizer.joins import order
 from tests.sql.differential.analytic_generator import NAMES, TABLE, AnalyticGenerator
 from tests.sql.differential.expression_generator import MODERN_SQLITE
 from tests.sql.differential.test_against_sqlite import STATEFUL_QUERIES, DatabasePair, run_random_workload
+from tests.sql.support.distortion import distort_plans
 
 KINDS = ("window_query", "join_query", "comma_join_query", "row_value_query", "recursive_query")
 DATA_SETS, QUERIES = 3, 20
@@ -27,10 +27,9 @@ def fill(pair, generator):
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
 def test_random_queries_match_sqlite(run, kind, batch_size, monkeypatch, request):
-    """With small batches, every operator also spills, and joins take the cheapest order however little it saves."""
+    """With small batches, every operator also spills, and plans are chosen at random."""
     if batch_size:
-        monkeypatch.setattr(order, "REQUIRED_SAVING", 0)
-        monkeypatch.setattr(order, "REQUIRED_SHARE", 0)
+        distort_plans(monkeypatch, "random costs", kind)
     for number in range(request.config.getoption("--examples") or DATA_SETS):
         generator = AnalyticGenerator(Random(f"{batch_size} {number}"))
         with closing(DatabasePair(run)) as pair:

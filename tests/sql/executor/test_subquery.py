@@ -23,7 +23,7 @@ def evaluations(run, monkeypatch):
 
 
 def test_uncorrelated_subquery_is_evaluated_once(run, evaluations):
-    assert len(run("SELECT a FROM t WHERE b = (SELECT max(b) FROM t) AND b IN (SELECT b FROM t)")) == 10
+    assert len(run("SELECT a FROM t WHERE b = (SELECT max(b) FROM t) AND (a < 0 OR b IN (SELECT b FROM t))")) == 10
     assert sorted(evaluations) == ["in", "scalar"]
     assert (
         len(run("SELECT a FROM t WHERE (SELECT count(*) FROM t AS v WHERE v.b IN (SELECT 1) AND v.a = t.b) = 1")) == 10
@@ -49,6 +49,7 @@ def test_subquery_uses_the_statement_parameters(run, evaluations):
 
 def test_results_over_the_memory_limit_are_computed_again(run, evaluations, monkeypatch):
     text = "SELECT (SELECT sum(v.a) FROM t AS v WHERE v.a = d.a) FROM (SELECT * FROM t UNION ALL SELECT * FROM t) AS d"
+    monkeypatch.setattr(subquery, "SUBQUERY_RUNS", 2)  # Runs that have begun also keep their results.
     monkeypatch.setattr(run.engine.workspace, "memory_limit", 60 * 500)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
     assert len(evaluations) == 40

@@ -6,6 +6,7 @@ import pytest
 
 from argosy.sql.base.errors import SqlError
 from tests.sql.logictest.runner import hash_if_long, run_script
+from tests.sql.support.distortion import DISTORTIONS
 
 FILES = sorted(Path(__file__).with_name("scripts").glob("*.test"))
 
@@ -13,6 +14,16 @@ FILES = sorted(Path(__file__).with_name("scripts").glob("*.test"))
 @pytest.mark.parametrize("batch_size", [None, 1, 2], indirect=True)
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
 def test_logic_script_passes(run, file, batch_size):
+    run_script(file.read_text(), run, SqlError)
+
+
+@pytest.mark.parametrize(
+    "distortion",
+    [pytest.param(each, marks=() if each == "random costs" else pytest.mark.long) for each in DISTORTIONS],
+    indirect=True,
+)
+@pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
+def test_logic_script_passes_with_other_plans(run, file, distortion):
     run_script(file.read_text(), run, SqlError)
 
 

@@ -130,6 +130,6 @@ def test_key_parameters_may_be_null_or_repeated(table):
     assert table("SELECT k FROM t WHERE k IN (?, ?, ?)", (3, None, 3)) == [(3,)]
     assert table("SELECT k FROM t WHERE a = ? AND c < ?", (None, 5.0)) == []
     lines = table("EXPLAIN SELECT k FROM t WHERE a = ?", (None,))
-    assert lines[-1] == ("  scan t by index by_a alone [a = ?1] columns k  (no range)",)
+    assert lines[-1] == ("  scan t by index by_a alone [a = ?1] columns k  (about 1 row)  (no range)",)
     assert table("SELECT count(*) FROM t WHERE c < ?", (None,)) == [(0,)]
     assert table("SELECT count(*) FROM t WHERE c < ?", (5.0,)) == [(7,)]

@@ -35,17 +35,16 @@ class OptimizerHarness:
         """Print the planner's plan, and the plan after each rule that changes it."""
         calls = []
 
-        def record(root, table_rows):
-            calls.append((root, table_rows))
-            return optimizer.optimize(root, table_rows)
+        def record(root, init_plans, search):
+            calls.append((root, search))
+            return optimizer.optimize(root, init_plans, search)
 
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(builder, "optimize", record)
             explained = self._run.plan(command.words[0])
-        # A join is planned again once its tables' sizes are known. The main plan precedes those of its subqueries.
-        root, table_rows = next(each for each in calls if each[1] is calls[-1][1])
+        root, search = calls[-1]  # A statement is planned again once the statistics of its tables are known.
         shown = []
-        for rule in (None, *optimizer.rules(table_rows)):
+        for rule in (None, *optimizer.rules(search)):
             root = optimizer.apply_rule(root, rule) if rule else root
             if (lines := format_plan(PreparedPlan(root, (), (), 0), lambda node: "")) != shown:
                 yield f"{getattr(rule, 'func', rule).__name__ if rule else 'planner'}:"
@@ -57,7 +56,7 @@ class OptimizerHarness:
     def access(self, command: Command) -> list[str]:
         """Print the scans, joins and sorts of the final plan on one line."""
         lines = [line.strip().split(" columns ")[0] for line in self._run.plan(command.words[0])]
-        nodes = [line for line in lines if re.match(r"get |scan |sort |\w+ (left )?join", line)]
+        nodes = [line for line in lines if re.match(r"get |scan |sort |\w+ (\w+ )?join", line)]
         return [f"{' | '.join(nodes)} -> {self._verify(command.words[0])}"]
 
     def _verify(self, query: str) -> str:
@@ -70,7 +69,8 @@ class OptimizerHarness:
             patch.setattr(scan, "SPANS_MAX", 1)
             assert arrange(self._run(query)) == rows, query
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(optimizer, "rules", no_rules := Mock(return_value=()))
+            no_rules = Mock(side_effect=lambda root, init_plans, search: (root, tuple(init_plans)))
+            patch.setattr(builder, "optimize", no_rules)
             assert arrange(self._run(f"{query} -- {next(self._numbers)}")) == rows, query
             assert no_rules.called, "a cached plan was used"
         return f"rows: {len(rows)}"

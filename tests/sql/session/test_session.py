@@ -274,7 +274,7 @@ def test_join_output_batches_are_bounded(table):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_100), tuple(range(1_100)))
     for text in ("t a, t b", "t a JOIN t b ON a.v = b.v", "t a LEFT JOIN t b ON a.v = b.v AND a.k >= 0"):
         lines = table(f"EXPLAIN ANALYZE SELECT a.k FROM {text} LIMIT 2")
-        assert any("join" in line and "(rows 1,024 in 2 batches," in line for (line,) in lines), lines
+        assert any("join" in line and "(rows 32 in 1 batch," in line for (line,) in lines), lines
         assert table(f"SELECT count(*) FROM {text}") == [(1_100**2,)]
 
 
@@ -312,7 +312,7 @@ def test_explain_shows_access_paths(run):
         "    scan u [all] columns k, w",
     ]
     assert run.plan("SELECT w FROM t JOIN u ON k = b WHERE w > 3")[1:] == [
-        "  hash join on t.b = u.k; if few on the left, right by key",
+        "  lookup join on t.b = u.k",
         "    scan t [all] columns b",
         "    scan u [all] columns k, w where (u.w > 3)",
     ]

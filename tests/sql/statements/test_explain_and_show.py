@@ -34,15 +34,15 @@ def test_span_known_only_at_run_time_lists_possible_ranges(filled):
         filled, "EXPLAIN SELECT (SELECT s FROM t AS u WHERE u.k = t.v) FROM t WHERE k > (SELECT min(v) FROM t)"
     )
     (inner,) = [line for line in lines if "get t as u" in line]
-    assert inner.endswith("get t as u [k = outer t.v] few: 2 columns s  (some of range 1)")
-    (uncorrelated,) = [line for line in lines if "scan t by index by_v alone [all]" in line or "scan t [all]" in line]
+    assert inner.endswith("get t as u [k = outer t.v] few: 2 columns s  (about 1 row)  (some of range 1)")
+    (uncorrelated,) = [line for line in lines if "scan t by index by_v alone [v is not null]" in line]
     assert uncorrelated.endswith("(range 1)")
 
 
 def test_explain_needs_no_parameter_values(filled):
     assert plan(filled, "EXPLAIN SELECT v FROM t WHERE k = ? AND v > ?")[-1].endswith("(some of range 1)")
     line = plan(filled, "EXPLAIN DELETE FROM t WHERE v BETWEEN :low AND :high")[-1]
-    assert line == "    scan t by index by_v alone [v >= ?1 and v <= ?2] columns k, v  (some of range 1)"
+    assert line == "    scan t by index by_v alone [v >= ?1 and v <= ?2] columns k, v  (about 1 row)  (some of range 1)"
     for text in ("EXPLAIN ANALYZE SELECT v FROM t WHERE k = ?", "SELECT v FROM t WHERE k = ?"):
         with pytest.raises(SqlError, match="22023"):
             filled(text)
@@ -64,8 +64,8 @@ def test_explain_and_show_list_all_ranges_of_split_table(tmp_path):
         assert len(run("SHOW RANGES")) == 2
         (line,) = [
             each
-            for each in plan(run, "EXPLAIN SELECT b.k FROM t AS a JOIN t AS b USING (k) WHERE a.k = 1")
-            if "b" in each and "scan" in each
+            for each in plan(run, "EXPLAIN SELECT b.k FROM t AS a JOIN t AS b ON b.k = a.k + 1 WHERE a.k = 1")
+            if "as b" in each and "scan" in each
         ]
         assert re.search(r"\(some of 2 ranges: \d+, \d+\)$", line)
 

@@ -18,9 +18,10 @@ from argosy.sql.executor.spill.workspace import TURN_SECONDS, Workspace
 ROW_BYTES = 200  # about what a row of a test table is estimated to take
 # The constants that count rows or keys, by the module that defines them.
 COUNTS = {
-    "sql.base.limits": """BATCH_ROWS SORT_RUN_ROWS LOOKUP_KEYS LOOKUP_SPANS LOOKUP_ROWS LOOKUP_CACHE_SIZE FEW_LOOKUPS
-        KEYS_MAX SPANS_MAX WORK_PER_STEP COLUMN_ROWS_MIN""",
+    "sql.base.limits": """BATCH_ROWS SORT_RUN_ROWS LOOKUP_KEYS LOOKUP_SPANS LOOKUP_CACHE_SIZE FEW_LOOKUPS
+        SHORT_SPAN_ROWS KEYS_MAX SPANS_MAX WORK_PER_STEP COLUMN_ROWS_MIN""",
     "sql.executor.aggregation": "LONG_COLLECTION",
+    "sql.executor.join": "FEW_CANDIDATES",
     "sql.executor.writes.store": "UNLOCKED_BATCH_KEYS",
     "sql.session.executemany": "LOAD_BATCH_ROWS",
     "sql.executor.pushed.operators": "FEW_GROUPS",
@@ -39,7 +40,7 @@ COUNTS = {
 }
 # The constants that need a little more to make progress.
 LARGER_COUNTS = {
-    "sql.base.limits": "SPILL_PARTITIONS MERGED_RUNS",
+    "sql.base.limits": "SPILL_PARTITIONS MERGED_RUNS SUBQUERY_RUNS",
     "ranges.base.config": "SCAN_KEYS_VISITED_MAX",
     "txn.protocol.config": "REFRESH_SPAN_KEYS_MAX",
 }

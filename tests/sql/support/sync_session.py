@@ -56,8 +56,10 @@ class SyncSession:
         return int(self._run(self.session.execute_many(text, rows)))
 
     def plan(self, text: str) -> list[str]:
-        """Return the lines of EXPLAIN without the range annotations."""
-        return [re.sub(r"  \((some of )?range .*", "", line) for (line,) in self(f"EXPLAIN {text}")]
+        """Return the lines of EXPLAIN without the annotations."""
+        return [
+            re.sub(r"  \((about [\d,]+ rows?|(some of )?range ).*", "", line) for (line,) in self(f"EXPLAIN {text}")
+        ]
 
     def call_pd(self, message: Any) -> Any:
         """Send a request to the placement driver and return its reply."""

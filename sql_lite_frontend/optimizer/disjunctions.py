@@ -9,8 +9,8 @@ from dataclasses import replace
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation, conjoin, split_conjuncts
-from argosy.sql.optimizer.joins.graph import flatten
-from argosy.sql.optimizer.visitor import equality_operands, transform_up
+from argosy.sql.optimizer.conditions import equality_operands
+from argosy.sql.optimizer.visitor import transform_up
 from argosy.sql.planner import plan
 
 INFALLIBLE = frozenset(("and", "or", "not", "=", "<>", "<", "<=", ">", ">=", "in", "is_null", "distinct_from"))
@@ -25,7 +25,7 @@ def factor_disjunctions(root: plan.Node) -> plan.Node:
 def _factor_node(node: plan.Node) -> plan.Node:
     if not isinstance(node, plan.Filter | plan.Join) or not any(map(_is_or, split_conjuncts(node.condition))):
         return node
-    inputs = [each for child in plan.children(node) for each in flatten(child)[0]]
+    inputs = [each for child in plan.children(node) for each in _inputs(child)]
     parts = (
         part
         for each in split_conjuncts(node.condition)
@@ -36,19 +36,24 @@ def _factor_node(node: plan.Node) -> plan.Node:
     return replace(node, condition=condition)
 
 
+def _inputs(node: plan.Node) -> list[plan.Node]:
+    return [*_inputs(node.left), *_inputs(node.right)] if isinstance(node, plan.Join) else [node]
+
+
 def _is_or(expression: Expression) -> bool:
     return isinstance(expression, Operation) and expression.name == "or"
 
 
-def _branches(expression: Expression) -> Branches:
+def branches_of(expression: Expression) -> Branches:
+    """Return the conjuncts of each operand of an OR. Any other expression has one branch."""
     if not isinstance(expression, Operation) or expression.name != "or":
         return [list(split_conjuncts(expression))]
-    return [branch for each in expression.arguments for branch in _branches(each)]
+    return [branch for each in expression.arguments for branch in branches_of(each)]
 
 
 def _factor(disjunction: Expression, inputs: Sequence[plan.Node]) -> Iterator[Expression]:
     """Yield conjuncts that together select the same rows as the OR."""
-    branches = _branches(disjunction)
+    branches = branches_of(disjunction)
     shared = set.intersection(*({_identity(each) for each in branch if _is_infallible(each)} for branch in branches))
     if shared:
         yield from (each for each in branches[0] if _identity(each) in shared)

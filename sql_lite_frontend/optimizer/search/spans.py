@@ -1,12 +1,11 @@
-"""The rule that chooses an index for each scan and turns conditions on its key columns into spans.
+"""The spans of an index that the condition of a scan allows.
 
 An index that is still being built is never chosen. A partial index is chosen only if the condition implies its
 predicate.
 """
 
-import re
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from decimal import Decimal
 from itertools import chain
 from math import prod
@@ -23,17 +22,14 @@ from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import InSet, unwrap_subquery_result
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
+from argosy.sql.optimizer.conditions import as_comparison, is_null, like_bounds, negation
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.implication import implies
-from argosy.sql.optimizer.inverted import inverted_lookups
-from argosy.sql.optimizer.sort_limit import Ordering, required_ordering, scan_direction
-from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate
 from argosy.sql.storage.catalog import Index
 from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES
 
-COMMUTED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 # Casts of a number to the nearest value of another type. They never reverse the order of two values.
 NEAREST_VALUE_CASTS: dict[Type, Callable[[Value], Value]] = {
     Type.INTEGER: lambda number: round(max(INTEGER_MIN, min(INTEGER_MAX, number))),
@@ -42,120 +38,23 @@ NEAREST_VALUE_CASTS: dict[Type, Callable[[Value], Value]] = {
 }
 
 EXACT_COLUMNS_MAX = 8  # A bound on this many fixed-width columns is never so long that it is widened.
-LIKE_WILDCARD = re.compile("[%_]")
-CHARS_WITHOUT_SUCCESSOR = ("\ud7ff", "\U0010ffff")  # The next code point is not a valid character.
 
 
-@dataclass(frozen=True, slots=True)
-class RequiredProperties:
-    """The needs of the nodes above a scan: a sort order, whether there is a limit, and the projected outputs."""
-
-    ordering: Ordering = ()
-    has_limit: bool = False
-    outputs: tuple[Expression, ...] | None = None
-
-
-NO_REQUIREMENTS = RequiredProperties()
-
-
-def select_indexes(root: plan.Node) -> plan.Node:
-    """Choose the index of each scan, and narrow the scan to the spans that its condition allows.
-
-    Candidates are compared by these criteria, in order:
-
-    1. The condition gives the whole primary key.
-    2. It gives the whole key of a unique index.
-    3. It gives more leading columns.
-    4. It gives more bounds on the next column.
-    5. The index provides the required order.
-    6. The index is partial.
-    7. The index is covering.
-    8. The primary key wins, then the older index.
-
-    A secondary index whose columns are unconstrained is used only if it is partial, or to provide an order if the query
-    has a limit or the index is covering.
-    """
-    return _select(root, NO_REQUIREMENTS, None)
-
-
-def _select(node: plan.Node, required: RequiredProperties, sort: plan.Sort | None) -> plan.Node:
-    match node:
-        case plan.Scan():
-            return best_access_path(node, required)
-        case plan.Limit():
-            inner = RequiredProperties(has_limit=node.limit is not None)
-            return map_children(node, lambda each: _select(each, inner, None))
-        case plan.Lock():
-            return map_children(
-                node, lambda each: _select(each, RequiredProperties(has_limit=required.has_limit), None)
-            )
-        case plan.Sort():
-            return map_children(node, lambda each: _select(each, required, node))
-        case plan.Project():
-            order = () if sort is None else required_ordering(sort, node)
-            child_required = RequiredProperties(order, required.has_limit, node.expressions)
-            return map_children(node, lambda each: _select(each, child_required, None))
-    return map_children(node, lambda each: _select(each, NO_REQUIREMENTS, None))
-
-
-def best_access_path(scan: plan.Scan, required: RequiredProperties = NO_REQUIREMENTS) -> plan.Scan:
-    """Return the scan with the index and the spans that `select_indexes` chooses for it."""
-    scans = [_constrain_scan(scan, index) for index in scan.table.readable_indexes]
-    scans += [_constrain_computed(scan, each) for each in scan.table.indexes if _is_usable_computed(scan, each)]
-    candidates = [(_rank(constrained, required), constrained) for constrained in scans]
-    primary, *secondary = candidates
-    usable = [
-        candidate
-        for candidate in secondary
-        if not candidate[1].span.is_full or candidate[1].index.predicate or _is_useful_for_order(candidate[1], required)
-    ]
-    best = max([primary, *usable], key=lambda candidate: candidate[0])[1]
-    if best.span.is_full and (lookups := inverted_lookups(scan)):
-        return replace(primary[1], key_sources=(lookups[0],))
-    return best
-
-
-def _is_useful_for_order(scan: plan.Scan, required: RequiredProperties) -> bool:
-    return _provides_order(scan, required) and (required.has_limit or _is_covering(scan, required))
-
-
-def _rank(scan: plan.Scan, required: RequiredProperties) -> tuple[int, ...]:
-    is_primary, span = scan.index.is_primary, scan.span
-    ends = (span.low is not None) + (span.high is not None)
-    has_full_key = scan.is_point and not span.has_subquery
-    return (
-        has_full_key and is_primary,
-        has_full_key,
-        len(span.equal),
-        ends,
-        _provides_order(scan, required),
-        bool(scan.index.predicate),
-        _is_covering(scan, required),
-        is_primary,
-    )
-
-
-def _provides_order(scan: plan.Scan, required: RequiredProperties) -> bool:
-    return bool(required.ordering) and scan_direction(scan, required.ordering) is not None
-
-
-def _is_covering(scan: plan.Scan, required: RequiredProperties) -> bool:
-    """Return whether the index holds all required columns, so that no table row has to be fetched."""
-    if scan.index.is_primary:
-        return True
-    needed = None if required.outputs is None else nodes.referenced_fields(*required.outputs, scan.original_condition)
-    return needed is not None and all(each.position in scan.index.entry_columns for each in needed)
+def usable_indexes(scan: plan.Scan) -> Iterator[Index]:
+    """Yield the ordered indexes that have an entry for every row that the scan wants, the primary index first."""
+    yield from scan.table.readable_indexes
+    yield from (each for each in scan.table.indexes if _is_usable_computed(scan, each))
 
 
 def _is_usable_computed(scan: plan.Scan, index: Index) -> bool:
     """Return whether `index` is a partial or expression index that has an entry for every row that the scan wants."""
     if index.is_plain or index.building or index.method:
         return False
-    predicate = bind_index_predicate(index, scan.fields)
+    predicate = bind_index_predicate(index, scan.all_fields)
     # Earlier releases computed the entries with addresses in the order of their texts.
     parts = (
         part
-        for each in (*split_conjuncts(predicate), *bind_index_expressions(index, scan.fields))
+        for each in (*split_conjuncts(predicate), *bind_index_expressions(index, scan.all_fields))
         for part in nodes.walk(each)
     )
     if any(isinstance(each, Operation) and each.name == INET_ORDER for each in parts):
@@ -163,9 +62,9 @@ def _is_usable_computed(scan: plan.Scan, index: Index) -> bool:
     return predicate is None or implies(scan.condition, fold(predicate))
 
 
-def _constrain_computed(scan: plan.Scan, index: Index) -> plan.Scan:
-    """Constrain a scan of a partial or expression index, treating each indexed expression as a column."""
-    expressions = tuple(map(fold, bind_index_expressions(index, scan.fields)))
+def constrain(scan: plan.Scan, index: Index) -> plan.Scan:
+    """Return a scan of the spans of `index` that the condition allows. An indexed expression counts as a column."""
+    expressions = tuple(map(fold, bind_index_expressions(index, scan.all_fields)))
     if not expressions:
         return _constrain_scan(scan, index)
     columns: dict[Expression, Expression] = {each: Field("", each.type, each.nullable) for each in expressions}
@@ -204,6 +103,8 @@ def _constrain_scan(scan: plan.Scan, index: Index) -> plan.Scan:
                     value, name.endswith("="), further if index.is_plain and not index.normalized else ()
                 )
                 _consume_conjunct(residual, conjunct, field, fixed_width)
+        if not bounds and field.nullable and negation(is_null(field)) in residual:
+            bounds["low"] = plan.ABOVE_NULL
         break
     span = plan.Span(tuple(equal), **bounds)
     condition = scan.condition if span.has_subquery else conjoin(*residual)
@@ -340,31 +241,12 @@ def _comparisons(conjuncts: Iterable[Expression], field: Field) -> list[tuple[st
     """
     comparisons: list[tuple[str, Expression, Expression]] = []
     for conjunct in conjuncts:
-        if not isinstance(conjunct, Operation) or conjunct.name not in COMMUTED_OPERATORS:
-            comparisons += _like_prefix_bounds(conjunct, field)
+        if not isinstance(conjunct, Operation) or not any(each is field for each in conjunct.arguments):
             continue
-        left, right = conjunct.arguments
-        name = conjunct.name
-        if left is not field:
-            left, right, name = right, left, COMMUTED_OPERATORS[name]
-        value = None if left is not field or nodes.referenced_fields(right) else _coerce_to_field(right, field)
-        if value is not None:
-            comparisons.append((name if value is right else name[0] + "=" * (name != "="), value, conjunct))
+        for operand, name, exact in filter(None, (as_comparison(conjunct), *like_bounds(conjunct))):
+            if operand is field and (value := _coerce_to_field(exact, field)) is not None:
+                comparisons.append((name if value is exact else name[0] + "=" * (name != "="), value, conjunct))
     return comparisons
-
-
-def _like_prefix_bounds(conjunct: Expression, field: Field) -> list[tuple[str, Expression, Expression]]:
-    """Return the bounds that a LIKE prefix implies: `field LIKE 'ab%'` gives `field >= 'ab'` and `field < 'ac'`."""
-    if not isinstance(conjunct, Operation) or conjunct.name != "like" or conjunct.arguments[0] is not field:
-        return []
-    pattern, *escape = conjunct.arguments[1:]
-    if escape or field.type is not Type.TEXT or not isinstance(pattern, Constant) or not pattern.value:
-        return []
-    prefix = LIKE_WILDCARD.split(pattern.value, maxsplit=1)[0]
-    if not prefix or prefix[-1] in CHARS_WITHOUT_SUCCESSOR:
-        return []
-    bounds = {">=": prefix, "<": prefix[:-1] + chr(ord(prefix[-1]) + 1)}
-    return [(name, Constant(end, Type.TEXT), conjunct) for name, end in bounds.items()]
 
 
 def _coerce_to_field(value: Expression, field: Field) -> Expression | None:

@@ -1,0 +1,140 @@
+"""The rule that turns EXISTS, IN and their negations into semi-joins and anti-joins.
+
+It applies to a conjunct of a filter, where NULL and false have the same effect. The subquery must not be volatile, and
+may use the outer row only in conditions that can move up into the join.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from itertools import islice
+from typing import NamedTuple
+
+from argosy.sql.base.types import Type
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, conjoin, split_conjuncts
+from argosy.sql.optimizer.conditions import equality, negation, split_join_keys
+from argosy.sql.optimizer.filter_pushdown import fold
+from argosy.sql.optimizer.visitor import map_children
+from argosy.sql.planner import plan
+
+JOINED_MAX = 16  # of the subqueries of one filter. Each join makes the plan deeper.
+
+
+class _Test(NamedTuple):
+    """A use of the subquery whose result is in `holder`. `operands` are those on the left of IN."""
+
+    holder: Expression
+    operands: tuple[Expression, ...]
+    is_negated: bool
+
+
+def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node]) -> plan.Node:
+    """Rewrite a plan. `uncorrelated` has the subqueries of IN that run before the statement, by position.
+
+    Those stay where they are in any part of the plan that runs repeatedly.
+    """
+    if isinstance(node, plan.Correlated):
+        return replace(node, source=join_subqueries(node.source, uncorrelated), query=join_subqueries(node.query, {}))
+    node = map_children(
+        node, lambda each: join_subqueries(each, {} if isinstance(node, plan.Recursive) else uncorrelated)
+    )
+    if not isinstance(node, plan.Filter):
+        return node
+    source = node.source
+    kept = list(split_conjuncts(node.condition))
+    tests = ((each, test) for each in split_conjuncts(node.condition) if (test := _as_test(each)))
+    for conjunct, test in islice(tests, JOINED_MAX):
+        is_only_use = sum(each is test.holder for each in nodes.walk(node.condition)) == 1
+        if is_only_use and (joined := _join(source, test, uncorrelated)):
+            source = joined
+            kept.remove(conjunct)
+    return node if source is node.source else plan.with_filter(source, conjoin(*kept))
+
+
+def _as_test(conjunct: Expression, is_negated: bool = False) -> _Test | None:
+    match conjunct:
+        case Operation("not", (inner,)):
+            return _as_test(inner, not is_negated)
+        case Operation("answer" | "row_among", (holder, *operands)) | Operation("among", (*operands, holder)):
+            return None if nodes.is_volatile(conjunct) else _Test(holder, tuple(operands), is_negated)
+    return None
+
+
+def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node]) -> plan.Node | None:
+    """Return `source` with a join in place of the test, or None if there is no join with a key."""
+    applies: list[plan.Apply] = []
+    while isinstance(source, plan.Apply):
+        applies.append(source)
+        source = source.source
+    own = next((each for each in applies if each.result_field is test.holder and each.kind != "scalar"), None)
+    query = own.query if own else uncorrelated.get(test.holder.position) if isinstance(test.holder, Parameter) else None
+    if query is None or plan.is_volatile((query, *(each.query for each in applies))) or plan.work_tables_read(query):
+        return None
+    if plan.contains(query, plan.SystemScan):  # Its rows are found by key in memory.
+        return None
+    outer = dict(zip(own.positions, own.arguments, strict=True)) if own else {}
+    comparisons = [_comparison(*pair, test.is_negated) for pair in zip(test.operands, query.fields, strict=False)]
+    right, pulled = _pull_up(_as_set(query) if test.operands else _without_outputs(query), outer)
+    conjuncts = [
+        nodes.substitute(each, lambda part: outer.get(part.position) if isinstance(part, Parameter) else None)
+        for each in (*pulled, *comparisons)
+    ]
+    if plan.uses_parameters(right, outer) or not split_join_keys(conjuncts, right)[0]:
+        return None
+    if not nodes.referenced_fields(*conjuncts).keys() <= {*source.fields, *right.fields}:
+        return None
+    right = join_subqueries(right, uncorrelated) if own and uncorrelated else right
+    source = plan.Join(source, right, "anti" if test.is_negated else "semi", conjoin(*conjuncts))
+    for each in reversed(applies):
+        source = source if each is own else replace(each, source=source)
+    return source
+
+
+def _comparison(operand: Expression, column: Expression, is_negated: bool) -> Expression:
+    """Return the condition under which a row of the subquery decides the test. For NOT IN, NULL does so too."""
+    equal = equality(operand, column)
+    return negation(Operation("is_false", (equal,), Type.BOOLEAN, False)) if is_negated and equal.nullable else equal
+
+
+def _as_set(query: plan.Node) -> plan.Node:
+    """Return a query without the nodes that only order its rows or remove duplicates."""
+    return _as_set(query.source) if isinstance(query, plan.Sort | plan.Distinct) else query
+
+
+def _without_outputs(query: plan.Node) -> plan.Node:
+    """Return a query without the nodes that cannot change whether it has a row."""
+    match query:
+        case plan.Project() | plan.Sort() | plan.Distinct() | plan.Apply():
+            return _without_outputs(query.source)
+        case plan.Limit(offset=None) if query.limit and isinstance(limit := fold(query.limit), Constant):
+            return _without_outputs(query.source) if (limit.value or 0) > 0 else query
+    return query
+
+
+def _pull_up(node: plan.Node, outer: Collection[int]) -> tuple[plan.Node, list[Expression]]:
+    """Take out the conjuncts that use the `outer` parameters and that may as well filter the node's output."""
+    match node:
+        case plan.Filter():
+            source, pulled = _pull_up(node.source, outer)
+            return plan.with_filter(source, _take(node.condition, outer, pulled)), pulled
+        case plan.Join(kind="inner"):
+            left, pulled = _pull_up(node.left, outer)
+            right, from_right = _pull_up(node.right, outer)
+            pulled += from_right
+            return replace(node, left=left, right=right, condition=_take(node.condition, outer, pulled)), pulled
+        case plan.Join() if not node.full:
+            left, pulled = _pull_up(node.left, outer)
+            return replace(node, left=left), pulled
+        case plan.Project():
+            source, pulled = _pull_up(node.source, outer)
+            added = [each for each in nodes.referenced_fields(*pulled) if each not in node.fields]
+            return plan.Project(source, (*node.expressions, *added), (*node.fields, *added)), pulled
+    return node, []
+
+
+def _take(condition: Expression | None, outer: Collection[int], pulled: list[Expression]) -> Expression | None:
+    """Add the correlated conjuncts of a condition to `pulled`, and return the rest."""
+    kept: list[Expression] = []
+    for each in split_conjuncts(condition):
+        (pulled if plan.uses_parameters(each, outer) else kept).append(each)
+    return conjoin(*kept)

@@ -1,0 +1,1 @@
+"""The comparison of the keys that Argosy reads for the queries of applications with the rows that PostgreSQL reads."""

@@ -13,6 +13,7 @@ from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.qualified import TEMPORARY, TEMPORARY_PREFIX, SearchPath, bare_name, qualified_name
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.storage.databases import DEFAULT_NAMES
+from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.sql.system.catalog import CatalogObjects
 from argosy.sql.system.objects import (
     DATABASE_OID,
@@ -99,7 +100,7 @@ class SystemContext(ABC):
 
     def __init__(self, backend: Backend, path: SearchPath) -> None:
         self.backend, self.path = backend, path
-        self.statement_tables: dict[int, TableParts] = {}  # the tables that the statement has read, by OID
+        self.statement_tables: dict[Hashable, TableParts] = {}  # those that it has read, by OID and lifetime
 
     @abstractmethod
     def cache(self) -> CatalogCache:
@@ -108,6 +109,10 @@ class SystemContext(ABC):
     @abstractmethod
     def size(self, relation: Relation) -> Size:
         """Return the size of a table or an index."""
+
+    @abstractmethod
+    def statistics(self, table: Relation) -> TableStatistics | None:
+        """Return the stored statistics of a table, if it has any."""
 
     @abstractmethod
     def last_value(self, sequence: Relation) -> int | None:

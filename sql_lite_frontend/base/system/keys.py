@@ -45,7 +45,7 @@ _KEYS = {
         typnamespace=Key.SCHEMA_OID,
     ),
     "pg_proc": dict(oid=Key.OID, proname=Key.NAME, pronamespace=Key.SCHEMA_OID),
-    "pg_tables": dict(tablename=Key.NAME, schemaname=Key.SCHEMA_NAME),
+    "pg_tables pg_stats": dict(tablename=Key.NAME, schemaname=Key.SCHEMA_NAME),
     "pg_views": dict(viewname=Key.NAME, schemaname=Key.SCHEMA_NAME),
     "pg_indexes": dict(tablename=Key.NAME, indexname=Key.NAME, schemaname=Key.SCHEMA_NAME),
     "pg_sequences": dict(sequencename=Key.NAME, schemaname=Key.SCHEMA_NAME),

@@ -17,6 +17,8 @@ from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.databases import created_databases, databases_with_c_ctype
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.mirror import sections
+from argosy.sql.storage.statistics.model import TableStatistics
+from argosy.sql.storage.statistics.records import read_statistics
 from argosy.sql.storage.statistics.sampling import estimate_rows
 from argosy.sql.system.catalog import CatalogObjects, Sections
 from argosy.sql.system.context import CatalogCache, ShownLock, Size, SystemContext
@@ -44,6 +46,7 @@ class StatementContext(SystemContext):
         self._state = state
         self._wait = wait
         self._sizes: dict[int, Size] = {}
+        self._statistics: dict[int, TableStatistics | None] = {}
         self._last_values: dict[int, int | None] = {}
         self._with_c_ctype: set[str] = set()
         self._databases: dict[str, int] | None = None
@@ -52,9 +55,10 @@ class StatementContext(SystemContext):
         self._statements: StatementList | None = None
         self._restarts = 0
 
-    def table(self, schema: str, name: str) -> Callable[..., Rows] | None:
+    def table(self, schema: str, name: str, counts_rows: bool) -> Callable[..., Rows] | None:
         """Return `find_rows` for a system table, or None if that table never has rows."""
-        return partial(find_rows, system_relations()[schema, name], self) if name in ROW_SOURCES else None
+        relation = system_relations()[schema, name]
+        return partial(find_rows, relation, self, counts_rows=counts_rows) if name in ROW_SOURCES else None
 
     def call(self, name: str, *arguments: Value) -> Value:
         """Call a system function."""
@@ -72,6 +76,12 @@ class StatementContext(SystemContext):
         if relation.oid not in self._sizes:
             self._wait(partial(self._read_sizes, self._wanted(relation.table or relation)))
         return self._sizes[relation.oid]
+
+    def statistics(self, table: Relation) -> TableStatistics | None:
+        """Return the stored statistics of a table, if it has any."""
+        if table.oid not in self._statistics:
+            self._wait(partial(self._read_statistics, self._wanted(table)))
+        return self._statistics[table.oid]
 
     def last_value(self, sequence: Relation) -> int | None:
         """Return the last value that was drawn from a sequence, or None if there is none."""
@@ -160,6 +170,12 @@ class StatementContext(SystemContext):
         self._statements, silent = yield from gateways.statements()
         if silent:
             session.warn(f"{describe_silence(silent)}, so statistics may be missing")
+
+    def _read_statistics(self, tables: list[Relation]) -> Coro[None]:
+        found = yield from read_statistics([each.source for each in tables], self._state.transaction)
+        for table, statistics in zip(tables, found, strict=True):
+            self._statistics[table.oid] = statistics
+            yield from self._state.workspace.pace(ROWS_PER_DESCRIPTOR)
 
     def _read_sizes(self, tables: Iterable[Relation]) -> Coro[None]:
         for relation in tables:

@@ -36,10 +36,11 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
     values = [compile_scalar(each) for each in node.values]
     keys = tuple(each.position for each in node.keys)
     sources = [(each.column, build(each.query)) for each in node.key_sources]
+    counts_rows = node.name == "pg_class" and any(each.name == "reltuples" for each in (*node.fields, *node.keys))
     project = tuple_getter(tuple(each.position for each in node.fields)) if node.fields else lambda _: ()
 
     def batches(execution: ExecutionContext, among: dict[str, set[Value]]) -> Iterator[Rows]:
-        table = environment(execution.params).session("system_table", node.schema, node.name)
+        table = environment(execution.params).session("system_table", node.schema, node.name, counts_rows)
         if table is None:
             return
         equal = tuple(value(execution.params) for value in values)

@@ -1,6 +1,6 @@
 """The stored statistics of a table. Their key lies in the table's storage, and is dropped and backed up with it."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -16,6 +16,7 @@ from argosy.sql.storage.key_encoding import statistics_key, table_key
 from argosy.sql.storage.row_decoder import RowDecoder, compile_decoder, encode_constant
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
 from argosy.sql.storage.statistics.model import ColumnStatistics, TableStatistics
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
 
 TERMS = -1  # the `number` of the subject that stands for the terms of a GIN index
@@ -123,3 +124,20 @@ def put_record(table: Table, record: StatisticsRecord, transaction: KvTransactio
     descriptor = yield from transaction.get(table_key(table.name))
     if descriptor is not None and decode_table(descriptor).storage_id == table.storage_id:
         transaction.put(statistics_key(table.storage_id), encode_record(record))
+
+
+def read_statistics(tables: Sequence[Table], transaction: SqlTransaction) -> Coro[Iterator[TableStatistics | None]]:
+    """Read the newest stored statistics of each table, without adding to the read set. They are decoded on demand."""
+    keys = [statistics_key(each.storage_id) for each in tables]
+    stored = dict(zip(keys, (yield from transaction.database.get_many(keys)), strict=True))
+    for key in filter(transaction.is_unpublished, keys):
+        stored[key] = yield from transaction.get(key)
+    return (_applicable(decode_record(stored[key]), table) for key, table in zip(keys, tables, strict=True))
+
+
+def _applicable(record: StatisticsRecord | None, table: Table) -> TableStatistics | None:
+    """Return the statistics of those subjects of a record that a descriptor has."""
+    if record is None:
+        return None
+    subjects = {each: record.subjects.get(each) for each in subjects_of(table)}
+    return StatisticsRecord(record.sampled_ts, record.statistics.rows, record.statistics.row_bytes, subjects).statistics

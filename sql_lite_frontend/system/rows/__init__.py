@@ -9,6 +9,7 @@
     builtin       pg_type, pg_proc and the other tables that describe the engine
     enums_and_extensions  pg_enum and pg_extension
     activity      pg_stat_activity and pg_stat_statements
+    statistics    pg_stats and pg_class.reltuples
     views         pg_tables, pg_roles, pg_settings and the other views of pg_catalog
     standard      information_schema
 

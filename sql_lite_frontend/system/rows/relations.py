@@ -64,7 +64,8 @@ def _namespaces(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
         yield dict(oid=oid, nspname=name, nspowner=owner, nspacl=acl)
 
 
-def _classes(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+def classes(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    """Yield the rows of pg_class, without the numbers of rows."""
     for each in group.relations.values():
         yield dict(
             oid=each.oid, relname=each.name, relnamespace=context.objects.namespaces[each.schema], relowner=OWNER_OID,
@@ -267,7 +268,7 @@ def _member_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Iterato
 
 ROW_SOURCES = (
     KeyedSource("pg_namespace", _namespaces),
-    KeyedSource("pg_class", _classes),
+    KeyedSource("pg_class", classes),
     KeyedSource("pg_attribute", _attributes),
     KeyedSource("pg_attrdef", _defaults),
     KeyedSource("pg_index", _indexes),

@@ -14,11 +14,20 @@ from argosy.sql.planner.system.tables import system_type
 from argosy.sql.system.catalog import Owner
 from argosy.sql.system.context import SystemContext, TableParts, TableRows
 from argosy.sql.system.groups import ObjectGroup, builtin_group
-from argosy.sql.system.rows import activity, builtin, enums_and_extensions, relations, routines, standard, views
+from argosy.sql.system.rows import (
+    activity,
+    builtin,
+    enums_and_extensions,
+    relations,
+    routines,
+    standard,
+    statistics,
+    views,
+)
 from argosy.sql.system.rows.owners import find_owners
 from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSource
 
-_MODULES = (activity, builtin, enums_and_extensions, relations, routines, standard, views)
+_MODULES = (activity, builtin, enums_and_extensions, relations, routines, standard, statistics, views)
 ROW_SOURCES: dict[str, RowSource | KeyedSource] = {
     name: each for module in _MODULES for each in module.ROW_SOURCES for name in each.names.split()
 }
@@ -32,14 +41,15 @@ def find_rows(
     positions: tuple[int, ...],
     values: tuple[Value, ...],
     among: Mapping[str, Collection[Value]],
+    counts_rows: bool = False,
 ) -> Rows:
     """Return the rows in which the columns at `positions` equal `values`, and key columns are `among` given values.
 
-    Each row ends with its `tableoid`.
+    Each row ends with its `tableoid`. Only with `counts_rows` does pg_class have `reltuples`, which takes a request.
     """
     if None in values or not all(among.values()):
         return []
-    source = ROW_SOURCES[relation.name]
+    source = statistics.COUNTED_CLASSES if counts_rows else ROW_SOURCES[relation.name]
     parts = _parts(relation, source.lifetime, context)
     if isinstance(source, RowSource):
         if None not in parts:
@@ -110,14 +120,14 @@ def _builtin_parts(_table_oid: int, _user_and_database: tuple[str, str] | None) 
 
 def _parts(relation: SystemRelation, lifetime: Lifetime, context: SystemContext) -> TableParts:
     """Return the cache of a table's rows. A statement keeps it, even if another user replaces the shared one."""
-    if relation.oid not in context.statement_tables and lifetime is not Lifetime.STATEMENT:
+    if (relation.oid, lifetime) not in context.statement_tables and lifetime is not Lifetime.STATEMENT:
         tables = context.cache().tables
         backend = context.backend
         key = (backend.user, backend.database, context.path.temporary) if lifetime is Lifetime.USER else None
         if relation.oid not in tables or tables[relation.oid][0] != key:
             tables[relation.oid] = key, {}
-        context.statement_tables[relation.oid] = tables[relation.oid][1]
-    return context.statement_tables.setdefault(relation.oid, {})
+        context.statement_tables[relation.oid, lifetime] = tables[relation.oid][1]
+    return context.statement_tables.setdefault((relation.oid, lifetime), {})
 
 
 class _Layout(NamedTuple):

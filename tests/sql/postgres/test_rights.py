@@ -20,6 +20,10 @@ def test_roles_limit_queries_writes_and_advisory_locks(cluster):  # noqa: F811
     assert (writer.value("SELECT pg_advisory_unlock(1)"), reader("TABLE t")) == (True, [(1,)])
     for text in ("DELETE FROM t", "SELECT 1; DELETE FROM t", "SELECT nextval('t_k_seq')", "SELECT pg_advisory_lock(1)"):
         assert reader.error(text).state == "42501", text
+    assert (reader("ANALYZE t"), reader("TABLE pg_stats")) == ("ANALYZE", [])
+    writer("ANALYZE t")
+    assert reader("SELECT attname FROM pg_stats") == [("k",)]
+    assert nobody.error("TABLE pg_stats").state == "42501"
     for text in ("TABLE t", "PREPARE p AS TABLE t", "SELECT relname FROM pg_class", "COPY t TO STDOUT"):
         assert nobody.error(text).state == "42501", text
     for text in ("CREATE DATABASE d", "SELECT setval('t_k_seq', 9)", "TRUNCATE t", "COPY t FROM STDIN"):

@@ -197,3 +197,66 @@ def test_analyze_passes_locks_and_its_record_goes_with_the_table(run, pg, text):
     run.collect()
     assert run.wait(database.get(statistics_key(table.storage_id))) is None
     assert expect_error(run, "ANALYZE t").state == "42P01"
+
+
+def test_catalog_shows_stored_statistics_but_no_uncommitted_values(pg):
+    counts = "SELECT b.reltuples FROM pg_class a JOIN pg_class b USING (oid) WHERE a.relname = 't'"
+    shown = "SELECT attname, n_distinct, most_common_vals::text, histogram_bounds::text FROM pg_stats"
+    pg(CREATE)
+    assert pg(counts) == [(-1,)]
+    pg("BEGIN; INSERT INTO t VALUES (1, 7), (2, 7); ANALYZE t")
+    assert (pg(counts), pg(shown)) == ([(2,)], [])
+    pg("COMMIT")
+    pg("VACUUM (ANALYZE) t")
+    assert pg(shown) == [("k", -1, None, "{1,2}"), ("a", -0.5, "{7}", None)]
+    assert pg("SELECT n FROM pg_class c (o, n) WHERE reltuples = 2 ORDER BY 1") == [("t",), ("t_pkey",)]
+    pg("BEGIN; TRUNCATE t; INSERT INTO t VALUES (1, 7); ANALYZE")
+    assert pg(counts) == [(1,)]
+
+
+VALUES_BY_TYPE = {
+    "float8": ("NaN", "-Infinity", "1.5"),
+    "real": ("0.1", "NaN", "2"),
+    "numeric": ("1.50", "1e300", "-2"),
+    "date": ("infinity", "-infinity", "2024-01-01"),
+    "timestamptz": ("2024-01-01 00:00:00+00", "infinity", "2020-01-01"),
+    "time": ("12:00:00", "0:00", "1:00"),
+    "interval": ("1 mon", "1 day", "-1 hour"),
+    "bytea": ("\\x00", "", "a"),
+    "uuid": ("00000000-0000-0000-0000-000000000000", "1" * 32, "2" * 32),
+    "inet": ("::1", "10.0.0.1", "10.0.0.0/8"),
+    "json": ("{}", "1", "null"),
+    "jsonb": ('{"a": 1}', "1", "null"),
+    "int[]": ("{1,NULL}", "{}", "{{1},{2}}"),
+    "mood": ("sad", "fine", "glad"),
+    "pair": ("(1,)", "(,a)", "(2,b)"),
+    "pair[]": ('{"(1,a)"}', "{}", "{NULL}"),
+}
+
+
+def test_values_of_each_type_are_stored_and_shown(pg):
+    pg("BEGIN; CREATE TYPE mood AS ENUM ('sad', 'fine', 'glad'); CREATE TYPE pair AS (a int, b text)")
+    for kind, (common, *others) in VALUES_BY_TYPE.items():
+        rows = ", ".join(f"('{each}')" for each in (common, common, *others))
+        pg(f"CREATE TABLE t (a {kind}); INSERT INTO t VALUES {rows}, (NULL)")
+        if kind != "json":
+            pg("CREATE INDEX ON t (coalesce(a, a))")
+        pg("ANALYZE t")
+        shown = pg("SELECT most_common_vals[1], null_frac::text, n_distinct = -0.6::real FROM pg_stats")
+        assert shown[0] == (common, "0.2", True), kind
+        pg("DROP TABLE t")
+
+
+def test_column_without_a_type_mixes_numbers_and_text(run, pg):
+    run("CREATE TABLE t (k INTEGER PRIMARY KEY, a)")
+    run("INSERT INTO t VALUES (1, 'x'), (2, 1.5), (3, 1)")
+    run("ANALYZE")
+    assert pg("SELECT histogram_bounds::text FROM pg_stats WHERE attname = 'a'") == [("{1,1.5,x}",)]
+
+
+def test_long_keys_on_disk_are_counted(tmp_path):
+    with open_session(tmp_path / "node") as run:
+        run("CREATE TABLE t (k INTEGER, a TEXT, PRIMARY KEY (a, k))")
+        run("INSERT INTO t SELECT n, (n % 3) || repeat('x', 900) FROM generate_series(1, 1200) n")
+    with open_session(tmp_path / "node") as run:
+        assert used(run).rows == 1_200

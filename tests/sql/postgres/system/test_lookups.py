@@ -95,6 +95,8 @@ def work(monkeypatch):
 def test_every_key_finds_the_rows_of_a_full_scan(pg, add_tenant):
     add_tenant("second")
     pg("CREATE TABLE public._shelf (id int REFERENCES second.shelf)")
+    pg("INSERT INTO public._shelf VALUES (NULL)")
+    pg("ANALYZE public._shelf")
     assert set(TABLE_KEYS) == {name for name, each in ROW_SOURCES.items() if isinstance(each, KeyedSource)}
     for relation in system_relations().values():
         for key in TABLE_KEYS.get(relation.name, ()):

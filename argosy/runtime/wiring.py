@@ -14,7 +14,8 @@ import argosy.txn.requests.etcd
 import argosy.txn.requests.export
 import argosy.txn.requests.locked_commit
 import argosy.txn.requests.pin
-import argosy.txn.requests.sample  # noqa: F401  (these register the requests for locks, etcd's API, backups and SQL)
+import argosy.txn.requests.sample
+import argosy.txn.requests.skipped  # noqa: F401  (these register the requests for locks, etcd's API, backups and SQL)
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.protocol.access import Authority

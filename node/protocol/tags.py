@@ -389,6 +389,10 @@ class Tag:
     READ_BLOCKS: Final = 802
     BLOCK_CONTENTS: Final = 803
 
+    # txn/requests/skipped.py
+    COUNT_SKIPPED: Final = 810
+    SKIPPED_COUNTS: Final = 811
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

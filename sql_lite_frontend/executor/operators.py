@@ -26,6 +26,7 @@ from argosy.sql.storage.transaction import SqlTransaction
 
 if TYPE_CHECKING:
     from argosy.sql.executor.materialize import MaterializedRows
+    from argosy.txn.client.reads.metering import ReadMeter
 
 T = TypeVar("T")
 
@@ -37,6 +38,7 @@ class ExecutionContext:
     For an adaptive scan, `materialized` holds the number of its probes.
     In a recursive query, `hash_tables` keeps the hash tables of joins from one iteration to the next.
     `runs` is the number of runs of a correlated subquery that proceed together, this one included.
+    `meter` counts the reads of a scan for EXPLAIN ANALYZE.
     """
 
     transaction: SqlTransaction
@@ -45,9 +47,12 @@ class ExecutionContext:
     workspace: Workspace = field(default_factory=Workspace)
     hash_tables: dict[int, tuple[dict[Row, Rows], Reservation]] | None = None
     runs: int = 1
+    meter: "ReadMeter | None" = None
 
     def read(self, request: Coro[T]) -> Coro[T]:
         """Return the result of a read of keys. It shares its round trip with those of the other runs."""
+        if self.meter is not None:
+            request = self.meter.measure(request)
         return request if self.runs == 1 else shared(request)
 
     def read_all(self, requests: Iterable[Coro[T]]) -> Coro[tuple[T, ...]]:
@@ -68,7 +73,7 @@ class ExecutionContext:
             yield from runs[0]
         elif runs:
             yield from self.transaction.ensure_start_ts()
-            yield from interleave(runs, self.read)
+            yield from interleave(runs, replace(self, meter=None).read)
 
     def with_params(self, params: Sequence[Value]) -> "ExecutionContext":
         """Return the context for a part of the plan that runs with other parameters."""

@@ -1,12 +1,15 @@
 """Execution of EXPLAIN and EXPLAIN ANALYZE."""
 
+from collections.abc import Iterator
 from functools import partial
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.sql.base.errors import shown
 from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
+from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.command import Command
@@ -20,8 +23,11 @@ from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version
-from argosy.sql.statements.explain import Annotator, Profiler, count_rows, format_plan, locate_scans
+from argosy.sql.statements.explain.advice import SUGGESTION_PREFIX, suggest_index
+from argosy.sql.statements.explain.profiler import Profiler, count_rows, format_reads
+from argosy.sql.statements.explain.text import Annotator, counted, format_plan, locate_scans
 from argosy.sql.storage.catalog import Schema
+from argosy.txn.client.cluster_version import has_cluster_version
 
 
 def execute_explain(
@@ -35,64 +41,87 @@ def execute_explain(
     types = parsed.param_types or parameter_types(params or (None,) * parsed.param_spec.count)
     values = params if len(params) == len(types) else None
     prepared = yield from prepare_statement(explain.statement, parsed.param_spec, schema, state, types, params=values)
-    estimates = yield from _estimates(prepared, values, state)
+    estimator = yield from _estimator(prepared, values, state)
     if explain.analyze:
         if prepared.takes_locks:
             state.allow_row_locks()
-        run = partial(_explain_analyze, prepared, params, estimates, engine, schema, state)
+        run = partial(_explain_analyze, prepared, params, estimator, engine, schema, state)
         lines = yield from with_calls(run, prepared, schema, state)
     else:
         range_notes = yield from locate_scans(prepared, engine.database, params)
-        lines = format_plan(prepared, estimates, lambda node: range_notes.get(id(node), ""))
+        lines = format_plan(prepared, _estimates(prepared, estimator), lambda node: range_notes.get(id(node), ""))
     return Result(("plan",), first_batch=[(shown(line),) for line in lines], column_types=(TypeInfo(Type.TEXT),))
 
 
-def _estimates(prepared: PreparedPlan, params: Row | None, state: TransactionState) -> Coro[Annotator]:
-    """Describe the estimated rows of each node that can change their number."""
+def _nodes(prepared: PreparedPlan) -> list[plan.Root]:
+    return [node for root in (prepared.root, *(each.query for each in prepared.init_plans)) for node in plan.walk(root)]
+
+
+def _estimator(prepared: PreparedPlan, params: Row | None, state: TransactionState) -> Coro[Estimator]:
     yield from state.statistics.have_changed([(each, None) for each in prepared.tables], state.transaction)
     position = None if prepared.calls_routines or prepared.uses_session else prepared.environment
     values = None if params is None else with_environment(params, position, state.environment)
     estimator = Estimator(Knowledge(state.statistics.known(prepared.tables), values, position))
-    parts = list(plan.walk(prepared.root))
     for subquery in prepared.init_plans:
         estimator.add_subquery(subquery)
-        parts += plan.walk(subquery.query)
+    return estimator
+
+
+def _estimates(prepared: PreparedPlan, estimator: Estimator) -> Annotator:
+    """Describe the estimated rows of each node that can change their number."""
+    parts = _nodes(prepared)
     looked_up = {id(each.right) for each in parts if isinstance(each, plan.Join) and each.lookup}
     notes = {}
     for node in reversed(parts):
         if not isinstance(node, plan.Write | plan.Project | plan.Values) and id(node) not in looked_up:
-            rows = round(estimator.rows(node))
-            notes[id(node)] = f"about {rows:,} row{'' if rows == 1 else 's'}"
+            notes[id(node)] = f"about {counted(round(estimator.rows(node)), 'row')}"
     return lambda node: notes.get(id(node), "")
 
 
 def _explain_analyze(
     prepared: PreparedPlan,
     params: Row,
-    estimates: Annotator,
+    estimator: Estimator,
     engine: EngineResources,
     schema: Schema,
     state: TransactionState,
 ) -> Coro[list[str]]:
     """Execute the statement and return the lines of EXPLAIN ANALYZE, with statistics for each operator."""
     range_notes = yield from locate_scans(prepared, engine.database, params)
-    profiler, started = Profiler(engine.now), engine.now()
+    estimates = _estimates(prepared, estimator)
+    counts_skipped = yield from has_cluster_version(engine.database, PLANS_VERSION)
+    profiler = Profiler(_nodes(prepared), engine.now, engine.database if counts_skipped else None)
+    started = engine.now()
     executable = compile_plan(prepared, profiler.instrument)
-    if prepared.targets:
-        outcome = yield from executable.run(params, Command(state, schema, prepared))
-        count = max(outcome.row_count, len(outcome.rows))
-    else:
-        with Command(state, schema, prepared) as command:
-            count = yield from count_rows(
-                executable.factory((yield from executable.start(command.reader, params, state)))
-            )
+    count = yield from profiler.total.measure(_execute(executable, params, Command(state, schema, prepared)))
     elapsed = engine.now() - started
+    yield from profiler.finish()
 
     def note(node: plan.Root) -> str:
-        return "; ".join(filter(None, (range_notes.get(id(node)), profiler.annotation(node))))
+        return "; ".join(filter(None, (range_notes.get(id(node)), profiler.reads(node), profiler.annotation(node))))
 
     verb = "gave" if executable.writer is None else "wrote"
     return [
         *format_plan(prepared, estimates, note),
-        f"{verb} {count:,} rows in {elapsed * 1000:.1f} ms, without the commit",
+        *dict.fromkeys(_suggestions(prepared, profiler, estimator)),
+        f"{verb} {count:,} rows in {elapsed * 1000:.1f} ms, without the commit; {format_reads(profiler.total)}",
     ]
+
+
+def _execute(executable: Executable, params: Row, command: Command) -> Coro[int]:
+    """Run the statement, and return the number of rows that it has produced or written."""
+    if executable.prepared.targets:
+        outcome = yield from executable.run(params, command)
+        return max(outcome.row_count, len(outcome.rows))
+    with command:
+        execution = yield from executable.start(command.reader, params, command.state)
+        return (yield from count_rows(executable.factory(execution)))
+
+
+def _suggestions(prepared: PreparedPlan, profiler: Profiler, estimator: Estimator) -> Iterator[str]:
+    for node in _nodes(prepared):
+        stats = profiler.node_stats.get(id(node))
+        if isinstance(node, plan.Scan) and stats is not None and stats.loops:
+            keys = profiler.meters[id(node)].keys
+            if statement := suggest_index(node, keys / stats.loops, stats.rows / stats.loops, estimator):
+                yield SUGGESTION_PREFIX + statement

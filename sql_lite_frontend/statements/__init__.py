@@ -7,11 +7,11 @@ namespaces/  schemas and the search path
 types/       enum types and extensions
 routines/    functions and triggers
 reflection/  descriptions of the schema, as SQL and as JSON
+explain/     EXPLAIN and EXPLAIN ANALYZE
 table.py     the purge of dropped data
 index.py     CREATE INDEX and the online index backfill
 reindex.py   REINDEX
 maintenance.py  ANALYZE and VACUUM
-explain.py   EXPLAIN and EXPLAIN ANALYZE
 show.py      SHOW for the schema, the nodes and the ranges
 settings.py  SET, RESET and PRAGMA
 sql_text.py  the SQL text of values and types

@@ -48,9 +48,7 @@ class InvertedSource:
         # The scan checks its condition anyway, so the sets that would cost too many reads can be left out.
         usable = sorted((each for each in query if len(each) <= KEYS_MAX), key=len)[:INTERSECTED_SETS_MAX]
         unions = [
-            UnionStream(
-                [TermStream(execution.transaction, self._prefix + term, self._reverse) for term in sorted(each)]
-            )
+            UnionStream([TermStream(execution, self._prefix + term, self._reverse) for term in sorted(each)])
             for each in usable
         ]
         return IntersectionStream(unions) if len(unions) > 1 else next(iter(unions), None)

@@ -15,11 +15,10 @@ from typing import NamedTuple, Protocol
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.limits import LOOKUP_SPANS
 from argosy.sql.executor.index_pages import in_full_key_order
-from argosy.sql.executor.operators import Operator
+from argosy.sql.executor.operators import ExecutionContext, Operator
 from argosy.sql.storage.key_encoding import MAX_BYTE, prefix_end
 from argosy.sql.storage.long_keys import widen_to_buckets
 from argosy.sql.storage.row_decoder import KeyValues
-from argosy.txn.client.transaction import KvTransaction
 
 START = b""
 END = MAX_BYTE  # No encoded value starts with 0x00 or 0xFF, so this follows all keys in both directions.
@@ -87,9 +86,9 @@ class OperatorStream(_BufferedStream):
 class TermStream(_BufferedStream):
     """The stream of the rows that have one term. `prefix` starts the keys of the term's entries."""
 
-    def __init__(self, transaction: KvTransaction, prefix: bytes, reverse: bool) -> None:
+    def __init__(self, execution: ExecutionContext, prefix: bytes, reverse: bool) -> None:
         super().__init__()
-        self._transaction = transaction
+        self._execution = execution
         self._prefix = prefix
         self._reverse = reverse
         self._span = (prefix, prefix_end(prefix))
@@ -100,8 +99,9 @@ class TermStream(_BufferedStream):
             entry = self._prefix + row_key
             following, preceding = widen_to_buckets(prefix_end(entry), entry)
             self._skip_to(preceding if self._reverse else following)
-        page = yield from self._transaction.scan_page(*self._span, count, self._reverse)
-        page = yield from in_full_key_order(self._transaction, page, self._span, self._reverse, _row_keys)
+        transaction = self._execution.transaction
+        page = yield from self._execution.read(transaction.scan_page(*self._span, count, self._reverse))
+        page = yield from in_full_key_order(transaction, page, self._span, self._reverse, _row_keys)
         if page.resume_key is None:
             self._is_complete = True
         else:

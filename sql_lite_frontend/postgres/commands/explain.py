@@ -1,6 +1,7 @@
 """The result of EXPLAIN, as lines of text or as JSON."""
 
 import json
+import re
 from typing import Any
 
 from argosy.sql.base.datatypes.pg_types import named_type
@@ -8,9 +9,11 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.postgres.statements import TEXT
 from argosy.sql.session.result import Result
+from argosy.sql.statements.explain.advice import SUGGESTION_PREFIX
 
 EXPLAIN_COLUMNS = ("QUERY PLAN",)
 JSON = named_type("json").info
+_ESTIMATE = re.compile(r"(?:^rows: |  \(about )(\d[\d,]{0,500})(?: rows?\)|$|  )")
 
 
 def explain_types(statement: ast.Explain) -> tuple[TypeInfo, ...]:
@@ -21,7 +24,10 @@ def explain_types(statement: ast.Explain) -> tuple[TypeInfo, ...]:
 def plan_as_json(statement: ast.Explain, result: Result) -> Result:
     """Turn the indented lines of a plan into one value that is nested as PostgreSQL's is."""
     lines = [line for (line,) in result.next_nowait() or ()]
-    summary = {"Summary": lines.pop()} if statement.analyze else {}
+    summary: dict[str, object] = {"Summary": lines.pop()} if statement.analyze else {}
+    if suggestions := [each.removeprefix(SUGGESTION_PREFIX) for each in lines if each.startswith(SUGGESTION_PREFIX)]:
+        summary["Suggested Indexes"] = suggestions
+        del lines[-len(suggestions) :]
     path: list[dict[str, Any]] = []
     shift = 0
     for line in lines:
@@ -33,5 +39,8 @@ def plan_as_json(statement: ast.Explain, result: Result) -> Result:
         if path:
             path[-1].setdefault("Plans", []).append(node)
         path.append(node)
+        if estimate := _ESTIMATE.search(node["Node Type"]):
+            for each in path:  # A node without an estimate has as many rows as its input.
+                each.setdefault("Plan Rows", int(estimate[1].replace(",", "")))
     text = json.dumps([{"Plan": path[0], **summary}], indent=2, ensure_ascii=False)
     return Result(EXPLAIN_COLUMNS, first_batch=[(text,)], column_types=(JSON,))

@@ -36,6 +36,7 @@ CLIENT_REQUESTS = {
         "CountRequest",
         "ChooseBlocks",
         "ReadBlocks",
+        "CountSkipped",
         "PushWriters",
         "ScanHeads",
         "FollowerQuery",

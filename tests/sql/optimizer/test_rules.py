@@ -14,7 +14,7 @@ import pytest
 from argosy.sql.executor import builder, scan
 from argosy.sql.optimizer import optimizer
 from argosy.sql.planner.plan import PreparedPlan
-from argosy.sql.statements.explain import format_plan
+from argosy.sql.statements.explain.text import format_plan
 from tests.golden import Command, run_script, scripts
 from tests.sql.support.sync_session import SyncSession
 

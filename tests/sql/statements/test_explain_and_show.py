@@ -76,15 +76,15 @@ def test_explain_analyze_reports_rows_and_time_per_operator(filled):
         assert re.search(r"rows \d in 1 batch, \d+\.\d ms\)$", line), line
     (join,) = [line for line in lines if "join" in line]
     assert "rows 3 in" in join
-    assert re.fullmatch(r"gave 3 rows in \d+\.\d ms, without the commit", lines[-1])
+    assert re.fullmatch(r"gave 3 rows in \d+\.\d ms, without the commit; 7 keys read in 2 round trips", lines[-1])
 
 
-def test_explain_analyze_counts_restarts_and_omits_join_lookups(filled):
+def test_explain_analyze_counts_restarts_and_join_lookups(filled):
     lines = plan(filled, "EXPLAIN ANALYZE SELECT (SELECT max(u.v) FROM t AS u WHERE u.k < t.k) FROM t WHERE k < 4")
     (inner,) = [line for line in lines if "scan t as u" in line]
     assert "rows 3 in 3 batches, 3 times" in inner
     lines = plan(filled, "EXPLAIN ANALYZE SELECT b.s FROM t AS a JOIN t AS b ON a.v = b.k WHERE a.k > 1")
-    assert any(line.endswith("(some of range 1)") for line in lines)
+    assert any(line.endswith("(some of range 1; 2 keys read in 1 round trip)") for line in lines)
 
 
 def test_explain_analyze_writes_and_plain_explain_does_not(filled):
@@ -127,3 +127,10 @@ def test_show_statements_return_ordinary_rows(filled):
     filled("BEGIN")
     filled("SHOW RANGES")
     filled("COMMIT")
+
+
+def test_suggested_index_is_valid_in_argosys_dialect(filled):
+    filled.execute_many("INSERT INTO t VALUES (?, 0, ?)", [(each, str(each)) for each in range(5, 1_100)])
+    filled("ANALYZE")
+    filled(plan(filled, "EXPLAIN ANALYZE SELECT k FROM t WHERE s = ?", "a")[-2].removeprefix("suggestion: "))
+    assert "; 1 key read" in plan(filled, "EXPLAIN ANALYZE SELECT k FROM t WHERE s = ?", "a")[-1]

@@ -74,6 +74,7 @@ def reads_of(key):
     )
     return [
         make("PushWriters", key, end),
+        make("CountSkipped", key, end),
         make("ChooseBlocks", key, end, 1, 0),
         make("ReadBlocks", ((key, end),), 1, 0, 0, 0),
         *(read, scan, count, make("FollowerCount", count, False)),

@@ -9,4 +9,5 @@
 - `earlier_writes`: the write buffer as it was at a savepoint.
 - `count`: the count of a span, in several ranges at once.
 - `compute`: a program over the values of a span, in several ranges at once.
+- `metering`: counts of the keys and round trips of reads.
 """

@@ -1,20 +1,15 @@
-"""EXPLAIN and EXPLAIN ANALYZE.
+"""The text of a plan.
 
 A plan is printed one node per line, with inputs indented below their parent. Each scan is annotated with the ranges
 that its spans currently cover, and with the work that is pushed down to them.
-
-EXPLAIN ANALYZE wraps every operator to count its rows, batches and time. The reported time includes waiting for I/O and
-excludes the time of the operator's inputs. Other statements are not instrumented and pay nothing for this.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPLAIN_RANGES_MAX, EXPLAIN_SPANS_MAX
-from argosy.sql.base.rows import Rows, Value
-from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
+from argosy.sql.base.rows import Value
 from argosy.sql.executor.pushed.translation import Pushdown, push_aggregation, push_scan
 from argosy.sql.executor.scan import SpanEvaluator
 from argosy.sql.expression.nodes import Expression, Operation
@@ -276,72 +271,6 @@ def _format_join(join: plan.Join) -> str:
     return f"{method} {kind}join{on_clause}{where_clause}"
 
 
-@dataclass(slots=True)
-class OperatorStats:
-    """The statistics of one plan node. `loops` counts its executions, and `seconds` includes its inputs."""
-
-    loops: int = 0
-    rows: int = 0
-    batches: int = 0
-    seconds: float = 0.0
-
-
-class Profiler:
-    """A collector of operator statistics, keyed by the `id` of the plan node. `now` returns seconds."""
-
-    def __init__(self, now: Callable[[], float]) -> None:
-        self.now = now
-        self.node_stats: dict[int, OperatorStats] = {}
-
-    def instrument(self, node: plan.Root, factory: OperatorFactory) -> OperatorFactory:
-        """Wrap a node's operator factory so that its operators record statistics."""
-        stats = self.node_stats[id(node)] = OperatorStats()
-
-        def make_profiled(execution: ExecutionContext) -> Operator:
-            stats.loops += 1
-            return ProfiledOperator(factory(execution), stats, self.now)
-
-        return make_profiled
-
-    def annotation(self, node: plan.Root) -> str:
-        """Format a node's statistics. Returns "" if it never ran, as with the right scan of a lookup join."""
-        stats = self.node_stats.get(id(node))
-        if stats is None or not stats.loops:
-            return ""
-        own_seconds = stats.seconds - sum(
-            [self.node_stats[id(each)].seconds for each in plan.children(node) if id(each) in self.node_stats]
-        )
-        loops_note = "" if stats.loops == 1 else f", {stats.loops:,} times"
-        plural = "" if stats.batches == 1 else "es"
-        return (
-            f"rows {stats.rows:,} in {stats.batches:,} batch{plural}{loops_note}, {max(0.0, own_seconds) * 1000:.1f} ms"
-        )
-
-
-class ProfiledOperator:
-    """An operator wrapper that records rows, batches and elapsed time."""
-
-    def __init__(self, operator: Operator, stats: OperatorStats, now: Callable[[], float]) -> None:
-        self._operator = operator
-        self._stats = stats
-        self._now = now
-        self.exhausted = operator.exhausted
-
-    def next(self) -> Coro[Rows | None]:
-        """Return the next batch of the wrapped operator."""
-        started, stats = self._now(), self._stats
-        rows = yield from self._operator.next()
-        stats.seconds += self._now() - started
-        self.exhausted = self._operator.exhausted
-        if rows is not None:
-            stats.batches += 1
-            stats.rows += len(rows)
-        return rows
-
-
-def count_rows(source: Operator) -> Coro[int]:
-    """Read and discard all rows of `source`, and return their number."""
-    count = 0
-    while (rows := (yield from source.next())) is not None:
-        count += len(rows)
-    return count
+def counted(number: int, noun: str) -> str:
+    """Return a number with its noun, as in `1 row` and `2,000 rows`."""
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -9,6 +9,8 @@ from argosy.sql.optimizer.visitor import map_children, transform_up
 from argosy.sql.planner import plan
 from argosy.sql.planner.query.outputs import rows_needed
 
+FIRST_PAGE_FACTOR_MAX = 4
+
 
 def push_limits(root: plan.Node) -> plan.Node:
     """Give the nodes below each limit the number of rows that it needs."""
@@ -25,7 +27,7 @@ def _with_hint(node: plan.Node, count: Expression, is_exact: bool) -> plan.Node:
     """Return a node of which about `count` rows will be read. If that `is_exact`, the others can be dropped."""
     match node:
         case plan.Scan():
-            return replace(node, limit_hint=count)
+            return replace(node, limit_hint=count if is_exact and not node.condition else _first_page(node, count))
         case plan.Sort():
             source = _for_runs(node.source, count) if node.presorted else node.source
             return replace(node, source=source, limit_hint=count if is_exact else None)
@@ -47,6 +49,14 @@ def _with_hint(node: plan.Node, count: Expression, is_exact: bool) -> plan.Node:
     if isinstance(node, plan.Leaf | plan.Binary | plan.Limit | plan.CachedScan):
         return node
     return replace(node, source=_with_hint(node.source, count, is_exact=False))
+
+
+def _first_page(scan: plan.Scan, count: Expression) -> Expression:
+    """Return the search's estimate of the entries that a scan must read for `count` rows, unless that is far more."""
+    match scan.limit_hint, fold(count):
+        case Constant(int(estimate)), Constant(int(rows)) if rows > 0:
+            return Constant(min(estimate, FIRST_PAGE_FACTOR_MAX * rows), Type.INTEGER)
+    return count
 
 
 def _for_runs(source: plan.Node, count: Expression) -> plan.Node:

@@ -2,12 +2,13 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from math import prod
+from math import ceil, prod
 from typing import NamedTuple
 
 from argosy.sql.base.limits import KEYS_MAX, SPANS_MAX
+from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Expression, Field, conjoin, split_conjuncts
+from argosy.sql.expression.nodes import Constant, Expression, Field, conjoin, split_conjuncts
 from argosy.sql.optimizer.conditions import fixed_values, is_null, negation
 from argosy.sql.optimizer.disjunctions import branches_of
 from argosy.sql.optimizer.estimates import cost
@@ -18,10 +19,12 @@ from argosy.sql.optimizer.inverted import inverted_lookups
 from argosy.sql.optimizer.outer_joins import non_null_fields
 from argosy.sql.optimizer.search.paths import Goal, Order, Path, Search
 from argosy.sql.optimizer.search.spans import constrain, usable_indexes
+from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 from argosy.sql.planner.stored.indexes import bind_index_predicate
 
 UNION_BRANCHES_MAX = 256
+FIRST_PAGE_MARGIN = 1.2
 
 
 class _Keys(NamedTuple):
@@ -46,11 +49,21 @@ def scan_paths(search: Search, scan: plan.Scan, goal: Goal) -> Iterator[Path]:
     for candidate in candidates:
         is_useful = order or candidate.index.is_primary or candidate.index.predicate or not candidate.span.is_full
         if is_useful and (node := _in_order(candidate, order) or _with_nulls_apart(scan, candidate, order)):
-            yield Path(node, _scan_cost(search.estimator, candidate))
+            entries = _entries(search.estimator, candidate)
+            if goal.share < 1:
+                node = _expecting(node, entries.rows * goal.share)
+            yield Path(node, _scan_cost(search.estimator, candidate, entries))
     if whole := _in_order(replace(scan, original_condition=scan.condition), order):
         for keys in _key_sets(search, scan):
             work = Cost(first=2 * cost.ROUND_TRIP + keys.work, rest=keys.rows * fetch_cost(search.estimator, scan))
             yield Path(replace(whole, key_sources=keys.sources), work)
+
+
+def _expecting(node: plan.Node, entries: float) -> plan.Node:
+    """Return a scan, or a union of scans, whose first page will probably hold the entries that are needed."""
+    if isinstance(node, plan.Scan):
+        return replace(node, limit_hint=Constant(ceil(entries * FIRST_PAGE_MARGIN), Type.INTEGER))
+    return map_children(node, lambda each: _expecting(each, entries))
 
 
 # -- order -----------------------------------------------------------------------------------------------------------
@@ -136,8 +149,7 @@ def _entries(estimator: Estimator, scan: plan.Scan) -> _Keys:
     return _Keys((scan,), table.rows * share + 1 / (1 + constraints), count * cost.SPAN)
 
 
-def _scan_cost(estimator: Estimator, scan: plan.Scan) -> Cost:
-    entries = _entries(estimator, scan)
+def _scan_cost(estimator: Estimator, scan: plan.Scan, entries: _Keys) -> Cost:
     span = scan.span
     bounds = sum(each not in (None, plan.ABOVE_NULL) for each in (span.low, span.high))
     surcharge = 0.0 if span.equal or scan.index.predicate else cost.UNBOUNDED_SCAN / 3**bounds

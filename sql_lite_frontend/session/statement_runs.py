@@ -56,7 +56,7 @@ def run_statement(body: Body[T], state: TransactionState, is_outermost: bool = F
         attempt.spans = spans[:span_count]
         if not key_count:  # Otherwise the new spans may stand for keys that were read before this run.
             attempt.key_spans = key_spans
-        del state.catalog.searches[search_count:]
+        state.catalog.forget_searches(search_count)
         if table is not None:
             position = yield from _lock_table(state, table, mode, locked_storage, first_position)
         if not attempt.is_read_committed:

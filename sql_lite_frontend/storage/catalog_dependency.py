@@ -35,6 +35,7 @@ from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.protocol.errors import Aborted
 
+ROWS_PER_DESCRIPTOR = 200  # Decoding a descriptor takes about as long as scanning this many rows.
 T = TypeVar("T")
 CatalogQuery = Callable[[KvTransaction], Coro[object]]
 
@@ -80,20 +81,21 @@ class CatalogDependency(Revalidation):
 
     1. `_version` is the committed catalog version at the snapshot `version_ts`. The attempt has used no descriptor that
        differs from those of that version, except for its own changes.
-    2. `searches` and `queries` hold reads of the catalog whose results must not change. The first are those of
-       `find_in_catalog`. The others have a name that avoids repeats. They are those of `find_by_term`, and those that
-       follow from the schemas in `_used`, which are added only when the version has changed.
+    2. `searches` and `queries` hold reads of the catalog whose results must not change. Their names avoid repeats.
+       The first are those of `find_in_catalog` and `find_by_term`, and a statement that starts again removes its own.
+       The others follow from the schemas in `_used`, and are added only when the version has changed.
     3. A version that the attempt has written itself names a cached schema. It is `_outdated` once another transaction
        has changed the catalog, and must then neither be used nor be committed.
     4. `handles` holds the open tables by name, oldest first.
     """
 
-    def __init__(self, schemas: SchemaCache, pinned: PinnedKey) -> None:
+    def __init__(self, schemas: SchemaCache, pinned: PinnedKey, pace: Callable[[int], Coro[None]]) -> None:
         self.key = pinned.key
         self._pinned = pinned
+        self._pace = pace
         self.newest: Schema | None = None  # the last result of `current`
         self.handles: dict[str, TableHandle] = {}
-        self.searches: list[CatalogQuery] = []
+        self.searches: dict[Hashable, CatalogQuery] = {}
         self.queries: dict[object, CatalogQuery] = {}
         self.recheck_constraints: Callable[[], Coro[None]] | None = None
         self._schemas = schemas
@@ -130,6 +132,11 @@ class CatalogDependency(Revalidation):
         for name in list(self.handles)[count:]:
             if even_kept or not self.handles[name].is_kept:
                 del self.handles[name]
+
+    def forget_searches(self, count: int) -> None:
+        """Drop the searches that follow the first `count`."""
+        while len(self.searches) > count:
+            self.searches.popitem()
 
     def is_changed(self, transaction: KvTransaction) -> bool:
         """Return whether the transaction's own changes, or their rollback, have outdated `newest`."""
@@ -207,6 +214,14 @@ class CatalogDependency(Revalidation):
             self._overlays[kind] = Overlay(committed)
         return cast(Section[T], self._overlays[kind].with_writes(writes))
 
+    def indexed_section(self, transaction: KvTransaction, kind: Kind[T], index: Terms[T]) -> Coro[Section[T]]:
+        """Return a `section` that has an index. Building that pauses for other statements."""
+        section = yield from self.section(transaction, kind)
+        for entry in section.unindexed(index):
+            entry.terms(index)
+            yield from self._pace(ROWS_PER_DESCRIPTOR)
+        return section
+
     def has_changed(self, transaction: KvTransaction, key: bytes, ts: int) -> Coro[bool]:
         """Return whether a descriptor at `ts` differs from the statement's. This rarely needs a request."""
         since_ts = min(self.version_ts, transaction.start_ts)  # A nested statement may have had a later snapshot.
@@ -234,7 +249,7 @@ class CatalogDependency(Revalidation):
         snapshots = [transaction.database.read_at(each) for each in (self.version_ts, transaction.start_ts)]
         if not transaction.state.is_read_committed:
             self._add_view_queries()
-        for query in (*self.searches, *self.queries.values()):
+        for query in (*self.searches.values(), *self.queries.values()):
             if (yield from _differs(query, snapshots)):
                 raise conflict_error(self.key)
         for position, (name, handle) in enumerate(self.handles.items()):
@@ -269,11 +284,11 @@ def find_by_term(
     dependency = dependency_of(transaction)
 
     def search(snapshot: KvTransaction) -> Coro[list[T]]:
-        entries = (yield from dependency.section(snapshot, kind)).find(index, term)
+        entries = (yield from dependency.indexed_section(snapshot, kind, index)).find(index, term)
         return [each.descriptor for each in sorted(entries, key=lambda each: each.key)]
 
     if depends:
-        dependency.queries[kind, index, term] = search
+        dependency.searches[kind, index, term] = search
     return search(transaction)
 
 
@@ -293,7 +308,7 @@ def find_in_catalog(
             found += [each for key, value in page.rows if (each := select(key, value)) is not None]
         return found
 
-    dependency_of(transaction).searches.append(search)
+    dependency_of(transaction).searches[search] = search
     return search(transaction)
 
 

@@ -13,6 +13,7 @@ from argosy.sql.executor.generation.keys import last_key
 from argosy.sql.executor.system.lock_listing import list_locks
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.catalog_dependency import ROWS_PER_DESCRIPTOR
 from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.databases import created_databases, databases_with_c_ctype
 from argosy.sql.storage.key_encoding import prefix_end
@@ -32,7 +33,6 @@ from argosy.txn.protocol.errors import ClusterTooOld
 
 SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
 SINGLE_READS = 2  # After this many objects, a statement reads all of their kind, so that it does not restart for each.
-ROWS_PER_DESCRIPTOR = 200  # Decoding a descriptor takes about as long as scanning this many rows.
 D = TypeVar("D", bound=Descriptor)
 Wait = Callable[[Callable[[], Coro[object]]], NoReturn]
 
@@ -137,11 +137,7 @@ class StatementContext(SystemContext):
         self._schema.system_catalog = CatalogCache(CatalogObjects(found))
 
     def _read_section(self, kind: sections.Kind[D]) -> Coro[sections.Section[D]]:
-        section = yield from self._state.catalog.section(self._state.transaction, kind)
-        for entry in section.unindexed(system_terms):
-            entry.terms(system_terms)
-            yield from self._state.workspace.pace(ROWS_PER_DESCRIPTOR)
-        return section
+        return self._state.catalog.indexed_section(self._state.transaction, kind, system_terms)
 
     def _read_databases(self) -> Coro[None]:
         databases = yield from created_databases(self._state.transaction)

@@ -218,7 +218,7 @@ class Transactions:
 
     def _new_state(self, transaction: KvTransaction, autocommit: bool) -> TransactionState:
         engine = self._engine
-        catalog = CatalogDependency(engine.schemas, engine.catalog_version)
+        catalog = CatalogDependency(engine.schemas, engine.catalog_version, engine.workspace.pace)
         return TransactionState(
             transaction, autocommit, engine.sources, self.session_state, engine.workspace, engine.statistics, catalog
         )

@@ -210,3 +210,14 @@ def test_members_with_one_hash_get_distinct_oids(pg, other, monkeypatch):
     other("CREATE TABLE a (k int PRIMARY KEY, u int UNIQUE); CREATE TABLE b (k int PRIMARY KEY)")
     indexes = other.text("SELECT indexrelid::regclass FROM pg_index")
     assert indexes == [("a_pkey",), ("a_u_key",), ("b_pkey",)]
+
+
+def test_first_search_of_a_schema_change_pauses_between_descriptors(pg, other, monkeypatch):
+    monkeypatch.setattr(sections, "RECENT_KEYS_MAX", 0)
+    pg("CREATE SEQUENCE s; CREATE TABLE a (k int); CREATE TABLE b (k int)")
+    events = []
+    decode = sections.decode_table
+    monkeypatch.setattr(sections, "decode_table", lambda stored: events.append("decode") or decode(stored))
+    monkeypatch.setattr(other.engine.workspace, "pace", lambda *_: events.append("pause") or ())
+    other("DROP SEQUENCE s")
+    assert events == ["decode", "pause"] * 2

@@ -393,6 +393,11 @@ class Tag:
     COUNT_SKIPPED: Final = 810
     SKIPPED_COUNTS: Final = 811
 
+    # txn/requests/spans.py
+    SCAN_SPANS: Final = 812
+    SPANS_RESPONSE: Final = 813
+    FOLLOWER_SCAN_SPANS: Final = 814
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

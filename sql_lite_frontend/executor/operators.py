@@ -7,22 +7,24 @@ An operator executes one plan node. Its parent pulls rows from it in batches, th
 The functions of a node are generated once, when the plan is compiled, and are shared by all executions.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeVar, cast
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.spans import Span
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.memory import Reservation
 from argosy.sql.base.rows import Row, Rows, Value
-from argosy.sql.executor.query.interleaving import all_of, interleave, shared
+from argosy.sql.executor.query.interleaving import Read, ReadKind, all_of, interleave, perform
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, Partitions, SpillFile, Spool
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_scalar
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.planner import plan
 from argosy.sql.storage.transaction import SqlTransaction
+from argosy.txn.client.transaction import ScanPage
 
 if TYPE_CHECKING:
     from argosy.sql.executor.materialize import MaterializedRows
@@ -37,7 +39,8 @@ class ExecutionContext:
 
     For an adaptive scan, `materialized` holds the number of its probes.
     In a recursive query, `hash_tables` keeps the hash tables of joins from one iteration to the next.
-    `runs` is the number of runs of a correlated subquery that proceed together, this one included.
+    `runs` is the number of runs that share their requests, this one included. Operators read through `get`,
+    `scan_page` and their plurals, which merge the reads of all runs.
     `meter` counts the reads of a scan for EXPLAIN ANALYZE.
     """
 
@@ -50,15 +53,35 @@ class ExecutionContext:
     meter: "ReadMeter | None" = None
 
     def read(self, request: Coro[T]) -> Coro[T]:
-        """Return the result of a read of keys. It shares its round trip with those of the other runs."""
-        if self.meter is not None:
-            request = self.meter.measure(request)
-        return request if self.runs == 1 else shared(request)
+        """Return the result of a read that cannot be merged. It still shares its round trip with the other runs."""
+        return request if self.runs == 1 and self.meter is None else _only(self._read(all_of, [request]))
 
-    def read_all(self, requests: Iterable[Coro[T]]) -> Coro[tuple[T, ...]]:
-        """Return the results of concurrent reads of keys."""
-        yield from self.transaction.ensure_start_ts()
-        return (yield from self.read(all_of(requests)))
+    def get(self, key: bytes) -> Coro[bytes | None]:
+        """Return the value of a key, or None."""
+        return self.transaction.get(key) if self.runs == 1 and self.meter is None else _only(self.get_many([key]))
+
+    def get_many(self, keys: Sequence[bytes]) -> Coro[Sequence[bytes | None]]:
+        """Return the values of keys."""
+        return self._read(self.transaction.get_many, keys)
+
+    def scan_page(self, span: Span, limit: int | None, reverse: bool) -> Coro[ScanPage]:
+        """Return the first page of a span."""
+        if self.runs == 1 and self.meter is None:
+            return self.transaction.scan_page(span[0], span[1], limit, reverse)
+        return _only(self.scan_pages([span], limit, reverse))
+
+    def scan_pages(self, spans: Sequence[Span], limit: int | None, reverse: bool) -> Coro[Sequence[ScanPage]]:
+        """Return the first page of each span."""
+        return self._read(self.transaction.scan_pages, spans, limit, reverse)
+
+    def _read(
+        self, function: Callable[..., Coro[Sequence[T]]], items: Sequence[object], *options: Hashable
+    ) -> Coro[Sequence[T]]:
+        if self.runs == 1:
+            call = function(items, *options)
+            return call if self.meter is None else self.meter.measure(call)
+        read = Read(ReadKind(function, options, self.meter), items)
+        return cast("Coro[Sequence[T]]", _only(perform([read], is_shared=True)))
 
     def for_outer_row(self, positions: Sequence[int], values: Row, runs: int) -> "ExecutionContext":
         """Return the context for one of `runs` simultaneous runs of a subquery, with `values` as parameters."""
@@ -73,7 +96,7 @@ class ExecutionContext:
             yield from runs[0]
         elif runs:
             yield from self.transaction.ensure_start_ts()
-            yield from interleave(runs, replace(self, meter=None).read)
+            yield from interleave(runs, is_shared=self.runs > 1)
 
     def with_params(self, params: Sequence[Value]) -> "ExecutionContext":
         """Return the context for a part of the plan that runs with other parameters."""
@@ -93,6 +116,10 @@ class ExecutionContext:
     def partitions(self, level: int) -> Partitions:
         """Return empty partitions in a temporary file."""
         return Partitions(self.workspace, level)
+
+
+def _only(results: Coro[Sequence[T]]) -> Coro[T]:
+    return (yield from results)[0]
 
 
 class Operator(Protocol):

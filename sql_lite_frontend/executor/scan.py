@@ -59,9 +59,9 @@ class BatchLookup:
         self.size = FIRST_LOOKUP_KEYS
         self._largest = 1
 
-    def values(self, execution: ExecutionContext, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
+    def values(self, execution: ExecutionContext, keys: Iterable[bytes]) -> Coro[Sequence[bytes | None]]:
         """Return the values of `keys`, and fit `size` to the largest value so far."""
-        values = yield from execution.read(execution.transaction.get_many(keys))
+        values = yield from execution.get_many(list(keys))
         self._largest = max(self._largest, max(map(len, filter(None, values)), default=0))
         self.size = max(1, min(LOOKUP_KEYS, LOOKUP_BYTES // self._largest))
         return values
@@ -226,7 +226,7 @@ def page_sizes(workspace: Workspace, limit_hint: int | None) -> Iterator[int | N
 
 
 class SpanScan:
-    """A paged scan of a table or an index. The first pages of several spans share a round trip."""
+    """A paged scan of a table or an index. The first pages of several spans share a request."""
 
     def __init__(
         self,
@@ -263,9 +263,7 @@ class SpanScan:
             start, end = span = self._spans.pop()
             page = self._first_pages.pop(span, None)
             if page is None:
-                page = yield from execution.read(
-                    transaction.scan_page(start, end, next(self._page_sizes), self._reverse)
-                )
+                page = yield from execution.scan_page(span, next(self._page_sizes), self._reverse)
             if self._encoder is not None:
                 page = yield from in_full_key_order(transaction, page, span, self._reverse, self._encoder.full_keys)
             pairs += page.rows
@@ -279,9 +277,7 @@ class SpanScan:
     def _read_first_pages(self) -> Coro[None]:
         spans = self._spans[-max(1, self._width // self._execution.runs) :]
         self._width = min(4 * self._width, LOOKUP_SPANS)
-        transaction = self._execution.transaction
-        reads = [transaction.scan_page(start, end, self._first_page_rows, self._reverse) for start, end in spans]
-        pages = yield from self._execution.read_all(reads)
+        pages = yield from self._execution.scan_pages(spans, self._first_page_rows, self._reverse)
         self._first_pages = dict(zip(spans, pages, strict=True))
 
 
@@ -331,7 +327,7 @@ class PointGet:
         key = self._point_plan.span.point_key(params)
         if key is None:
             return []
-        value = yield from self._execution.read(self._execution.transaction.get(key))
+        value = yield from self._execution.get(key)
         return self._point_plan.decode_row(key, value, params)
 
 

@@ -5,7 +5,9 @@ from operator import index
 from typing import SupportsIndex
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.spans import Span
 from argosy.sql.storage.unpublished.storage import UnpublishedStorage
+from argosy.txn.client.reads.spans import scan_pages, scan_separately
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 
@@ -118,6 +120,12 @@ class SqlTransaction(KvTransaction):
         assert end is not None, "a span of unpublished storage must end within it"
         rows = None if limit is None else index(limit)
         return self.loading.scan_page(start, end, rows, bool(reverse), self.read_savepoint)
+
+    def scan_pages(self, spans: Sequence[Span], limit: int | None, reverse: bool) -> Coro[Sequence[ScanPage]]:
+        """Fetch the first page of each span."""
+        if self.loading is not None and any(self.is_unpublished(start) for start, _ in spans):
+            return scan_separately(self, spans, limit, reverse)
+        return scan_pages(self, spans, limit, reverse)
 
     def peek_page(self, start: bytes, end: bytes, limit: int, reverse: bool) -> Coro[ScanPage]:
         """Fetch one page of a scan without adding anything to the read set."""

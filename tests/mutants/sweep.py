@@ -24,13 +24,14 @@ from tests.simulator import (
     upgrade_scenario,
     zone_scenarios,
 )
-from tests.simulator.storage import test_collection, test_sampling, test_slow_reads
+from tests.simulator.storage import test_collection, test_many_spans, test_sampling, test_slow_reads
 from tests.txn.gc import test_survey
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
 SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
+SCENARIOS["many-spans"] = test_many_spans.run_spans
 SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
 SCENARIOS["surveys"] = test_collection.run_with_slow_surveys
 SCENARIOS["survey-pages"] = test_survey.run_interleavings

@@ -37,9 +37,12 @@ class CountWorkload(Workload):
     def check(self):
         pass
 
+    def _count(self, transaction):
+        return transaction.count(b"k", b"l")
+
     def _insert(self, database):
         transaction = database.begin()
-        count = yield from transaction.count(b"k", b"l")
+        count = yield from self._count(transaction)
         if count > KEYS_MAX:
             raise Violation(f"{count} keys exist")
         if count < KEYS_MAX:

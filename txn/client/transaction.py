@@ -25,6 +25,7 @@ from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites, spill
 from argosy.txn.client.txn_state import ReadSet, TxnState
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.errors import Aborted, BadInput
+from argosy.txn.protocol.replies import ScanResponse
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.versioned import VersionedRead
 
@@ -367,13 +368,22 @@ class KvTransaction:
         if versions is not None:
             versions.update(self._stored_versions(reply.response.rows, reply.versions))
             reply = reply.response
-        rows, resume_key = self._visible_rows(reply.rows, reply.resume_key, (first, last), backwards, wanted)
-        covered, rest = _split_span((first, last), resume_key, backwards)
+        page = self.accept_page(reply, (first, last), wanted, backwards, tracked)
+        rows_left = None if wanted is None else wanted - len(page.rows)
+        if page.resume_key is not None and (rows_left is None or rows_left >= SCAN_ROWS_MAX):
+            rest = _split_span((first, last), first[:1] + page.resume_key, backwards)[1]
+            if rest[0] < rest[1]:
+                yield from state.continue_scan(ahead, (rest[0], rest[1], backwards, versioned), rows_left)
+        return page
+
+    def accept_page(
+        self, reply: ScanResponse, span: _Span, limit: int | None, reverse: bool, tracked: bool = True
+    ) -> ScanPage:
+        """Return a range's page of a span of range keys as this view sees it, and add it to the read set."""
+        rows, resume_key = self._visible_rows(reply.rows, reply.resume_key, span, reverse, limit)
         if tracked:
-            state.record_span(covered[0], covered[1], len(reply.rows))
-        rows_left = None if wanted is None else wanted - len(rows)
-        if rest[0] < rest[1] and (rows_left is None or rows_left >= SCAN_ROWS_MAX):
-            yield from state.continue_scan(ahead, (rest[0], rest[1], backwards, versioned), rows_left)
+            first, last = _split_span(span, resume_key, reverse)[0]
+            self.state.record_span(first, last, len(reply.rows))
         return ScanPage([(key[1:], value) for key, value in rows], None if resume_key is None else resume_key[1:])
 
     def _stored_versions(self, rows: Sequence[Row], versions: Sequence[int]) -> dict[bytes, int]:

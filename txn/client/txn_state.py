@@ -34,6 +34,7 @@ from argosy.txn.protocol.replies import (
     CountResponse,
     ReadResponse,
     ScanResponse,
+    SpansResponse,
     VersionedResponse,
 )
 from argosy.txn.requests.read import ReadRequest
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
     from argosy.txn.client.locks.locker import Locker
     from argosy.txn.client.reads.read_ahead import ReadAhead
 
-_QUERY_RESPONSES = (ReadResponse, ScanResponse, CountResponse, ComputeResponse, VersionedResponse)
+_QUERY_RESPONSES = (ReadResponse, ScanResponse, SpansResponse, CountResponse, ComputeResponse, VersionedResponse)
 OPEN_SCANS_MAX: Final = 4  # scans of one transaction that read ahead at the same time
 
 BeforeSnapshot = Callable[[bytes | None], Coro[ReadResponse | None]]

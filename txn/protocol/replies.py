@@ -9,7 +9,7 @@ from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import SUMMARIES_VERSION
+from argosy.node.protocol.versions import PLANS_VERSION, SUMMARIES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.messages import Intent
 from argosy.txn.protocol.config import LOCKS_VERSION
@@ -144,6 +144,15 @@ class ScanResponse(Message, frozen=True, tag=Tag.SCAN_RESPONSE):
     rows: tuple[tuple[bytes, bytes], ...]
     resume_key: bytes | None
     holds_rows: ClassVar[bool] = True
+
+
+class SpansResponse(Message, frozen=True, tag=Tag.SPANS_RESPONSE):
+    """A page for each of the first spans of a request."""
+
+    read_ts: int
+    pages: tuple[ScanResponse, ...]
+    holds_rows: ClassVar[bool] = True
+    since: ClassVar[int] = PLANS_VERSION
 
 
 class VersionedResponse(Message, frozen=True, tag=Tag.VERSIONED_RESPONSE):

@@ -7,6 +7,7 @@ in one step (`read`). `check` validates a message when it is decoded.
 - `read`: point reads, scans, refreshes and status queries.
 - `count`: counts of the keys in a span.
 - `sample`: random blocks of a span, and their values.
+- `spans`: the first pages of many spans.
 - `skipped`: the number of old versions and deleted keys in a span.
 - `compute`: programs over the values of a span.
 - `versioned`: reads that also return versions.

@@ -24,6 +24,7 @@ from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.requests import FollowerReadRequest
 from argosy.node.protocol.state_machine import Answer, GrantReadIndex, Request, StateMachine, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.state.requests import RangeQuery
@@ -33,6 +34,7 @@ from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are
 from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.spans import ScanSpans
 from argosy.txn.requests.versioned import VersionedRead, with_versions
 
 # A read of more keys asks for the enclosing span instead, which takes fewer bytes and one timestamp cache entry.
@@ -117,7 +119,7 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
             query, read_ts = message.query, message.query.read_ts or request.ts
             if message.stale_read:
                 closed_ts = max(closed_ts, read_ts)
-            elif isinstance(query, ScanRequest | CountRequest | ComputeRequest):
+            elif isinstance(query, ScanRequest | ScanSpans | CountRequest | ComputeRequest):
                 span = query.clip_to_range(machine)
                 spans[span] = max(read_ts, spans.get(span, 0))
             elif len(query.keys) > count_fitting(query.keys, POINT_KEYS_MAX):
@@ -141,6 +143,13 @@ class FollowerCompute(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_COMP
     """A computation that any replica may serve. A follower answers after one slice."""
 
     query: ComputeRequest  # type: ignore[assignment]
+
+
+class FollowerScanSpans(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_SCAN_SPANS):
+    """A scan of many spans that any replica may serve."""
+
+    query: ScanSpans  # type: ignore[assignment]
+    since: ClassVar[int] = PLANS_VERSION
 
 
 class FollowerVersionedRead(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_VERSIONED_READ):

@@ -33,7 +33,14 @@ from argosy.node.raft.messages import (
 from argosy.node.raftstore.store import Store
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimCluster, SimNode
-from argosy.txn.protocol.replies import ComputeResponse, CountResponse, ReadResponse, ScanResponse, VersionedResponse
+from argosy.txn.protocol.replies import (
+    ComputeResponse,
+    CountResponse,
+    ReadResponse,
+    ScanResponse,
+    SpansResponse,
+    VersionedResponse,
+)
 
 
 class ObservedStore(Store):
@@ -71,7 +78,14 @@ class DurabilityLeaseChecker:
         reply = store.reply
 
         def checked_reply(request: Request, response: Any) -> None:
-            if type(response) in (ReadResponse, ScanResponse, CountResponse, ComputeResponse, VersionedResponse):
+            if type(response) in (
+                ReadResponse,
+                ScanResponse,
+                SpansResponse,
+                CountResponse,
+                ComputeResponse,
+                VersionedResponse,
+            ):
                 if request.group_id:  # Otherwise the reply was proxied from another node.
                     self._check_stale_leader_read(process, store, request.group_id, response.read_ts)
             elif type(response) is NotLeader:

@@ -43,6 +43,7 @@ from argosy.txn.protocol.replies import (
     ReadConflict,
     ReadResponse,
     ScanResponse,
+    SpansResponse,
     TimestampPushed,
     TxnStatusResponse,
     VersionedResponse,
@@ -52,6 +53,7 @@ from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, ScanRequest
+from argosy.txn.requests.spans import ScanSpans
 from argosy.txn.requests.versioned import ScanHeads, VersionedRead
 from argosy.txn.requests.write import ExactCommit, OnePhaseCommit, Prewrite
 
@@ -65,6 +67,7 @@ class PreconditionChecker:
         self._checks: dict[type, Callable[[Any, Request, Any], str]] = {
             ReadRequest: self._check_read,
             ScanRequest: self._check_read,
+            ScanSpans: self._check_read,
             CountRequest: self._check_read,
             ComputeRequest: self._check_read,
             VersionedRead: self._check_read,
@@ -95,7 +98,14 @@ class PreconditionChecker:
         store.reply = checked_reply
 
     def _check_read(self, replica: Any, request: Request, response: Any) -> str:
-        if type(response) not in (ReadResponse, ScanResponse, CountResponse, ComputeResponse, VersionedResponse):
+        if type(response) not in (
+            ReadResponse,
+            ScanResponse,
+            SpansResponse,
+            CountResponse,
+            ComputeResponse,
+            VersionedResponse,
+        ):
             return ""
         self._latest_read_ts[replica.group_id] = max(response.read_ts, self._latest_read_ts.get(replica.group_id, 0))
         single_voter = len(replica.configuration.voters) == 1 or len(replica.raft.configuration.voters) == 1

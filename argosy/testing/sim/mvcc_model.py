@@ -44,6 +44,7 @@ from argosy.txn.protocol.replies import (
     RollbackRefused,
     RolledBack,
     ScanResponse,
+    SpansResponse,
     TxnAborted,
     TxnRecordResponse,
     TxnStatusResponse,
@@ -59,6 +60,7 @@ from argosy.txn.requests.large import CommitLargeTxn, LargeRefresh
 from argosy.txn.requests.locked_commit import LockedCommit
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.spans import ScanSpans
 from argosy.txn.requests.versioned import ScanHeads
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 
@@ -188,7 +190,10 @@ class MvccModel:
 
     def _on_read(self, request: Request, response: Any) -> None:
         message = request.message
-        self._reads.append((message.query if isinstance(message, FollowerQuery) else message, response))
+        query: object = message.query if isinstance(message, FollowerQuery) else message
+        self._reads += (
+            zip(query.scans(), response.pages, strict=False) if type(query) is ScanSpans else [(query, response)]
+        )
 
     def _on_versioned_read(self, request: Request, response: Any) -> None:
         message: Any = request.message
@@ -485,6 +490,7 @@ _RESPONSE_HANDLERS: dict[type, Callable[[MvccModel, Request, Any], None]] = {
     Done: MvccModel._on_done,
     ReadResponse: MvccModel._on_read,
     ScanResponse: MvccModel._on_read,
+    SpansResponse: MvccModel._on_read,
     CountResponse: MvccModel._on_read,
     ComputeResponse: MvccModel._on_read,
     PrewriteResponse: MvccModel._on_prewritten,

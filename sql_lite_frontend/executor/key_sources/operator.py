@@ -1,5 +1,7 @@
 """The operator that fetches the rows which a scan's key sources find, in the order of the primary key."""
 
+from dataclasses import replace
+
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
@@ -7,6 +9,7 @@ from argosy.sql.base.rows import Rows
 from argosy.sql.executor.key_sources.sources import InvertedSource, ScanSource
 from argosy.sql.executor.key_sources.streams import END, START, KeyStream, UnionStream, oriented
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
+from argosy.sql.executor.query.interleaving import interleave
 from argosy.sql.executor.scan import ScanDecoder, SpanEvaluator, SpanScan
 from argosy.sql.planner import plan
 
@@ -38,7 +41,8 @@ class KeySourceScan:
         execution = self._execution
         if not self._keys:
             yield from execution.transaction.ensure_start_ts()
-            page = yield from self._stream.read(self._position, self._batch_size)
+            read = self._stream.read(self._position, self._batch_size)
+            (page,) = yield from interleave([read], is_shared=execution.runs > 1)
             self._keys = [self._decoder.prefix + each for each in oriented(page.keys, self._reverse)]
             self._position = page.last
         lookup = self._decoder.row_lookup
@@ -65,8 +69,9 @@ def build_key_source_scan(node: plan.Scan) -> OperatorFactory:
 
     def make(execution: ExecutionContext) -> Operator:
         limit_hint = row_count(execution.params)
+        sharing = replace(execution, runs=max(2, execution.runs))  # The streams are runs that share their requests.
         try:
-            streams = [stream for each in sources if (stream := each.open(execution, limit_hint)) is not None]
+            streams = [stream for each in sources if (stream := each.open(sharing, limit_hint)) is not None]
         except SqlError as error:
             if not error.state.startswith("22"):
                 raise

@@ -12,10 +12,11 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
-from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import LOOKUP_SPANS
 from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, Operator
+from argosy.sql.executor.query.interleaving import interleave
 from argosy.sql.storage.key_encoding import MAX_BYTE, prefix_end
 from argosy.sql.storage.long_keys import widen_to_buckets
 from argosy.sql.storage.row_decoder import KeyValues
@@ -100,7 +101,7 @@ class TermStream(_BufferedStream):
             following, preceding = widen_to_buckets(prefix_end(entry), entry)
             self._skip_to(preceding if self._reverse else following)
         transaction = self._execution.transaction
-        page = yield from self._execution.read(transaction.scan_page(*self._span, count, self._reverse))
+        page = yield from self._execution.scan_page(self._span, count, self._reverse)
         page = yield from in_full_key_order(transaction, page, self._span, self._reverse, _row_keys)
         if page.resume_key is None:
             self._is_complete = True
@@ -120,7 +121,7 @@ def _row_keys(entries: KeyValues) -> list[bytes]:
 def _read_all(reads: Sequence[Coro[KeyPage]]) -> Coro[list[KeyPage]]:
     pages: list[KeyPage] = []
     for start in range(0, len(reads), LOOKUP_SPANS):
-        pages += yield from Gather(tuple(reads[start : start + LOOKUP_SPANS]))
+        pages += yield from interleave(reads[start : start + LOOKUP_SPANS], is_shared=True)
     return pages
 
 

@@ -1,28 +1,49 @@
-"""Runs of a correlated subquery that share their round trips.
+"""Runs that share their requests: those of a correlated subquery, and the inputs of a union or intersection of keys.
 
-Each run proceeds until it has to read, and then the reads of all runs are sent together. The runs stay inside the
-coroutine of their statement, which can thus be paused or cancelled at any time, and they alternate only at reads.
+Each run proceeds until it has to read. Then the reads of all runs are sent together, and those of the same kind are
+merged into one. The runs stay inside the coroutine of their statement, which can thus be paused or cancelled at any
+time, and they alternate only at reads.
 """
 
-from collections.abc import Callable, Iterable, Sequence
-from typing import TypeVar
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from itertools import islice
+from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
 
 from argosy.node.base.coroutine import Coro, Gather
 
+if TYPE_CHECKING:
+    from argosy.txn.client.reads.metering import ReadMeter
+
 T = TypeVar("T")
-Reader = Callable[[Coro[tuple[object, ...]]], Coro[tuple[object, ...]]]
 
 
-class _SharedRead(tuple[Coro[object]]):
+class ReadKind(NamedTuple):
+    """A way to read. `function` takes a list of items and then `options`, and returns a result for each item."""
+
+    function: Callable[..., Coro[Sequence[object]]]
+    options: tuple[Hashable, ...]
+    meter: "ReadMeter | None"
+
+    def read(self, items: Sequence[object]) -> Coro[Sequence[object]]:
+        """Return the results for some items."""
+        call = self.function(items, *self.options)
+        return call if self.meter is None else self.meter.measure(call)
+
+
+class Read(NamedTuple):
+    """Some items to read, such as keys or spans."""
+
+    kind: ReadKind
+    items: Sequence[object]
+
+
+Results = list[list[object]]  # for each read, and each of its items
+
+
+class _SharedReads(tuple[Coro[Results]]):
     """The parts of a Gather that may wait for the reads of other runs. Outside `interleave`, it is a plain Gather."""
 
-    __slots__ = ()
-
-
-def shared(read: Coro[T]) -> Coro[T]:
-    """Return the result of a read, which is sent along with those of the other runs."""
-    result: T = (yield from Gather(_SharedRead((read,))))[0]
-    return result
+    reads: list[Read]
 
 
 def all_of(reads: Iterable[Coro[T]]) -> Coro[tuple[T, ...]]:
@@ -30,34 +51,50 @@ def all_of(reads: Iterable[Coro[T]]) -> Coro[tuple[T, ...]]:
     return (yield from Gather(tuple(reads)))
 
 
-def interleave(runs: Sequence[Coro[None]], read: Reader) -> Coro[None]:
-    """Finish all runs, or close them when one fails. Each batch of their reads passes through `read`."""
-    replies: dict[Coro[None], object] = dict.fromkeys(runs)
+def perform(reads: list[Read], is_shared: bool) -> Coro[Results]:
+    """Return the results of reads. With `is_shared`, the caller is a run, and waits for the reads of the others."""
+    if is_shared:
+        parts = _SharedReads((perform(reads, is_shared=False),))
+        parts.reads = reads
+        return cast(Results, (yield from Gather(parts))[0])
+    merged: dict[ReadKind, list[object]] = {}
+    for kind, items in reads:
+        merged.setdefault(kind, []).extend(items)
+    replies = yield from all_of(kind.read(items) for kind, items in merged.items())
+    results = {kind: iter(reply) for kind, reply in zip(merged, replies, strict=True)}
+    return [list(islice(results[kind], len(items))) for kind, items in reads]
+
+
+def interleave(runs: Sequence[Coro[T]], is_shared: bool) -> Coro[list[T]]:
+    """Return the results of all runs, or close them when one fails. `is_shared` is as in `perform`."""
+    replies: dict[Coro[T], object] = dict.fromkeys(runs)
+    finished: dict[Coro[T], T] = {}
     try:
         while True:
             waiting = {}
             for run, reply in replies.items():
-                if (wanted := (yield from _until_read(run, reply))) is not None:
+                if (wanted := (yield from _until_read(run, reply, finished))) is not None:
                     waiting[run] = wanted
             if not waiting:
-                return
-            results = yield from read(all_of(waiting.values()))
-            replies = {run: (result,) for run, result in zip(waiting, results, strict=True)}
+                return [finished[each] for each in runs]
+            results = iter((yield from perform([read for each in waiting.values() for read in each], is_shared)))
+            replies = {run: (list(islice(results, len(reads))),) for run, reads in waiting.items()}
     finally:
         for run in runs:
             run.close()
 
 
-def _until_read(run: Coro[None], reply: object) -> Coro[Coro[object] | None]:
-    """Resume a run, and return its next shared read, or None at its end. Other instructions are passed on."""
+def _until_read(run: Coro[T], reply: object, finished: dict[Coro[T], T]) -> Coro[list[Read] | None]:
+    """Resume a run, and return its next shared reads, or None at its end. Other instructions are passed on."""
     error: Exception | None = None
     while True:
         try:
             instruction = run.send(reply) if error is None else run.throw(error)
-        except StopIteration:
+        except StopIteration as end:
+            finished[run] = end.value
             return None
-        if isinstance(instruction, Gather) and isinstance(instruction.parts, _SharedRead):
-            return instruction.parts[0]
+        if isinstance(instruction, Gather) and isinstance(instruction.parts, _SharedReads):
+            return instruction.parts.reads
         error = None
         try:
             reply = yield instruction

@@ -112,9 +112,7 @@ class _PrefixScan:
         if self.exhausted:
             return None
         execution = self._execution
-        page = yield from execution.read(
-            execution.transaction.scan_page(self._start, self._end, next(self._page_sizes))
-        )
+        page = yield from execution.scan_page((self._start, self._end), next(self._page_sizes), reverse=False)
         self.exhausted = page.resume_key is None
         self._start = page.resume_key or self._end
         pairs = self._decoder.with_prefix(self._prefix, page.rows)
@@ -150,8 +148,8 @@ class KeyLookup:
             entries = {key: [] if value is None else [(b"", value)] for key, value in zip(keys, values, strict=True)}
         else:
             limit = min(SHORT_SPAN_ROWS, execution.workspace.allowance // (LOOKUP_SPANS * self._row_bytes) + 1)
-            reads = [execution.transaction.scan_page(*prefix_span(each), limit) for each in prefixes]
-            pages = zip(keys, prefixes, (yield from execution.read_all(reads)), strict=True)
+            first_pages = yield from execution.scan_pages(list(map(prefix_span, prefixes)), limit, reverse=False)
+            pages = zip(keys, prefixes, first_pages, strict=True)
             entries = {
                 key: decoder.with_prefix(prefix, page.rows) for key, prefix, page in pages if not page.resume_key
             }

@@ -37,6 +37,8 @@ CLIENT_REQUESTS = {
         "ChooseBlocks",
         "ReadBlocks",
         "CountSkipped",
+        "ScanSpans",
+        "FollowerScanSpans",
         "PushWriters",
         "ScanHeads",
         "FollowerQuery",

@@ -74,6 +74,8 @@ def reads_of(key):
     )
     return [
         make("PushWriters", key, end),
+        spans := make("ScanSpans", ((key, end),), 0, False, 0),
+        make("FollowerScanSpans", spans, False),
         make("CountSkipped", key, end),
         make("ChooseBlocks", key, end, 1, 0),
         make("ReadBlocks", ((key, end),), 1, 0, 0, 0),

@@ -12,11 +12,12 @@ from argosy.node.base.coroutine import Coro, Gather, Send, Spawn, Wait
 from argosy.node.base.spans import Span
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.replies import ComputeResponse, ReadResponse, ScanResponse
+from argosy.txn.protocol.replies import ComputeResponse, ReadResponse, ScanResponse, SpansResponse
 from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.read import ScanRequest
 from argosy.txn.requests.skipped import CountSkipped, SkippedCounts
+from argosy.txn.requests.spans import ScanSpans
 
 T = TypeVar("T")
 PENDING_SPANS_MAX: Final = 16_384
@@ -97,6 +98,9 @@ class ReadMeter:
                 self.keys += len(values)
             case ScanRequest(start=start, end=end, reverse=reverse), ScanResponse(rows=rows, resume_key=resume_key):
                 self._count_span((resume_key or start, end) if reverse else (start, resume_key or end), len(rows))
+            case ScanSpans() as scans, SpansResponse(pages=pages):
+                for scan, page in zip(scans.scans(), pages, strict=False):
+                    self._count_keys(scan, page)
             case ComputeRequest(start=start), ComputeResponse(covered_end=end, row_count=count):
                 self._count_span((start, end), count)
 

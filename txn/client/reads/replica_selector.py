@@ -16,16 +16,24 @@ from argosy.txn.protocol.replies import (
     CountResponse,
     ReadResponse,
     ScanResponse,
+    SpansResponse,
     VersionedResponse,
 )
 from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.count import CountRequest
-from argosy.txn.requests.follower_read import FollowerCompute, FollowerCount, FollowerQuery, FollowerVersionedRead
+from argosy.txn.requests.follower_read import (
+    FollowerCompute,
+    FollowerCount,
+    FollowerQuery,
+    FollowerScanSpans,
+    FollowerVersionedRead,
+)
+from argosy.txn.requests.spans import ScanSpans
 from argosy.txn.requests.versioned import VersionedRead
 
 AVOID_SECONDS = 2.0  # how long a range's reads go to its leader after a follower failed to answer
 
-ANSWERS = (ReadResponse, ScanResponse, CountResponse, ComputeResponse, VersionedResponse, BelowSafePoint)
+ANSWERS = (ReadResponse, ScanResponse, SpansResponse, CountResponse, ComputeResponse, VersionedResponse, BelowSafePoint)
 # These failures would probably recur on the next read.
 UNAVAILABLE_REPLIES = (type(None), NotLeader, GroupNotFound, Busy)
 
@@ -76,6 +84,8 @@ class ReplicaSelector:
             return FollowerCount(message, self._stale_read)
         if type(message) is ComputeRequest:
             return FollowerCompute(message, self._stale_read)
+        if type(message) is ScanSpans:
+            return FollowerScanSpans(message, self._stale_read)
         return FollowerQuery(message, self._stale_read)
 
     def _choose(self, descriptor: RangeDescriptor) -> int:

@@ -1,0 +1,56 @@
+"""The first pages of many spans, with one request for each range (rule R6)."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.spans import Span
+from argosy.node.protocol.versions import PLANS_VERSION
+from argosy.ranges.base.config import SCAN_ROWS_MAX
+from argosy.ranges.base.keys import key_weight
+from argosy.ranges.routing.range_cache import key_before
+from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.transaction import KvTransaction, ScanPage
+from argosy.txn.requests.spans import REQUEST_SPANS_MAX, ScanSpans
+
+
+def scan_pages(
+    transaction: KvTransaction, spans: Sequence[Span], limit: int | None, reverse: bool
+) -> Coro[Sequence[ScanPage]]:
+    """Return the result of `KvTransaction.scan_page` for each span. The spans may overlap, and be in any order."""
+    if len(spans) < 2 or not (yield from has_cluster_version(transaction.database, PLANS_VERSION)):
+        return (yield from scan_separately(transaction, spans, limit, reverse))
+    state = transaction.state
+    state.require_open()
+    bounds = [(transaction.range_bound(start), transaction.range_bound(end)) for start, end in spans]
+    first_keys = {(start, end): key_before(end) if reverse else start for start, end in bounds if start < end}
+    max_rows = min(max(limit, 2 * state.masked_rows), SCAN_ROWS_MAX) if limit else 0
+    pages: dict[Span, ScanPage] = {}
+
+    def read(batch: tuple[Span, ...]) -> Coro[None]:
+        while batch:
+            reply = yield from state.query(first_keys[batch[0]], partial(ScanSpans, batch, max_rows, reverse))
+            for span, page in zip(batch, reply.pages, strict=False):
+                pages[span] = transaction.accept_page(page, span, limit, reverse)
+            batch = batch[len(reply.pages) :]
+
+    first_key = first_keys.__getitem__
+    batches = yield from transaction.database.router.batch_by_range(
+        sorted(first_keys, key=first_key), first_key, lambda span: key_weight(span[0]), REQUEST_SPANS_MAX
+    )
+    if len(batches) == 1:
+        yield from read(batches[0])
+    else:
+        yield from state.ensure_start_ts()
+        yield from Gather(tuple(map(read, batches)))
+    return [pages[each] if each in first_keys else ScanPage([], None) for each in bounds]
+
+
+def scan_separately(
+    transaction: KvTransaction, spans: Sequence[Span], limit: int | None, reverse: bool
+) -> Coro[Sequence[ScanPage]]:
+    """Return the same as `scan_pages`, from concurrent calls of `scan_page`."""
+    if len(spans) == 1:
+        return [(yield from transaction.scan_page(*spans[0], limit, reverse))]
+    yield from transaction.ensure_start_ts()
+    return (yield from Gather(tuple(transaction.scan_page(start, end, limit, reverse) for start, end in spans)))

@@ -85,7 +85,7 @@ class Selectivity:
 
     def join(self, pairs: Sequence[KeyPair], residual: Sequence[Expression], right_rows: float) -> JoinSize:
         """Return the size of a join. The side with fewer values is taken to have only values of the other side."""
-        keys = {right: left for left, right in pairs}
+        keys = {right: left for left, right in dict(pairs).items()}  # Further equalities of an operand add nothing.
         right_values = self.distinct(keys)
         values = max(self.distinct(keys.values()), right_values)
         left_share = prod(1 - self._null_share(each) for each in keys.values())

@@ -79,7 +79,10 @@ class JoinStep:
             total = streamed.cost.plus(first=left.total + rows * cost.HASH_BUILD, rest=work)
             yield Method(total, partial(self._swapped_join, streamed.node))
         if subquery := self._subquery:
-            yield Method(left.plus(first=cost.ROUND_TRIP, rest=rows * subquery.cost.total), subquery.build)
+            runs = Cost(first=cost.ROUND_TRIP, rest=rows * subquery.cost.total)
+            # A filter such as HAVING has no statistics. If few rows pass it, a limit spares none of the runs.
+            is_guess = self._kind != "left" and goal.share < 1 and plan.contains(self._right, plan.Filter)
+            yield Method(left.plus(*runs.delayed(float(is_guess))), subquery.build)
 
     def _probing(self, rows: float) -> float:
         stops_at_first = self._kind in ("semi", "anti") and not self._residual

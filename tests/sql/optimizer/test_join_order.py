@@ -89,7 +89,7 @@ def test_paging_by_key_starts_at_the_key(run, operator, direction, keys):
     assert run(text, (0, 500)) == [(each,) for each in keys]
     (scan,) = [line for (line,) in run(f"EXPLAIN ANALYZE {text}", (0, 500)) if "scan" in line]
     assert f"[(a, k) {operator}= (?1, ?2)]" in scan
-    assert " in 2 batches" in scan, "the first page has the key's own row, and the second has the rest"
+    assert re.search(" [345] keys read in 1 round trip", scan), "one page has the key's own row and the next two"
 
 
 def test_correlated_lookups_give_way_to_one_scan(run):

@@ -109,3 +109,9 @@ def test_search_is_bounded_in_nested_joins(tables, monkeypatch):
 def test_explain_shows_estimated_rows(tables):
     (scan,) = [line for (line,) in tables("EXPLAIN SELECT * FROM post WHERE author = ?", (0,)) if "scan" in line]
     assert 0.4 < int(re.search(r"about ([\d,]+) rows", scan)[1].replace(",", "")) / ROWS < 0.6
+
+
+def test_limit_does_not_count_on_the_share_that_passes_having(tables):
+    busy = "SELECT post FROM reply GROUP BY post HAVING count(*) > 2"
+    lines = tables.plan(f"SELECT * FROM post WHERE id IN ({busy}) ORDER BY id LIMIT 1")
+    assert not any("for each" in each for each in lines), lines

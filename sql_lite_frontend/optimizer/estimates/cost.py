@@ -4,7 +4,7 @@ from math import log2
 from typing import NamedTuple
 
 ROUND_TRIP = 50.0  # a request whose reply the statement waits for
-SPAN = 25.0  # one of several spans that are read in one round trip
+SPAN = 13.0  # one of several spans that are read in one round trip
 KEY = 3.0  # one of many keys that are read in one round trip
 ROW = 1.0
 SKIPPED_ROW = 0.6  # a row that a range discards or aggregates, and so does not send

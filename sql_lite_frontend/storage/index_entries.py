@@ -13,12 +13,13 @@ key, as the row's own key has it.
     storage id, index id, term, primary key
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from operator import itemgetter
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.sql.base.datatypes.user_types import map_fields
+from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.catalog import Index, Table
@@ -28,6 +29,8 @@ from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decode
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
 
 SHOWN_CHARS_MAX = 40  # characters of a value that an error message shows
+
+TERM_BATCH_BYTES = 128 << 10
 
 
 def is_key_too_long(key: bytes) -> bool:
@@ -166,3 +169,14 @@ class TermEncoder(IndexEncoder):
 def entry_encoder(table: Table, index: Index) -> IndexEncoder:
     """Return the encoder for an index of any access method."""
     return TermEncoder(table, index) if index.term_classes else IndexEncoder(table, index)
+
+
+def split_by_terms(rows: Rows) -> Iterator[Rows]:
+    """Split a batch into parts with few GIN entries. The size of a row stands for the number of its terms."""
+    start = size = 0
+    for end, row in enumerate(rows, 1):
+        size += estimate_row_bytes(row)
+        if size >= TERM_BATCH_BYTES or end == len(rows):
+            yield rows[start:end]
+            start = end
+            size = 0

@@ -96,8 +96,8 @@ class _Action(NamedTuple):
     ) -> Coro[None]:
         link = self.link
         state = operation.command.state
-        yield from operation.keys.make_room()
         for children in operation.batches(found):
+            yield from operation.keys.make_room()
             if operation.is_observed:  # The code for an earlier child may have changed this one.
                 pairs = yield from read_rows(list(map(link.child_key, children)), state.transaction)
                 children = [row for row in link.decode_children(pairs, ()) if link.value_of(row) in new_values]
@@ -105,7 +105,7 @@ class _Action(NamedTuple):
                 rows = self.project([row + new_values[link.value_of(row)] for row in children], params)
                 batch = yield from operation.prepare(self.change, rows)
             yield from operation.store(self.change, batch)
-        yield from state.workspace.pace(len(found))
+            yield from state.workspace.pace(len(children))
 
 
 def run_action(

@@ -26,7 +26,7 @@ class RowEncoder:
     """The encoder of rows and of their entries in `indexes`.
 
     A new row is complete. An old row starts with the columns at `old_positions`, and those with the primary key.
-    An update that `moves_rows` may change that key.
+    An update that `moves_rows` may change that key. If the encoder `has_terms`, a row can have very many entries.
     """
 
     def __init__(
@@ -38,6 +38,7 @@ class RowEncoder:
         self._new_keys = table.key_encoder(table.primary_index, table.primary_key)
         self._can_have_long_keys = any(table.columns[each].type is not Type.INTEGER for each in table.primary_key)
         self._indexes: list[_Entries] = []
+        self.has_terms = any(each.term_classes for each in indexes)
         for index in indexes:
             of_new = compile_entries(table, index)
             of_old = compile_entries(table, index, old_positions) if old_positions else of_new

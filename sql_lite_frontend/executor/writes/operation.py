@@ -23,6 +23,7 @@ from argosy.sql.executor.writes.triggers import (
     fire_before_row,
     fire_for_statement,
 )
+from argosy.sql.storage.index_entries import split_by_terms
 from argosy.sql.storage.key_encoding import VERSION_BYTES
 from argosy.sql.storage.unpublished.fence import wait_at_fence
 from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE, Mode
@@ -48,6 +49,7 @@ class RowOperation:
         self.table = table = changes[0].table
         self.keys = RowStore(table, command.state, frees_keys)
         self.is_observed = command.prepared.calls_table_function or BATCH_ROWS_MAX == 1
+        self.has_terms = changes[0].encoder.has_terms
         self.last_inserted: Row | None = None
         self._state = command.state
         self._changes = changes
@@ -87,7 +89,9 @@ class RowOperation:
             yield from fire_for_statement(triggers.before_statement)
 
     def batches(self, rows: Rows) -> Iterable[Rows]:
-        """Return the batches in which rows must be passed on."""
+        """Return the batches in which rows must be passed on. With `has_terms`, each of them needs `make_room`."""
+        if self.has_terms and not self.is_observed:
+            return split_by_terms(rows)
         return [[row] for row in rows] if self.is_observed else [rows] if rows else []
 
     def prepare(self, change: RowChange, rows: Rows) -> Coro[Batch]:

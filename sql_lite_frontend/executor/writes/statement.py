@@ -89,6 +89,8 @@ class WritePlan:
                 if generator.is_row_key:  # It must avoid the keys that later rows bring.
                     rows = yield from generator.fill(rows, operation.keys)
             for batch in operation.batches(rows):
+                if operation.has_terms:
+                    yield from operation.keys.make_room()
                 for generator in generators:
                     if not generator.is_row_key:
                         batch = yield from generator.fill(batch, operation.keys)

@@ -21,6 +21,7 @@ from argosy.sql.planner.plan import Insert
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.storage import discard_storage, with_new_storage
 from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.index_entries import split_by_terms
 from argosy.sql.storage.key_encoding import table_prefix
 from argosy.sql.storage.row_encoding import LAYOUT_VERSIONS_MAX
 
@@ -75,12 +76,13 @@ def _copy_rows(context: SchemaContext, compiled: Executable) -> Coro[None]:
         for generator in generators:
             rows = yield from generator.fill(rows, store)
         rows = change.checked_rows(rows)
-        change.encoder.write(store, old_rows=[], new_rows=rows)
-        yield from store.flush()
+        for part in split_by_terms(rows) if change.encoder.has_terms else (rows,):
+            change.encoder.write(store, old_rows=[], new_rows=part)
+            yield from store.flush()
+            yield from state.workspace.pace(len(part))
         for index, values in change.encoder.deferrable_values(rows):
             yield from check_written(table, index, values, state)
         count += len(rows)
-        yield from state.workspace.pace(len(rows))
 
 
 def save_layout(context: SchemaContext, old: Table, new: Table) -> Coro[Table]:

@@ -52,6 +52,8 @@ def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:
     for each in table.indexes:
         # Older clients refuse a table with a built GIN index, so TRUNCATE or a rewrite must not build one unasked.
         indexes.append(each if each.is_inert else (yield from with_key_form(context, table, each)))
+        if each.term_classes and indexes[-1].is_inert:
+            context.state.session.warn(inert_index_warning(table, indexes[-1]))
     return replace(table, indexes=tuple(indexes))
 
 

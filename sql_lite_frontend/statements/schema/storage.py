@@ -14,7 +14,7 @@ from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import with_key_form, with_key_forms
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_writes import allocate_id, mark_dropped
-from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder, format_stored_key
+from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder, format_stored_key, split_by_terms
 from argosy.sql.storage.key_encoding import lease_key, prefix_end, table_prefix
 from argosy.sql.storage.transaction import get_values
 
@@ -70,8 +70,15 @@ def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[
         if duplicates := (yield from find_duplicates(table, index, unchecked, transaction)):
             raise duplicate_key_error(table, index, next(iter(duplicates.values())))
 
+    def add_terms(rows: Rows) -> Coro[None]:
+        for part in split_by_terms(rows):
+            yield from add_entries(part)
+            yield from context.loading.checkpoint()
+            yield from context.state.workspace.pace(len(part), transaction)
+
     fields = table_fields(table)
-    yield from context.for_each_batch(table, [fields[each] for each in index.source_columns], add_entries)
+    visit = add_terms if index.term_classes else add_entries
+    yield from context.for_each_batch(table, [fields[each] for each in index.source_columns], visit)
     return replace(table, indexes=(*table.indexes, index), next_index_id=next_index_id)
 
 

@@ -8,6 +8,7 @@ from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.integrity.check import check_databases
 from argosy.sql.statements import index
 from argosy.sql.statements.schema import key_forms
+from argosy.sql.storage import index_entries
 from argosy.txn.protocol.errors import Unavailable
 from tests.sql.support.damage import store_rows
 
@@ -50,6 +51,31 @@ def test_every_writer_keeps_the_entries_right(pg, run, lookups, batch_size, monk
         assert all(run.verify_indexes("t").values()), statement
         assert pg("SELECT id FROM t WHERE a @> '{7}'") == pg("SELECT id FROM t WHERE 7 = ANY (a)"), statement
     assert not damage(pg)
+
+
+def test_every_writer_expands_the_terms_of_few_rows_at_a_time(pg, run, monkeypatch):
+    sizes = set()
+    keys = index_entries.TermEncoder.keys
+    monkeypatch.setattr(index_entries.TermEncoder, "keys", lambda own, rows: sizes.add(len(rows)) or keys(own, rows))
+    monkeypatch.setattr(index_entries, "TERM_BATCH_BYTES", 1)
+    monkeypatch.setattr(pg.engine.database, "limits", pg.engine.database.limits._replace(keys=8))
+    pg("CREATE TABLE parent (id int PRIMARY KEY); INSERT INTO parent VALUES (0)")
+    pg("CREATE TABLE t (id int PRIMARY KEY, p int REFERENCES parent ON DELETE CASCADE, a int[])")
+    pg("CREATE INDEX ON t USING gin (a)")
+    for statement in (
+        "INSERT INTO t SELECT n, 0, ARRAY[0, n, n + 1] FROM generate_series(1, 9) n",
+        "UPDATE t SET id = id + 1",
+        "UPDATE t SET id = id - 1",
+        "UPDATE t SET id = 10 - id",
+        "INSERT INTO t TABLE t ON CONFLICT (id) DO UPDATE SET a = '{1,2,3}'",
+        "ALTER TABLE t ALTER a TYPE numeric[]",
+        "REINDEX TABLE t",
+        "DELETE FROM parent",
+    ):
+        pg(statement)
+        assert max(sizes) == 3, statement
+        run.verify_indexes("t")
+        sizes.clear()
 
 
 def test_an_interrupted_build_is_written_but_not_read(pg, run, lookups, monkeypatch):
@@ -106,6 +132,12 @@ def test_another_operator_class_is_only_recorded(pg, run):
     pg("REINDEX TABLE t")
     assert ["only recorded" in each for each in pg.notices()] == [True]
     assert run.verify_indexes("t") == {"i": 0}
+
+
+def test_a_change_of_type_warns_if_the_index_loses_its_entries(pg):
+    pg("CREATE TABLE t (doc jsonb); CREATE INDEX ON t USING gin (doc)")
+    pg("ALTER TABLE t ALTER doc TYPE json")
+    assert ["only recorded" in each for each in pg.notices()] == [True]
 
 
 def test_the_shown_definition_creates_the_same_index(pg, run):

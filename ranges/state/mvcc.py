@@ -541,15 +541,18 @@ class MvccStorage:
                 )
         return max_ts
 
-    def newest_writes(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, int, bytes | None]]:
-        """Yield the prefix of each key in a span, with the timestamp and the value of its intent or newest version."""
+    def newest_writes(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, int, bytes | None, bool]]:
+        """Yield the prefix of each key in a span, with the timestamp and the value of its intent or newest version.
+
+        The last field is true for an intent.
+        """
         for prefix, suffix, row in self.view.first_rows(first, last):
             if suffix[0] == VERSION_KIND:
-                yield prefix, version_commit_ts(suffix), None if row[0] else row[VERSION_VALUE]
+                yield prefix, version_commit_ts(suffix), None if row[0] else row[VERSION_VALUE], False
             elif suffix[0] == INTENT_KIND:
-                yield prefix, intent_commit_ts(row), _intent_value(row)
+                yield prefix, intent_commit_ts(row), _intent_value(row), True
             else:
-                yield prefix, self.intent_and_latest(prefix)[1], self.get(prefix, TIMESTAMP_MAX)[1]
+                yield prefix, self.intent_and_latest(prefix)[1], self.get(prefix, TIMESTAMP_MAX)[1], False
 
     # -- writes, made only while a command is applied ----------------------------------------------------------------
 

@@ -8,8 +8,9 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import bare_name, is_temporary, schema_of
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
-from argosy.sql.parser.utility.postgres_ast import Maintenance
+from argosy.sql.parser.utility.postgres_ast import MaintainedTable, Maintenance
 from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.columns import column_position
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.key_encoding import TABLES_PREFIX, prefix_end
@@ -27,18 +28,28 @@ def maintain(statement: Maintenance, state: TransactionState) -> Coro[None]:
             state.session.warn(f"could not store the statistics of table {bare_name(table.name)}: {problem}")
 
 
-def _named_tables(names: Sequence[ast.TableName], schema: Schema, state: TransactionState) -> Coro[list[Table]]:
+def _named_tables(targets: Sequence[MaintainedTable], schema: Schema, state: TransactionState) -> Coro[list[Table]]:
     """Return the tables among some relations."""
     tables = []
-    for each in names:
-        name = (yield from state.resolve(schema, each)).name
-        if rules_of(each.dialect).ignores_case:
+    for each in targets:
+        name = (yield from state.resolve(schema, each.name)).name
+        if rules_of(each.name.dialect).ignores_case:
             name = yield from schema.spelling(state.transaction, name)
         if table := (yield from schema.table(state.transaction, name)):
+            _check_columns(table, each.columns, state)
             tables.append(table)
         elif not (yield from schema.kind_of(state.transaction, name)):
-            raise SqlError("42P01", f'relation "{each.name}" does not exist')
+            raise SqlError("42P01", f'relation "{each.name.name}" does not exist')
     return tables
+
+
+def _check_columns(table: Table, columns: Sequence[ast.Column], state: TransactionState) -> None:
+    """Warn of each unknown column. It is no error, because release 0.3.0 accepts any name."""
+    for each in columns:
+        try:
+            column_position(table, each)
+        except SqlError as error:
+            state.session.warn(error.message)
 
 
 def _all_tables(state: TransactionState) -> Coro[list[Table]]:

@@ -46,11 +46,12 @@ class Effort(NamedTuple):
 
 
 class SampledValue(NamedTuple):
-    """A value, with its random rank and the first key of its block."""
+    """A value, with its random rank and the first key of its block. `intent_key` is set if it may be uncommitted."""
 
     rank: int
     block: bytes
     value: bytes
+    intent_key: bytes = b""
 
 
 @dataclass(slots=True)
@@ -178,7 +179,9 @@ class SpanSampler:
             sample.rows_read += content.rows
             sample.size += content.size
             limit = self._rank_limit  # Another reply may have lowered it.
-            sample.values += [SampledValue(rank, start, value) for rank, value in content.values if rank < limit]
+            sample.values += [
+                SampledValue(rank, start, value, key) for rank, value, key in content.values if rank < limit
+            ]
         self._rank_limit = min(self._rank_limit, sample.trim(self._effort))
         last, *rest = blocks[len(reply.contents) - 1 :]
         return rest if reply.resume_key is None else [(reply.resume_key, last[1]), *rest]
@@ -188,6 +191,19 @@ class SpanSampler:
         if not isinstance(result.reply, expected):
             raise read_error(result)
         return result.reply
+
+
+def confirm_intents(sample: Sample, database: KvDatabase) -> Coro[None]:
+    """Replace the sampled intents with the committed values of their keys (rule SA4). Raises Unavailable."""
+    intents = [each for each in sample.values if each.intent_key]
+    if not intents:
+        return
+    committed = yield from database.get_many(each.intent_key.removeprefix(database.keyspace.prefix) for each in intents)
+    values = [each for each in sample.values if not each.intent_key]
+    for intent, value in zip(intents, committed, strict=True):
+        if value is not None:
+            values.append(SampledValue(intent.rank, intent.block, value))
+    sample.values = sorted(values)
 
 
 def sample_writes(writes: Mapping[bytes, bytes | None], span: Span, effort: Effort) -> Sample:

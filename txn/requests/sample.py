@@ -95,13 +95,16 @@ def _key_near(bound: bytes) -> bytes:
 
 
 class BlockContent(NamedTuple):
-    """The counts of a block, and its sampled values with their ranks. `keys` and `changes` include deleted keys."""
+    """The counts of a block, and its sampled values with their ranks. `keys` and `changes` include deleted keys.
+
+    The value of an intent is followed by its key, and any other by an empty string.
+    """
 
     keys: int
     changes: int
     rows: int
     size: int
-    values: tuple[tuple[int, bytes], ...]
+    values: tuple[tuple[int, bytes, bytes], ...]
 
 
 class BlockContents(Message, frozen=True, tag=Tag.BLOCK_CONTENTS):
@@ -176,7 +179,8 @@ class ReadBlocks(RangeQuery, Message, frozen=True, tag=Tag.READ_BLOCKS):
         resume_key = machine.end if machine.end < end else None
         keys = changes = rows = size = 0
         values = []
-        for prefix, commit_ts, value in machine.mvcc.newest_writes(encode_key(start), encode_key(resume_key or end)):
+        writes = machine.mvcc.newest_writes(encode_key(start), encode_key(resume_key or end))
+        for prefix, commit_ts, value, is_intent in writes:
             if keys >= keys_max or size >= bytes_max:
                 resume_key = decode_key(prefix)
                 break
@@ -187,5 +191,5 @@ class ReadBlocks(RangeQuery, Message, frozen=True, tag=Tag.READ_BLOCKS):
                 size += len(prefix) + len(value)
                 rank = rng.random() * RANKS
                 if rank < self.rank_limit and len(value) <= SAMPLED_VALUE_BYTES_MAX:
-                    values.append((int(rank), value))
+                    values.append((int(rank), value, decode_key(prefix) if is_intent else b""))
         return BlockContent(keys, changes, rows, size, tuple(values)), resume_key

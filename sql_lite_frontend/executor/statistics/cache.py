@@ -19,7 +19,7 @@ from argosy.sql.storage.statistics.sampling import COUNTING, QUICK, SMALL_TABLE_
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.sampling import Sample
+from argosy.txn.client.sampling import Sample, confirm_intents
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 
 TABLES_MAX = 4_096
@@ -95,6 +95,7 @@ class StatisticsCache:
         sampled_ts = (yield from database.router.get_timestamps()) or database.router.latest_ts
         sampler = TableSampler(table, transaction, database)
         sample = yield from sampler.sample(THOROUGH)
+        yield from confirm_intents(sample, database)
         record = yield from summarize(table, sample, sampled_ts, self._workspace())
         entry = self._entries.get(table.prefix) or self._add_entry(table)
         entry.record = record
@@ -157,10 +158,21 @@ class StatisticsCache:
             if not _is_stale(record, sample):
                 return sample
         sample = yield from sampler.sample_large(QUICK)
+        can_store = sample.keys > SMALL_TABLE_KEYS and not sampler.has_own_rows
+        can_store = can_store and (yield from _try_confirm(sample, database))
         record = entry.record = yield from summarize(table, sample, sampled_ts, self._workspace())
-        if sample.keys > SMALL_TABLE_KEYS and not sampler.has_own_rows:
+        if can_store:
             yield from _try_store(table, record, database)
         return sample
+
+
+def _try_confirm(sample: Sample, database: KvDatabase) -> Coro[bool]:
+    """Confirm the intents of a sample, and return whether that was possible."""
+    try:
+        yield from confirm_intents(sample, database)
+    except OPERATION_ERRORS:
+        return False
+    return True
 
 
 def _try_store(table: Table, record: StatisticsRecord, database: KvDatabase) -> Coro[str]:

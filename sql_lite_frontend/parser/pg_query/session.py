@@ -229,9 +229,14 @@ def _copy_option(name: str, value: Node | None, location: int) -> str | tuple[st
     raise SqlError("22023", f'argument to option "{name}" must be a list of column names', location)
 
 
+def _maintained_table(translator: Translator, fields: Node) -> postgres_ast.MaintainedTable:
+    columns = tuple(ast.Column("", each, dialect=POSTGRES) for each in strings(fields.get("va_cols")))
+    return postgres_ast.MaintainedTable(translator.table_name(fields["relation"]), columns)
+
+
 def _vacuum(translator: Translator, fields: Node) -> Tagged:
-    """Translate VACUUM or ANALYZE. A sample has whole rows, so lists of columns are ignored."""
-    tables = tuple(translator.table_name(each["VacuumRelation"]["relation"]) for each in fields.get("rels", ()))
+    """Translate VACUUM or ANALYZE."""
+    tables = tuple(_maintained_table(translator, each["VacuumRelation"]) for each in fields.get("rels", ()))
     if "is_vacuumcmd" in fields:
         analyzes = bool(_is_on(_options(fields.get("options")).get("analyze")))
         return postgres_ast.Maintenance(tables, refuses_blocks=True, analyzes=analyzes), "VACUUM"

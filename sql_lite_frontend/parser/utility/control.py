@@ -6,7 +6,7 @@ from argosy.sql.base.settings import SETTINGS
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.tokens import TokenReader
-from argosy.sql.parser.utility.postgres_ast import Maintenance
+from argosy.sql.parser.utility.postgres_ast import MaintainedTable, Maintenance
 from argosy.sql.parser.utility.session_ast import TABLE_LOCK_MODES
 
 ISOLATION_LEVELS = ("SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED")
@@ -90,11 +90,9 @@ def _lock(reader: TokenReader) -> ast.LockTables:
 
 
 def _analyze(reader: TokenReader) -> Maintenance | None:
-    def table() -> ast.TableName:
+    def table() -> MaintainedTable:
         name = reader.table_name()
-        if reader.at("("):
-            reader.bracketed(reader.name)  # A sample has whole rows.
-        return name
+        return MaintainedTable(name, reader.bracketed(reader.column) if reader.at("(") else ())
 
     if not reader.accept_any("ANALYZE", "VACUUM ANALYZE"):
         return None

@@ -138,13 +138,21 @@ class Listen:
 
 
 @dataclass(frozen=True, slots=True)
+class MaintainedTable:
+    """A table in ANALYZE or VACUUM. Its `columns` are only checked, because a sample has whole rows."""
+
+    name: ast.TableName
+    columns: tuple[ast.Column, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Maintenance:
     """ANALYZE, VACUUM or CHECKPOINT, which has an effect only if it `analyzes`. Its `tables` must exist.
 
     `refuses_blocks` is true if it cannot run in a transaction block.
     """
 
-    tables: tuple[ast.TableName, ...] = ()
+    tables: tuple[MaintainedTable, ...] = ()
     refuses_blocks: bool = False
     analyzes: bool = False
 

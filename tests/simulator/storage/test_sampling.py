@@ -1,4 +1,4 @@
-"""Samples while ranges split, leaders fail and intents stay (rules SA1 to SA3)."""
+"""Samples while ranges split, leaders fail and intents stay (rules SA1 to SA4)."""
 
 from random import Random
 
@@ -6,10 +6,10 @@ import pytest
 
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.ranges.base.keys import USER_SPACE, encode_key
-from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.admin import AdminSplit
-from argosy.txn.client.sampling import Effort, SpanSampler
+from argosy.txn.client.sampling import Effort, SpanSampler, confirm_intents
 from argosy.txn.requests import sample as requests
+from argosy.txn.requests.write import Prewrite
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
 
 SPAN = (USER_SPACE + b"k", USER_SPACE + b"l")
@@ -54,7 +54,7 @@ def sampling(seed):
 def sampled_intent(seed):
     harness = ClusterHarness(seed)
     database = harness.admin_client.database
-    ts = commit(harness, dict.fromkeys(KEYS[:2], b"old"))
+    commit(harness, dict.fromkeys(KEYS[:2], b"old"))
     writer = database.begin()
     harness.execute(writer.get(KEYS[1]))
     writer.put(KEYS[1], b"new")
@@ -62,10 +62,14 @@ def sampled_intent(seed):
     assert harness.execute(writer.commit()) == writer.start_ts, "the sample has pushed a writer"
     key = USER_SPACE + KEYS[0]
     mvcc = harness.leader().store.replicas.by_group[RANGE_ID].machine.mvcc
-    mvcc.put_intent(Intent(key, bytes(16), ts, ts, ts + 1, key, (), False, False), b"intent")
+    ts = harness.execute(database.router.get_timestamps())
+    abandoned = Prewrite(bytes(16), ts, ts, ts, ((key, b"intent", False),), key, (key, key + b"missing"), False)
+    harness.execute(database.router.call(key, abandoned, database.timeout))
     sample = harness.execute(SpanSampler(database, SPAN, EVERYTHING).read_whole(10))
     assert sorted(each.value for each in sample.values) == [b"intent", b"new"]
     assert mvcc.intent_and_latest(encode_key(key))[0] is not None
+    harness.execute(confirm_intents(sample, database))
+    assert sorted(each.value for each in sample.values) == [b"new", b"old"]
 
 
 SCENARIOS = {"sampling": sampling, "sampled-intent": sampled_intent}

@@ -4,6 +4,7 @@ import pytest
 
 from argosy.node.base.coroutine import Gather
 from argosy.node.protocol.versions import VERSION_MAX
+from argosy.ranges.state.mvcc import MvccStorage
 from argosy.sql.executor.statistics import cache
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.catalog import all_tables
@@ -212,6 +213,26 @@ def test_catalog_shows_stored_statistics_but_no_uncommitted_values(pg):
     assert pg("SELECT n FROM pg_class c (o, n) WHERE reltuples = 2 ORDER BY 1") == [("t",), ("t_pkey",)]
     pg("BEGIN; TRUNCATE t; INSERT INTO t VALUES (1, 7); ANALYZE")
     assert pg(counts) == [(1,)]
+
+
+@pytest.mark.parametrize("text", ["ANALYZE t", QUERY])
+def test_values_of_a_failed_commit_are_not_stored(run, pg, monkeypatch, text):
+    run(CREATE)
+    load(run, 1_100)
+    (table,) = run.wait(run.engine.database.run(all_tables))
+    failed = table.layout.encode((1, 666))
+    writes = MvccStorage.newest_writes
+    monkeypatch.setattr(
+        MvccStorage, "newest_writes", lambda *span: [(*each[:2], failed, True) for each in writes(*span)]
+    )
+    run(text)
+    assert pg("SELECT unnest(most_common_vals) FROM pg_stats ORDER BY 1") == [("0",), ("1",), ("2",)]
+
+
+def test_analyze_warns_of_an_unknown_column(run, pg):
+    run(CREATE)
+    pg("ANALYZE t (a, b)")
+    assert pg.notices() == ["column b does not exist in table t"]
 
 
 VALUES_BY_TYPE = {

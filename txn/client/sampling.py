@@ -116,7 +116,7 @@ class SpanSampler:
 
     def read_whole(self, keys_max: int) -> Coro[Sample | None]:
         """Read the span with one request. Returns None if it is too large for that."""
-        return None if (yield from self._read([self._span], keys_max)) else self._sample
+        return None if (yield from self._read([self._span], min(keys_max, SCAN_ROWS_MAX))) else self._sample
 
     def read_blocks(self) -> Coro[Sample]:
         """Read random blocks of random ranges."""

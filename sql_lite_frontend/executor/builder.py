@@ -23,6 +23,7 @@ from argosy.sql.executor.operators import (
 from argosy.sql.executor.pushed.operators import build_merge, build_partial_scan, build_pushed_scan
 from argosy.sql.executor.pushed.translation import push_aggregation, push_scan
 from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
+from argosy.sql.executor.query.join_fallback import build_bounded_lookups
 from argosy.sql.executor.query.lookup_join import build_lookup_join
 from argosy.sql.executor.query.ordered import build_merge_append, build_ordered_groups, build_sort
 from argosy.sql.executor.query.recursion import build_recursive, build_series, build_work_table
@@ -255,6 +256,9 @@ def _build_node(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
             return build_merge(node, pushdown, instrument(node.source, build_partial_scan(node, pushdown)))
         case plan.Values():
             return build_values(node)
+        case plan.Join(lookups_max=int()):
+            left = build_operator(node.left, instrument)
+            return build_bounded_lookups(node, left, partial(build_operator, instrument=_uninstrumented))
         case plan.Join(lookup=True):
             return build_lookup_join(node, build_operator(node.left, instrument))
         case plan.Join():

@@ -129,16 +129,17 @@ class HashJoin:
         return batch
 
     def _start(self) -> Coro[RowsByKey]:
-        """Build the hash table, unless an earlier iteration of a recursive query has built it."""
+        """Build the hash table, unless an earlier iteration of a recursive query or run of a subquery has built it."""
         if self._matcher.only_filters:  # A subquery that no row reaches must not fail.
             while (rows := (yield from self._left.next())) == []:
                 pass
             self._left = Append() if rows is None else Append(InMemoryScan(iter((rows,))), self._left)
             if rows is None:
                 return {}
-        kept = self._execution.hash_tables if self._matcher.right_repeats else None
-        if kept is not None and id(self._matcher) in kept:
-            return kept[id(self._matcher)][0]
+        of_recursion = self._execution.hash_tables if self._matcher.right_repeats else None
+        kept = self._execution.materialized if self._matcher.node.shares_right else of_recursion
+        if kept is not None and isinstance(table := kept.get(id(self._matcher)), tuple):
+            return table[0]
         rows_by_key = yield from self._build_hash_table()
         if kept is not None and self._block_join is None and self._spilled is None:
             kept[id(self._matcher)] = rows_by_key, self._memory

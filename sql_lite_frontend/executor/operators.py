@@ -31,13 +31,14 @@ if TYPE_CHECKING:
     from argosy.txn.client.reads.metering import ReadMeter
 
 T = TypeVar("T")
+HashTable = tuple[dict[Row, Rows], Reservation]
 
 
 @dataclass(slots=True)
 class ExecutionContext:
     """The state of one execution of a plan: its transaction, its parameters and its materialized scans.
 
-    For an adaptive scan, `materialized` holds the number of its probes.
+    For an adaptive scan, `materialized` holds the number of its probes, and for a join its shared hash table.
     In a recursive query, `hash_tables` keeps the hash tables of joins from one iteration to the next.
     `runs` is the number of runs that share their requests, this one included. Operators read through `get`,
     `scan_page` and their plurals, which merge the reads of all runs.
@@ -46,9 +47,9 @@ class ExecutionContext:
 
     transaction: SqlTransaction
     params: Sequence[Value]
-    materialized: "dict[int, MaterializedRows | int]" = field(default_factory=dict)
+    materialized: "dict[int, MaterializedRows | HashTable | int]" = field(default_factory=dict)
     workspace: Workspace = field(default_factory=Workspace)
-    hash_tables: dict[int, tuple[dict[Row, Rows], Reservation]] | None = None
+    hash_tables: dict[int, HashTable] | None = None
     runs: int = 1
     meter: "ReadMeter | None" = None
 

@@ -31,9 +31,13 @@ def _materialize(node: plan.Node, outer_params: OuterParams, search: Search) -> 
             return _materialize_scan(node, outer_params)
         case plan.Scan() if outer_params and not node.is_point and _reads_in_table_order(node):
             search.has_chosen = True
-            return _adaptive_scan(node, outer_params, search.estimator.table(node).rows)
+            return _adaptive_scan(node, outer_params, _probes_max(node, search))
         case plan.Join() if node.lookup:
             return replace(node, left=_materialize(node.left, outer_params, search))
+        case plan.Join() if outer_params and not plan.uses_parameters((node.right, node.right_keys), outer_params):
+            node = replace(
+                node, shares_right=not plan.is_volatile(node.right) and not plan.work_tables_read(node.right)
+            )
         case plan.Apply() | plan.Lateral():
             source = _materialize(node.source, outer_params, search)
             # Inside another correlated subquery, even a single row differs for each outer row.
@@ -59,7 +63,17 @@ def _reads_in_table_order(scan: plan.Scan) -> bool:
     return index.is_primary or len(span.equal) >= len(index.columns)
 
 
-def _adaptive_scan(scan: plan.Scan, outer_params: OuterParams, size: float) -> plan.Node:
+def _probes_max(scan: plan.Scan, search: Search) -> int:
+    """Return the number of runs of a scan by key that cost as much as reading its table."""
+    table = search.estimator.table(scan)
+    work = cost.SPAN + cost.SUBQUERY_RUN
+    if scan.condition or not scan.limit_hint:  # A run may read all rows of its key.
+        keys = map(scan.key_expression, scan.index.key_columns[: len(scan.span.equal)])
+        work += cost.ROW * table.rows / search.estimator.over(table.columns).distinct(keys)
+    return max(FEW_LOOKUPS, int(table.rows / work))
+
+
+def _adaptive_scan(scan: plan.Scan, outer_params: OuterParams, probes_max: int) -> plan.Node:
     keys = [_correlated_equality(each, outer_params) for each in split_conjuncts(scan.original_condition)]
     if not any(pair and isinstance(pair[1], Parameter) for pair in keys):
         return scan
@@ -67,7 +81,7 @@ def _adaptive_scan(scan: plan.Scan, outer_params: OuterParams, size: float) -> p
         scan, index=scan.table.primary_index, span=plan.Span(), condition=scan.original_condition, limit_hint=None
     )
     cached = plan.Project(_materialize_scan(whole, outer_params), scan.fields, scan.fields)
-    return plan.AdaptiveScan(scan, cached, max(FEW_LOOKUPS, int(size / (cost.SPAN + cost.SUBQUERY_RUN))))
+    return plan.AdaptiveScan(scan, cached, probes_max)
 
 
 def _materialize_scan(scan: plan.Scan, outer_params: OuterParams) -> plan.Node:

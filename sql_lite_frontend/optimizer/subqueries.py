@@ -1,7 +1,8 @@
 """The rule that turns EXISTS, IN and their negations into semi-joins and anti-joins.
 
 It applies to a conjunct of a filter, where NULL and false have the same effect. The subquery must not be volatile, and
-may use the outer row only in conditions that can move up into the join.
+may use the outer row only in conditions that can move up into the join. A join evaluates the subquery's expressions
+for rows that those conditions exclude, so a correlated subquery also stays if one of them can reject a value.
 """
 
 from collections.abc import Collection, Mapping
@@ -12,12 +13,13 @@ from typing import NamedTuple
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import equality, negation, split_join_keys
+from argosy.sql.optimizer.conditions import equality, split_join_keys
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 
 JOINED_MAX = 16  # of the subqueries of one filter. Each join makes the plan deeper.
+_TOTAL_FUNCTIONS = frozenset(("+", "-", "*", "->", "length", "to_TEXT"))  # They can at most overflow.
 
 
 class _Test(NamedTuple):
@@ -38,7 +40,7 @@ def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node]) -> p
     node = map_children(
         node, lambda each: join_subqueries(each, {} if isinstance(node, plan.Recursive) else uncorrelated)
     )
-    if not isinstance(node, plan.Filter):
+    if not isinstance(node, plan.Filter) or _is_sorted(node):
         return node
     source = node.source
     kept = list(split_conjuncts(node.condition))
@@ -49,6 +51,13 @@ def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node]) -> p
             source = joined
             kept.remove(conjunct)
     return node if source is node.source else plan.with_filter(source, conjoin(*kept))
+
+
+def _is_sorted(node: plan.Node) -> bool:
+    """Return whether rows come from a subquery with ORDER BY. A filter keeps that order, and a join might not."""
+    while isinstance(node, plan.Filter | plan.Project | plan.Apply | plan.Limit | plan.DistinctOn | plan.Lock):
+        node = node.source
+    return isinstance(node, plan.Sort)
 
 
 def _as_test(conjunct: Expression, is_negated: bool = False) -> _Test | None:
@@ -73,8 +82,12 @@ def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node])
     if plan.contains(query, plan.SystemScan):  # Its rows are found by key in memory.
         return None
     outer = dict(zip(own.positions, own.arguments, strict=True)) if own else {}
-    comparisons = [_comparison(*pair, test.is_negated) for pair in zip(test.operands, query.fields, strict=False)]
+    comparisons = [equality(*pair) for pair in zip(test.operands, query.fields, strict=False)]
+    if test.is_negated and any(each.nullable for each in comparisons):  # NULL matches too, which no join key does.
+        return None
     right, pulled = _pull_up(_as_set(query) if test.operands else _without_outputs(query), outer)
+    if own and any(map(_can_reject, plan.operations_in((right, *pulled)))):
+        return None
     conjuncts = [
         nodes.substitute(each, lambda part: outer.get(part.position) if isinstance(part, Parameter) else None)
         for each in (*pulled, *comparisons)
@@ -90,10 +103,13 @@ def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node])
     return source
 
 
-def _comparison(operand: Expression, column: Expression, is_negated: bool) -> Expression:
-    """Return the condition under which a row of the subquery decides the test. For NOT IN, NULL does so too."""
-    equal = equality(operand, column)
-    return negation(Operation("is_false", (equal,), Type.BOOLEAN, False)) if is_negated and equal.nullable else equal
+def _can_reject(operation: Operation) -> bool:
+    """Return whether an operation may fail for some rows, as a cast does. Predicates and text functions are trusted."""
+    if operation.function is None or operation.name in _TOTAL_FUNCTIONS or not nodes.referenced_fields(operation):
+        return False
+    if operation.name in ("/", "%"):
+        return bool(nodes.referenced_fields(operation.arguments[1]))
+    return operation.name.startswith("to_") or operation.type not in (Type.BOOLEAN, Type.TEXT)
 
 
 def _as_set(query: plan.Node) -> plan.Node:

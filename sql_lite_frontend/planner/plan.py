@@ -257,6 +257,9 @@ class Join:
     With `lookup`, the right side is a scan of an index that starts with the right keys. Its rows are fetched on demand,
     and the output has the order of the left side. Otherwise the right side is stored in a hash table, and that order is
     certain only with `keeps_order`.
+
+    After `lookups_max` left rows, a hash join takes over from the lookups. With `shares_right`, all runs of the
+    enclosing correlated subquery have the same right rows.
     """
 
     left: "Node"
@@ -267,6 +270,8 @@ class Join:
     right_keys: tuple[Expression, ...] = ()
     lookup: bool = False
     keeps_order: bool = False
+    lookups_max: int | None = None
+    shares_right: bool = False
     fields: tuple[Field, ...] = field(init=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -798,6 +803,11 @@ _OPAQUE = (Field, Constant, Table, Index)
 def is_volatile(part: object) -> bool:
     """Return whether a plan, or any part of one, has a volatile expression or takes locks."""
     return any(isinstance(each, Lock) or (isinstance(each, Operation) and each.volatile) for each in _contents(part))
+
+
+def operations_in(part: object) -> Iterator[Operation]:
+    """Yield the operations of a plan, or of any part of one, at all depths."""
+    return (each for each in _contents(part) if isinstance(each, Operation))
 
 
 def parameters_in(part: object) -> set[int]:

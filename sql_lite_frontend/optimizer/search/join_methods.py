@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import cached_property, partial
 from typing import NamedTuple
 
+from argosy.sql.base.limits import FEW_LOOKUPS
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
@@ -20,6 +21,7 @@ from argosy.sql.storage.catalog import Index
 
 # A subquery must do less than this share of a hash join's work, because a wrong estimate multiplies it.
 REPEATED_SHARE_MAX = 0.5
+LOOKUP_OVERRUN_MAX = 2  # Lookups of spans give way to a hash join once they have cost so many times as much.
 
 
 class Method(NamedTuple):
@@ -141,7 +143,11 @@ class JoinStep:
     def _lookup_join(self, lookup: _Lookup, left: plan.Node) -> plan.Join:
         others = (equality(*each) for each in self._pairs if each not in lookup.keys)
         condition = conjoin(*others, *self._residual)
-        return replace(self._join(left, lookup.scan, lookup.keys), condition=condition, lookup=True)
+        join = replace(self._join(left, lookup.scan, lookup.keys), condition=condition, lookup=True)
+        if lookup.is_unique:
+            return join
+        hashing = cost.UNBOUNDED_SCAN + self._search.estimator.table(lookup.scan).rows * (cost.ROW + cost.HASH_BUILD)
+        return replace(join, lookups_max=max(FEW_LOOKUPS, int(LOOKUP_OVERRUN_MAX * hashing / lookup.work)))
 
     # -- correlated subqueries ---------------------------------------------------------------------------------------
 
@@ -167,6 +173,9 @@ class JoinStep:
         path = search.unordered(query)
         if path.cost.total > self._right_path.cost.total * REPEATED_SHARE_MAX:
             return None
+        positions = [each.position for each in parameters.values()]
+        if self._pairs and any(_is_open_ended(each, positions) for each in plan.walk(path.node)):
+            return None
         return Method(path.cost.plus(first=cost.SUBQUERY_RUN), partial(self._correlated_join, path.node, parameters))
 
     def _correlated_join(self, query: plan.Node, parameters: dict[Expression, Parameter], left: plan.Node) -> plan.Node:
@@ -177,6 +186,13 @@ class JoinStep:
         exists = Operation("answer", (result,), Type.BOOLEAN, False)
         source = plan.Apply(left, "exists", query, tuple(parameters), positions, result)
         return plan.Filter(source, exists if self._kind == "semi" else negation(exists))
+
+
+def _is_open_ended(node: plan.Root, outer: Sequence[int]) -> bool:
+    """Return whether the `outer` parameters give a scan only one bound, so that each run may read most of its rows."""
+    if not isinstance(node, plan.Scan) or plan.uses_parameters(node.span.equal, outer):
+        return False
+    return plan.uses_parameters(node.span.low, outer) != plan.uses_parameters(node.span.high, outer)
 
 
 def written_join_path(search: Search, join: plan.Join) -> Path:

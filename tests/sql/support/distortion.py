@@ -32,6 +32,7 @@ def distort_plans(monkeypatch: pytest.MonkeyPatch, name: str, seed: object = 0) 
     if name in ("correlated joins", "random costs"):
         monkeypatch.setattr(join_methods, "REPEATED_SHARE_MAX", PROHIBITIVE)
     if name == "random costs":
+        monkeypatch.setattr(join_methods, "LOOKUP_OVERRUN_MAX", 0)
         monkeypatch.setattr(cost.Cost, "at", lambda self, share: random.uniform(0, 1e6))
     if name in ("ordered inputs", "random costs"):  # These alternatives exist only if a limit can save work.
         best = Search.best

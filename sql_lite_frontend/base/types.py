@@ -113,3 +113,7 @@ def common_type(left: Type, right: Type) -> Type | None:
         other = right if left is Type.ANY else left
         return Type.ANY if other in ANY_MEMBER_TYPES else other
     return None
+
+
+# Equal values of these types can differ in a way that a function sees: 1.0 and 1.00, or '1 day' and '24 hours'.
+INEXACT_TYPES = (Type.NUMERIC, Type.EXACT_REAL, Type.REAL, Type.INTERVAL, Type.ANY)

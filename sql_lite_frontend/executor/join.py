@@ -12,6 +12,8 @@ from argosy.sql.executor.operators import Append, ExecutionContext, Operator, Op
 from argosy.sql.executor.query.block_join import BlockJoin, CompiledJoin, RowsByKey
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.spill.row_index import RowIndex
+from argosy.sql.executor.subquery import exact_key
+from argosy.sql.expression.nodes import referenced_fields
 from argosy.sql.planner import plan
 
 FEW_CANDIDATES = 32  # A semi-join or an anti-join tests so many right rows of a key before it tests all.
@@ -24,6 +26,8 @@ class JoinMatcher(CompiledJoin):
         super().__init__(node)
         self.right_repeats = not plan.reads_work_table(node.right)
         self.only_filters = node.only_filters
+        tested = referenced_fields(node.condition)
+        self._tested_positions = [position for position, each in enumerate(node.left.fields) if each in tested]
 
     def pair(self, row: Row, candidates: Rows, params: Sequence[Value]) -> Rows:
         """Return the pairs of a left row and right rows that satisfy the condition."""
@@ -65,7 +69,14 @@ class JoinMatcher(CompiledJoin):
     ) -> Iterator[Rows]:
         output = Rows()
         examined = 0
+        outcomes: dict[Row, bool] = {}  # Left rows with the same values need only one search of many candidates.
         for row, key, found in zip(rows, keys, matches, strict=True):
+            values = None
+            if self.only_filters and found and len(found) > FEW_CANDIDATES:
+                values = key + exact_key(tuple(row[each] for each in self._tested_positions))
+                if values in outcomes:
+                    output += self.last_rows(row, outcomes[values])
+                    continue
             slices = (found or [],) if not found or len(found) <= FEW_CANDIDATES else _slices(found)
             is_matched = False
             for candidates in slices if spilled is None or None in key else chain(slices, spilled.find(key)):
@@ -79,6 +90,8 @@ class JoinMatcher(CompiledJoin):
                     if self.only_filters:
                         break
                     output += joined
+            if values is not None:
+                outcomes[values] = is_matched
             output += self.last_rows(row, is_matched)
         yield output
 

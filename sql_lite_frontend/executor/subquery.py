@@ -16,7 +16,7 @@ from argosy.sql.base.interval import Interval
 from argosy.sql.base.limits import BATCH_ROWS, SUBQUERY_RUNS
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
-from argosy.sql.base.types import Type
+from argosy.sql.base.types import INEXACT_TYPES
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
 from argosy.sql.expression.compiler import BatchFunction, InSet, compile_projection
@@ -24,8 +24,6 @@ from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import plan
 
 DEFERRED_ERROR_CLASSES = ("21", "22")  # SQLSTATE classes of errors that are stored as a result
-# Equal values of these types can differ in a way that a subquery sees: 1.0 and 1.00, or '1 day' and '24 hours'.
-INEXACT_TYPES = (Type.NUMERIC, Type.EXACT_REAL, Type.REAL, Type.INTERVAL, Type.ANY)
 COPIED_VALUES_MAX = 1 << 16  # A plain set is faster to search, but it is built without a pause and has no reservation.
 
 
@@ -162,13 +160,14 @@ def _estimate_result_bytes(key: Row, result: Value) -> int:
     return estimate_row_bytes(key) + len(values) * estimate_row_bytes((next(iter(values), None),))
 
 
-def _exact_key(values: Row) -> Row:
+def exact_key(values: Row) -> Row:
+    """Return a key that differs for equal values which an expression can tell apart."""
     return tuple(map(_exact_value, values))
 
 
 def _exact_value(value: object) -> object:
     if isinstance(value, Array):
-        return value.shape, _exact_key(tuple(value.items))
+        return value.shape, exact_key(tuple(value.items))
     return value.parts if isinstance(value, Interval) else repr(value)
 
 
@@ -176,6 +175,6 @@ def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactor
     """Return the operator factory for an Apply node."""
     keys = compile_projection(node.arguments, node.source.fields)
     is_inexact = any((each.type.element or each.type) in INEXACT_TYPES for each in node.arguments)
-    cache_key = None if plan.is_volatile(node.query) else _exact_key if is_inexact else tuple
+    cache_key = None if plan.is_volatile(node.query) else exact_key if is_inexact else tuple
     width = simultaneous_runs(node.query)
     return lambda execution: ApplyOperator(execution, source(execution), node, keys, query, cache_key, width)

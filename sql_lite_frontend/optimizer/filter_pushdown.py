@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import INEXACT_TYPES, Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, conjoin, split_conjuncts
@@ -145,9 +146,17 @@ def _push_to_partitions(node: plan.Window | plan.DistinctOn, conjuncts: Conjunct
     keys = {
         original_value(node.source, each) for each in (node.partition if isinstance(node, plan.Window) else node.keys)
     }
-    return _push_through(
-        node, conjuncts, {each: each for each in node.source.fields if original_value(node.source, each) in keys}
-    )
+    fields = [each for each in node.source.fields if original_value(node.source, each) in keys]
+    kept = list(filter(_tells_equal_values_apart, conjuncts))
+    pushed = _push_through(node, tuple(each for each in conjuncts if each not in kept), {each: each for each in fields})
+    return plan.with_filter(pushed, conjoin(*kept))
+
+
+def _tells_equal_values_apart(conjunct: Expression) -> bool:
+    """Return whether a conjunct passes a field to a function that may treat 1.0 and 1.00 differently."""
+    calls = (each for each in plan.operations_in(conjunct) if each.function and each.name not in ("in", "= any"))
+    types = (each.type.element or each.type for each in nodes.referenced_fields(*calls))
+    return any(each in INEXACT_TYPES or each is Type.JSONB for each in types)
 
 
 def _push_to_source(node: plan.Apply | plan.ProjectSet | plan.Lateral, conjuncts: Conjuncts) -> plan.Node:

@@ -69,3 +69,19 @@ def test_filter_keeps_the_order_of_a_sorted_subquery(tables, monkeypatch):
     distort_plans(monkeypatch, "correlated joins")
     text = "SELECT k FROM (SELECT * FROM a ORDER BY y DESC) s WHERE k IN (SELECT g FROM setting)"
     assert tables(text) == [(9,), (2,), (1,)]
+
+
+def test_exists_tests_repeated_outer_values_once_in_a_batch(tables, monkeypatch):
+    calls = []
+    pair = JoinMatcher.pair
+    monkeypatch.setattr(JoinMatcher, "pair", lambda *args: calls.append(1) or pair(*args))
+    text = "SELECT count(*) FROM a WHERE EXISTS (SELECT 1 FROM b WHERE b.s = a.s AND b.y < a.g)"
+    assert tables(text) == [(ROWS * 3 // 5,)]
+    assert len(calls) < ROWS / 10
+
+
+def test_filter_that_tells_equal_values_apart_keeps_partitions_whole(tables):
+    tables("CREATE TABLE mixed (k INTEGER PRIMARY KEY, v)")
+    tables.execute_many("INSERT INTO mixed VALUES (?, ?)", [(1, 1), (2, 1.0)])
+    ranked = "SELECT v, row_number() OVER (PARTITION BY v ORDER BY k) AS n FROM mixed"
+    assert tables(f"SELECT n FROM ({ranked}) r WHERE typeof(v) = 'real'") == [(2,)]

@@ -27,6 +27,7 @@ from argosy.sql.statements.explain.advice import SUGGESTION_PREFIX, suggest_inde
 from argosy.sql.statements.explain.profiler import Profiler, count_rows, format_reads
 from argosy.sql.statements.explain.text import Annotator, counted, format_plan, locate_scans
 from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.txn.client.cluster_version import has_cluster_version
 
 
@@ -58,6 +59,8 @@ def _nodes(prepared: PreparedPlan) -> list[plan.Root]:
 
 
 def _estimator(prepared: PreparedPlan, params: Row | None, state: TransactionState) -> Coro[Estimator]:
+    if prepared.tables:  # Ranges check the rights, and all else may have been cached before the user lost them.
+        yield from state.transaction.database.get(VERSION_KEY)
     yield from state.statistics.have_changed([(each, None) for each in prepared.tables], state.transaction)
     position = None if prepared.calls_routines or prepared.uses_session else prepared.environment
     values = None if params is None else with_environment(params, position, state.environment)

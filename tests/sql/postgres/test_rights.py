@@ -34,3 +34,14 @@ def test_roles_limit_queries_writes_and_advisory_locks(cluster):  # noqa: F811
         assert reader.error(text).state == "42501", text
     reader("BEGIN; SAVEPOINT s; DELETE FROM t; RELEASE s")
     assert (reader.error("COMMIT").state, writer("TABLE t")) == ("42501", [(1,)])
+
+
+def test_explain_shows_no_cached_statistics_after_the_right_to_read_is_gone(cluster):  # noqa: F811
+    database = cluster.database
+    user = "sql_writer"
+    pg = PostgresClient(PostgresEngine(database.router), lambda each: database.runner.run(act_as(user, each)))
+    pg("CREATE TABLE t (k int)")
+    while pg.engine.catalog_version.current is None:
+        pg("EXPLAIN TABLE t")
+    user = "nobody"
+    assert pg.error("EXPLAIN TABLE t").state == "42501"

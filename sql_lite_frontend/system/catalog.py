@@ -78,7 +78,7 @@ class CatalogObjects:
 
     def __init__(self, sections: Sections) -> None:
         self.sections = sections
-        self.namespaces = _namespace_oids(sections.schemas)
+        self.namespaces: Mapping[str, int] = _namespace_oids(sections.schemas)
         self.routines = _routines(sections.overloads)
         self.public_routines = _public_routines(sections.overloads)
         self.extensions = sorted(each.descriptor for each in sections.extensions.entries())

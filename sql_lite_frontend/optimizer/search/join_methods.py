@@ -21,6 +21,8 @@ from argosy.sql.storage.catalog import Index
 
 # A subquery must do less than this share of a hash join's work, because a wrong estimate multiplies it.
 REPEATED_SHARE_MAX = 0.5
+SHORT_RUN = 300.0  # the work of a few round trips
+LONG_RUN_FACTOR = 25  # It divides that share for a longer run, if the hash join has keys.
 LOOKUP_OVERRUN_MAX = 2  # Lookups of spans give way to a hash join once they have cost so many times as much.
 
 
@@ -171,7 +173,8 @@ class JoinStep:
         if tests_existence:
             query = plan.Limit(plan.Project(query, (), ()), Constant(1, Type.INTEGER), None)
         path = search.unordered(query)
-        if path.cost.total > self._right_path.cost.total * REPEATED_SHARE_MAX:
+        share = REPEATED_SHARE_MAX / (LONG_RUN_FACTOR if self._pairs and path.cost.total > SHORT_RUN else 1)
+        if path.cost.total > self._right_path.cost.total * share:
             return None
         positions = [each.position for each in parameters.values()]
         if self._pairs and any(_is_open_ended(each, positions) for each in plan.walk(path.node)):

@@ -115,3 +115,11 @@ def test_limit_does_not_count_on_the_share_that_passes_having(tables):
     busy = "SELECT post FROM reply GROUP BY post HAVING count(*) > 2"
     lines = tables.plan(f"SELECT * FROM post WHERE id IN ({busy}) ORDER BY id LIMIT 1")
     assert not any("for each" in each for each in lines), lines
+
+
+def test_large_groups_are_not_aggregated_for_each_row_of_a_guess(tables):
+    tables("CREATE TABLE vote (kind INTEGER, id INTEGER, PRIMARY KEY (kind, id))")
+    tables(f"INSERT INTO vote SELECT n % 5, n FROM generate_series(1, {ROWS}) n")
+    join = "post p LEFT JOIN (SELECT kind, count(*) FROM vote GROUP BY kind) v ON kind = day"
+    lines = tables.plan(f"SELECT * FROM {join} WHERE id * 0 = 0 AND day * 0 = 0")
+    assert any("hash left join" in each for each in lines), lines

@@ -29,9 +29,10 @@ def markers(run):
 
 @pytest.mark.parametrize(
     ("statements", "left"),
-    [("DROP TABLE t", 0), ("TRUNCATE t", 0), ("DROP INDEX t_a", ROWS + 1), ("DROP INDEX t_a; DROP TABLE t", 0)],
+    [("DROP TABLE t", 0), ("TRUNCATE t", 0), ("DROP INDEX t_a", ROWS + 2), ("DROP INDEX t_a; DROP TABLE t", 0)],
 )
 def test_rows_stay_until_the_safe_point_reaches_the_drop(run, statements, left):
+    """A table that stays keeps its rows, its counter, and the statistics that the count has sampled."""
     run.collect()
     fill(run)
     run.split_table("t", 2)

@@ -17,8 +17,8 @@ The life of a statement
    are cached under that version.
 3. Bind and plan. Views are expanded, names become fields, every expression gets a type, and the clauses become a plan
    tree. There are few implicit casts: numbers and dates widen, and a quoted literal takes the type of its context.
-4. Optimize. Rewrite rules run in a fixed order. Joins are ordered by connectivity and by table sizes, which are sampled
-   outside the read set. A plan is made again when one of those sizes has doubled or halved.
+4. Optimize. Rules simplify the plan, and a search chooses its indexes, joins and sorts by cost
+   (docs/internals/optimizer.md). A plan is made again when the statistics that it has used are replaced.
 5. Compile. Expressions and row decoders become Python functions. They are built as Python syntax trees with generated
    names, so no user text is ever compiled. The result is cached by text and parameter types under the catalog version.
    It holds no time and no randomness: `now()` and `random()` read an `Environment` that each execution passes.

@@ -187,18 +187,24 @@ class CatalogDependency(Revalidation):
             self.replace_outdated_version(transaction)
             if transaction.range_key(CHANGE_LOG_KEY) in state.writes:  # The record names the wrong parent (rule SC1).
                 transaction.put(VERSION_KEY, new_version(transaction.database.router.rng))
-                yield from log_change(transaction, version)
+                yield from self._log_change(transaction, version)
         self._version, self.version_ts = version, state.start_ts
 
     def prepare_commit(self, transaction: KvTransaction) -> Coro[None]:
         """Add the attempt's schema changes, if it has any, to the change log."""
         is_change = self.version_ts and transaction.state.writes.get(self.key) is not None
         if is_change and (yield from has_cluster_version(transaction.database, PLANS_VERSION)):
-            yield from log_change(transaction, self._version)
+            yield from self._log_change(transaction, self._version)
+
+    def _log_change(self, transaction: KvTransaction, parent: bytes | None) -> Coro[None]:
+        log = yield from self._schemas.mirror.log_up_to(parent, transaction.database)
+        log_change(transaction, parent, log)
 
     def follow_changes(self, transaction: KvTransaction) -> Coro[None]:
-        """Let the engine's mirror follow the changes before the `current` schema."""
-        return self._schemas.mirror.follow(self._version, transaction.database.read_at(self.version_ts))
+        """Let the engine's mirror follow the changes before the `current` schema. That spares the commit its reads."""
+        if (yield from has_cluster_version(transaction.database, PLANS_VERSION)):
+            yield from self._schemas.mirror.log_up_to(self._version, transaction.database)
+        yield from self._schemas.mirror.follow(self._version, transaction.database.read_at(self.version_ts))
 
     def section(self, transaction: KvTransaction, kind: Kind[T]) -> Coro[Section[T]]:
         """Return all descriptors of a kind as the attempt or a snapshot sees them. This adds no dependency."""

@@ -37,15 +37,15 @@ def read_log(database: KvDatabase) -> Coro[list[Change]]:
     return [] if stored is None else [Change(*each) for each in decode_plain(stored)]
 
 
-def log_change(transaction: KvTransaction, parent: bytes | None) -> Coro[None]:
-    """Record the writes of a transaction that is about to replace the version `parent`."""
+def log_change(transaction: KvTransaction, parent: bytes | None, log: Sequence[Change]) -> None:
+    """Record the writes of a transaction that is about to replace the version `parent`, in front of `log`."""
     version = transaction.state.writes[transaction.range_key(VERSION_KEY)]
     change = Change(version, parent, tuple(key for kind in KINDS for key in own_writes(transaction, kind.prefix)))
     if change.size > RECORD_BYTES_MAX:
         return
     records = [tuple(change)]
     size = 0
-    for each in (yield from read_log(transaction.database)):
+    for each in log:
         size += each.size
         if size > HISTORY_BYTES_MAX:
             break

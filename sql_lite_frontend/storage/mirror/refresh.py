@@ -7,6 +7,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.mirror.change_log import Change, keys_between, read_log
 from argosy.sql.storage.mirror.sections import Kind, Section
+from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
@@ -46,10 +47,16 @@ class CatalogMirror:
     def _changed_keys(self, old: bytes | None, new: bytes | None, snapshot: KvTransaction) -> Coro[list[bytes] | None]:
         if old == new:
             return []
-        if new != self._log_read_for and keys_between(self._log, new, old) is None:
-            self._log = yield from read_log(snapshot.database)
-            self._log_read_for = new
+        if keys_between(self._log, new, old) is None:
+            yield from self.log_up_to(new, snapshot.database)
         return keys_between(self._log, new, old)
+
+    def log_up_to(self, version: bytes | None, database: KvDatabase) -> Coro[list[Change]]:
+        """Return the log as it was at some time since a version was committed. It is read once for each version."""
+        if version != self._log_read_for:
+            self._log = yield from read_log(database)
+            self._log_read_for = version
+        return self._log
 
 
 def _scanned_again(section: Section[T], snapshot: KvTransaction) -> Coro[Section[T]]:

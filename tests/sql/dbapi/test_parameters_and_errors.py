@@ -13,7 +13,7 @@ from click.testing import CliRunner
 
 import argosy
 import argosy.testing
-from argosy import dbapi
+from argosy import dbapi, testing
 from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
 from argosy.dbapi.errors import translate_error
@@ -350,3 +350,13 @@ def test_undefined_power_is_not_reported_as_an_overflow(connect, arguments, mess
 def test_result_columns_are_not_named_after_internal_functions(connect):
     cursor = connect().execute("SELECT DATE '2024-01-01' + INTERVAL '1 day', CAST(1 AS NUMERIC(3, 1))")
     assert [each[0] for each in cursor.description] == ["column1", "column2"]
+
+
+def test_commit_of_a_schema_change_is_sent_without_a_read_before_it():
+    with testing.cluster(nodes=3, seed=7) as cluster, closing(dbapi.connect(cluster.database)) as connection:
+        connection.execute("CREATE TABLE earlier (a INTEGER PRIMARY KEY)")
+        connection.commit()
+        with pytest.raises(dbapi.OutcomeUnknown), connection:
+            connection.execute("CREATE TABLE t (a INTEGER PRIMARY KEY)")
+            cluster.partition({1, 2, 3}, {"client"}, one_way=True)
+        cluster.heal()

@@ -51,7 +51,12 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
     def start_scan(execution: ExecutionContext) -> Coro[Operator]:
         among: dict[str, set[Value]] = {}
         for column, factory in sources:
-            found = yield from _collect(factory(execution))
+            try:
+                found = yield from _collect(factory(execution))
+            except SqlError as error:
+                if not error.state.startswith(("22", "3F", "42")):
+                    raise
+                continue  # The query itself reports an invalid value or name, if a row reaches the expression.
             if found is not None:
                 among[column] = found & among.get(column, found)
         return PacedScan(execution, batches(execution, among))

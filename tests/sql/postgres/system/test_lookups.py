@@ -221,3 +221,11 @@ def test_first_search_of_a_schema_change_pauses_between_descriptors(pg, other, m
     monkeypatch.setattr(other.engine.workspace, "pace", lambda *_: events.append("pause") or ())
     other("DROP SEQUENCE s")
     assert events == ["decode", "pause"] * 2
+
+
+@pytest.mark.parametrize(
+    ("value", "state"), [("(1 / (SELECT 0))::oid", "22012"), ("(SELECT 'missing'::text)::regclass", "42P01")]
+)
+def test_an_invalid_key_fails_only_if_a_row_reaches_it(pg, value, state):
+    assert pg(f"SELECT oid FROM pg_class WHERE relkind = '?' AND oid IN (0, {value})") == []
+    assert pg.error(f"SELECT oid FROM pg_class WHERE oid IN (0, {value})").state == state

@@ -7,6 +7,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.sql.base.errors import shown
 from argosy.sql.base.rows import Row
+from argosy.sql.base.system.qualified import SearchPath
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.executable import Executable
@@ -99,6 +100,7 @@ def _explain_analyze(
     count = yield from profiler.total.measure(_execute(executable, params, Command(state, schema, prepared)))
     elapsed = engine.now() - started
     yield from profiler.finish()
+    path = yield from state.search_path(schema)
 
     def note(node: plan.Root) -> str:
         return "; ".join(filter(None, (range_notes.get(id(node)), profiler.reads(node), profiler.annotation(node))))
@@ -106,7 +108,7 @@ def _explain_analyze(
     verb = "gave" if executable.writer is None else "wrote"
     return [
         *format_plan(prepared, estimates, note),
-        *dict.fromkeys(_suggestions(prepared, profiler, estimator)),
+        *dict.fromkeys(_suggestions(prepared, profiler, estimator, path)),
         f"{verb} {count:,} rows in {elapsed * 1000:.1f} ms, without the commit; {format_reads(profiler.total)}",
     ]
 
@@ -121,10 +123,10 @@ def _execute(executable: Executable, params: Row, command: Command) -> Coro[int]
         return (yield from count_rows(executable.factory(execution)))
 
 
-def _suggestions(prepared: PreparedPlan, profiler: Profiler, estimator: Estimator) -> Iterator[str]:
+def _suggestions(prepared: PreparedPlan, profiler: Profiler, estimator: Estimator, path: SearchPath) -> Iterator[str]:
     for node in _nodes(prepared):
         stats = profiler.node_stats.get(id(node))
         if isinstance(node, plan.Scan) and stats is not None and stats.loops:
             keys = profiler.meters[id(node)].keys
-            if statement := suggest_index(node, keys / stats.loops, stats.rows / stats.loops, estimator):
+            if statement := suggest_index(node, keys / stats.loops, stats.rows / stats.loops, estimator, path):
                 yield SUGGESTION_PREFIX + statement

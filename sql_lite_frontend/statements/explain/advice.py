@@ -8,7 +8,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
+from argosy.sql.base.errors import SEPARATOR
 from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.system.qualified import SearchPath
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.nodes import Expression, referenced_fields, split_conjuncts
 from argosy.sql.optimizer.estimates.rows import Estimator
 from argosy.sql.optimizer.inverted import inverted_lookups
@@ -31,7 +34,7 @@ class _Candidate(NamedTuple):
     method: str = ""
 
 
-def suggest_index(scan: plan.Scan, keys: float, rows: float, estimator: Estimator) -> str | None:
+def suggest_index(scan: plan.Scan, keys: float, rows: float, estimator: Estimator, path: SearchPath) -> str | None:
     """Return a CREATE INDEX for a scan that has read `keys` keys to produce `rows` rows, if one would help."""
     if keys < KEYS_MIN or rows > KEPT_SHARE_MAX * keys:
         return None
@@ -44,7 +47,8 @@ def suggest_index(scan: plan.Scan, keys: float, rows: float, estimator: Estimato
     if any(_serves(each, best) for each in (table.primary_index, *table.indexes)):
         return None
     columns = ", ".join(quote_identifier(table.columns[each].name) for each in best.equal + best.bounded)
-    return f"CREATE INDEX ON {quote_identifier(table.name)} {best.method and f'USING {best.method} '}({columns})"
+    name = table.name if path.is_public or SEPARATOR in table.name else PUBLIC + SEPARATOR + table.name
+    return f"CREATE INDEX ON {quote_identifier(name)} {best.method and f'USING {best.method} '}({columns})"
 
 
 def _candidates(scan: plan.Scan) -> Iterator[_Candidate]:

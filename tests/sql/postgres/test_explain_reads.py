@@ -71,3 +71,9 @@ def test_json_has_estimates_and_suggestions(pg, analyze, table):
     assert document["Plan"]["Plan Rows"] == 6
     pg(*document["Suggested Indexes"])
     pg('DROP SCHEMA "A b" CASCADE')
+
+
+def test_suggestion_names_a_public_table_that_another_hides(pg, analyze):
+    pg("CREATE TEMP TABLE t (k int)")
+    suggestion = analyze('SELECT * FROM public.t WHERE "Group" = 1')[-2]
+    assert suggestion == 'suggestion: CREATE INDEX ON "public"."t" ("Group")'

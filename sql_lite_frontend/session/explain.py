@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from functools import partial
+from itertools import zip_longest
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import PLANS_VERSION
@@ -52,6 +53,11 @@ def execute_explain(
     else:
         range_notes = yield from locate_scans(prepared, engine.database, params)
         lines = format_plan(prepared, _estimates(prepared, estimator), lambda node: range_notes.get(id(node), ""))
+    if explain.as_json:  # The PostgreSQL session makes one value of these rows.
+        pairs = zip_longest(map(shown, lines), _rows_by_line(prepared, estimator))
+        return Result(
+            ("plan", "rows"), first_batch=list(pairs), column_types=(TypeInfo(Type.TEXT), TypeInfo(Type.INTEGER, True))
+        )
     return Result(("plan",), first_batch=[(shown(line),) for line in lines], column_types=(TypeInfo(Type.TEXT),))
 
 
@@ -80,6 +86,21 @@ def _estimates(prepared: PreparedPlan, estimator: Estimator) -> Annotator:
         if not isinstance(node, plan.Write | plan.Project | plan.Values) and id(node) not in looked_up:
             notes[id(node)] = f"about {counted(round(estimator.rows(node)), 'row')}"
     return lambda node: notes.get(id(node), "")
+
+
+def _rows_by_line(prepared: PreparedPlan, estimator: Estimator) -> Iterator[int | None]:
+    """Yield the estimate for each line of `format_plan`. The right scan of a lookup join has none."""
+
+    def of_tree(node: plan.Root) -> Iterator[int | None]:
+        yield round(estimator.rows(node.source if isinstance(node, plan.Write) else node))
+        for child in plan.children(node):
+            is_looked_up = isinstance(node, plan.Join) and node.lookup and child is node.right
+            yield from (None,) if is_looked_up else of_tree(child)
+
+    yield from of_tree(prepared.root)
+    for each in prepared.init_plans:
+        yield next(of_tree(each.query))  # the heading of the subquery
+        yield from of_tree(each.query)
 
 
 def _explain_analyze(

@@ -1,7 +1,6 @@
 """The result of EXPLAIN, as lines of text or as JSON."""
 
 import json
-import re
 from typing import Any
 
 from argosy.sql.base.datatypes.pg_types import named_type
@@ -13,7 +12,6 @@ from argosy.sql.statements.explain.advice import SUGGESTION_PREFIX
 
 EXPLAIN_COLUMNS = ("QUERY PLAN",)
 JSON = named_type("json").info
-_ESTIMATE = re.compile(r"(?:^rows: |  \(about )(\d[\d,]{0,500})(?: rows?\)|$|  )")
 
 
 def explain_types(statement: ast.Explain) -> tuple[TypeInfo, ...]:
@@ -22,16 +20,19 @@ def explain_types(statement: ast.Explain) -> tuple[TypeInfo, ...]:
 
 
 def plan_as_json(statement: ast.Explain, result: Result) -> Result:
-    """Turn the indented lines of a plan into one value that is nested as PostgreSQL's is."""
-    lines = [line for (line,) in result.next_nowait() or ()]
+    """Turn the indented lines of a plan and their estimates into one value that is nested as PostgreSQL's is."""
+    rows = result.next_nowait() or []
+    lines = [line for line, _ in rows]
     summary: dict[str, object] = {"Summary": lines.pop()} if statement.analyze else {}
     if suggestions := [each.removeprefix(SUGGESTION_PREFIX) for each in lines if each.startswith(SUGGESTION_PREFIX)]:
         summary["Suggested Indexes"] = suggestions
         del lines[-len(suggestions) :]
     path: list[dict[str, Any]] = []
     shift = 0
-    for line in lines:
+    for line, estimate in rows[: len(lines)]:
         node = {"Node Type": line.lstrip(" ")}
+        if estimate is not None:
+            node["Plan Rows"] = estimate
         depth = (len(line) - len(node["Node Type"])) // 2
         if path and not depth:  # Uncorrelated subqueries follow the main plan. They become children of its root.
             shift = 1
@@ -39,8 +40,5 @@ def plan_as_json(statement: ast.Explain, result: Result) -> Result:
         if path:
             path[-1].setdefault("Plans", []).append(node)
         path.append(node)
-        if estimate := _ESTIMATE.search(node["Node Type"]):
-            for each in path:  # A node without an estimate has as many rows as its input.
-                each.setdefault("Plan Rows", int(estimate[1].replace(",", "")))
     text = json.dumps([{"Plan": path[0], **summary}], indent=2, ensure_ascii=False)
     return Result(EXPLAIN_COLUMNS, first_batch=[(text,)], column_types=(JSON,))

@@ -77,3 +77,8 @@ def test_suggestion_names_a_public_table_that_another_hides(pg, analyze):
     pg("CREATE TEMP TABLE t (k int)")
     suggestion = analyze('SELECT * FROM public.t WHERE "Group" = 1')[-2]
     assert suggestion == 'suggestion: CREATE INDEX ON "public"."t" ("Group")'
+
+
+def test_json_takes_no_estimate_from_a_literal(pg):
+    (document,) = json.loads(pg.value("EXPLAIN (FORMAT JSON) SELECT '  (about 777 rows)', (SELECT 1)"))
+    assert document["Plan"]["Plan Rows"] == 1

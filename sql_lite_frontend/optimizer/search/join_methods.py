@@ -21,7 +21,7 @@ from argosy.sql.storage.catalog import Index
 
 # A subquery must do less than this share of a hash join's work, because a wrong estimate multiplies it.
 REPEATED_SHARE_MAX = 0.5
-SHORT_RUN = 300.0  # the work of a few round trips
+SHORT_RUN = 800.0  # the work of a few round trips, or of the first rows of a scan without bounds
 LONG_RUN_FACTOR = 25  # It divides that share for a longer run, if the hash join has keys.
 LOOKUP_OVERRUN_MAX = 2  # Lookups of spans give way to a hash join once they have cost so many times as much.
 

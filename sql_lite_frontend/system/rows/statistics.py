@@ -1,4 +1,4 @@
-"""pg_stats and pg_class.reltuples. Each statement reads them anew, with the rights of its user."""
+"""pg_stats and pg_class.reltuples. Each statement reads them again, with the rights of its user."""
 
 from collections.abc import Collection, Iterator
 

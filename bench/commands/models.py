@@ -26,7 +26,7 @@ def simulator(seconds: float, runs: int, profile: bool, as_json: bool) -> None:
 @click.command(short_help="Count the calls, requests and syncs of operations.")
 @json_option
 def cost(as_json: bool) -> None:
-    """Count the Python calls, requests, log entries and syncs of common operations, on a simulated node.
+    """Count the Python calls, requests, log entries and syncs of common operations, on simulated nodes.
 
     The counts do not depend on the machine or its load. The compiled build cannot count calls.
     """

@@ -12,6 +12,7 @@ from argosy.node.protocol.events import REQUESTS, Effects
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raftstore.store import Store
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.runtime.wiring import bootstrap_data, build_store
 from argosy.testing.runner.simulation import CLUSTER_ID, SimClient
 from argosy.testing.sim.cluster import SimCluster, SimNode
@@ -43,33 +44,43 @@ class _CountingClient(SimClient):
         super().execute_effects(effects)
 
 
+def start_cluster(settings: ClusterSettings | None = None) -> SimCluster:
+    """Return a new cluster with one running node."""
+    world = SimWorld(SEED)
+    world.network.link_model = DATA_CENTER
+    cluster = SimCluster(world, _build_store)
+    node = cluster.add_node()
+    data = bootstrap_data(CLUSTER_ID, node.address, settings)
+    for row in data.rows:
+        node.disk.put(*row)
+    node.disk.replica_states.update(data.replica_states)
+    node.restart()
+    return cluster
+
+
+def _build_store(node: SimNode) -> Store:
+    return build_store(
+        NodeIdentity(CLUSTER_ID, node.node, node.incarnation, node.address),
+        node.log_store,
+        node.state_store,
+        rng=Random(node.node).random,
+        settings=NodeSettings(),
+        now=node.clock,
+        wall_clock=node.world.wall_time,
+        pd_members=node.saved_routes or ((node.node, node.address),),
+        versions=VersionGate(version=CLUSTER_VERSIONS.highest, promised=CLUSTER_VERSIONS.highest),
+    )
+
+
 class CostMeter:
     """A running node, and the `database` of its client."""
 
     def __init__(self) -> None:
-        self._world = SimWorld(SEED)
-        self._world.network.link_model = DATA_CENTER
-        self._node = node = SimCluster(self._world, self._build_store).add_node()
-        data = bootstrap_data(CLUSTER_ID, node.address)
-        for row in data.rows:
-            node.disk.put(*row)
-        node.disk.replica_states.update(data.replica_states)
-        node.restart()
+        cluster = start_cluster()
+        self._world = cluster.world
+        self._node = node = cluster.nodes[0]
         self._client = _CountingClient(self._world, "client", [node.address])
         self.database = self._client.open_core()
-
-    def _build_store(self, node: SimNode) -> Store:
-        return build_store(
-            NodeIdentity(CLUSTER_ID, node.node, node.incarnation, node.address),
-            node.log_store,
-            node.state_store,
-            rng=Random(SEED).random,
-            settings=NodeSettings(),
-            now=node.clock,
-            wall_clock=self._world.wall_time,
-            pd_members=((node.node, node.address),),
-            versions=VersionGate(version=CLUSTER_VERSIONS.highest, promised=CLUSTER_VERSIONS.highest),
-        )
 
     def run(self, operation: Coro[object]) -> None:
         """Run an operation in the client, and the work that follows it. Raises its error, or BenchFailed."""

@@ -6,6 +6,7 @@ from statistics import median_low
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.environment import IS_COMPILED
 from argosy.bench.results.statistics import ResultRow
+from argosy.bench.scenarios.cost.load import LoadMeter
 from argosy.bench.scenarios.cost.meter import Cost, CostMeter
 from argosy.bench.scenarios.cost.operations import Operations
 from argosy.bench.scenarios.cost.sql_client import SqlClient
@@ -21,6 +22,11 @@ def run(progress: ProgressFn) -> Iterator[ResultRow]:
     meter = CostMeter()
     with node_log(as_json=False) as log:
         yield from _measure(meter, Operations(meter.database, SqlClient(meter.database, log)))
+    if not IS_COMPILED:
+        progress("running concurrent clients on three nodes")
+        yield {"operation": "put-1-range", **LoadMeter(ranges=1).measure_puts()._asdict()}
+        yield {"operation": "put-100-ranges", **LoadMeter(ranges=100).measure_puts()._asdict()}
+        yield {"operation": "transfer-2-ranges", **LoadMeter(ranges=2).measure_transfers()._asdict()}
 
 
 def _measure(meter: CostMeter, operations: Operations) -> Iterator[ResultRow]:

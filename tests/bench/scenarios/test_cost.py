@@ -5,6 +5,7 @@ not use must cost nothing. The calls have a few percent of room, because Python'
 """
 
 from argosy.bench.results.environment import IS_COMPILED
+from argosy.bench.scenarios.cost.load import LoadCost
 from argosy.bench.scenarios.cost.meter import Cost
 from argosy.bench.scenarios.cost.run import run
 
@@ -19,17 +20,23 @@ BUDGETS = {
     "orm-select": Cost(client_calls=264, node_calls=94, requests=2, log_entries=0, syncs=0),
     "orm-insert": Cost(client_calls=815, node_calls=565, requests=6, log_entries=2, syncs=2),
 }
+LOAD_BUDGETS = {
+    "put-1-range": LoadCost(client_calls=24, node_calls=70),
+    "put-100-ranges": LoadCost(client_calls=24, node_calls=270),
+    "transfer-2-ranges": LoadCost(client_calls=172, node_calls=555),
+}
 
 
 def test_operations_stay_within_their_budgets():
     rows = {row.pop("operation"): row for row in run(lambda _: None)}
-    assert rows.keys() == BUDGETS.keys()
-    assert all(len(row) == (3 if IS_COMPILED else 5) for row in rows.values())
+    budgets = BUDGETS if IS_COMPILED else BUDGETS | LOAD_BUDGETS
+    assert rows.keys() == budgets.keys()
+    assert all(len(row) == (3 if IS_COMPILED else len(budgets[operation])) for operation, row in rows.items())
     # A count far below its budget means that the budget is stale, or that the counting is broken.
     misses = [
         f"{operation} has {count} {name}, and a budget of {budget}"
         for operation, row in rows.items()
         for name, count in row.items()
-        if not (budget := getattr(BUDGETS[operation], name)) / 3 <= count <= budget
+        if not (budget := getattr(budgets[operation], name)) / 3 <= count <= budget
     ]
     assert not misses, "\n".join(misses)

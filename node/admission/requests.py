@@ -33,6 +33,7 @@ LIGHT_STEP_EVENTS: Final = 128
 CLEANUP_ROWS_MIN: Final = 256  # Cleanup of fewer rows is never paused, because other requests usually wait for it.
 CLEANUP_PAUSE_SECONDS: Final = 2.0  # Longer than a client waits before it repeats a rejected write.
 CLEANUP_RUN_SECONDS: Final = 1.0  # The time between two pauses.
+AMPLE_ROOM_LOAD = min(FLUSH_LOAD, LARGE_COMMAND_LOAD_MAX)  # Below this load, `admit_command` admits everything.
 
 
 class RequestAdmission:

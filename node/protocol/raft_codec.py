@@ -5,6 +5,7 @@ source and target replica ids, four integers, and a tuple of entries. A field th
 carried in a dummy entry.
 """
 
+from collections.abc import Iterable
 from typing import Annotated, Any, Final
 
 from argosy.node.base.codec import UInt, max_length
@@ -35,22 +36,33 @@ _new_tuple: Final[Any] = tuple.__new__  # This builds an EntryId in a third of t
 
 Entries = Annotated[tuple[Entry, ...], max_length(ENTRIES_PER_APPEND_MAX)]
 RaftRow = tuple[UInt, UInt, UInt, UInt, UInt, UInt, UInt, UInt, Entries]
+RoutedMessage = tuple[int, int, int, RaftMessage]  # The group id, the source and target replica ids, and the message.
+
+
+def encode_raft_messages(messages: Iterable[RoutedMessage]) -> list[RaftRow]:
+    """Encode the messages for one node as the rows of a frame."""
+    rows: list[RaftRow] = []
+    for group_id, source, target, message in messages:
+        if type(message) is Append:
+            prev = message.prev
+            entries = tuple(message.entries)
+            rows.append((3, group_id, source, target, message.term, prev.index, prev.term, message.commit, entries))
+        elif type(message) is AppendReply:
+            rows.append((4, group_id, source, target, message.term, message.matched, message.support_epoch, 0, ()))
+        elif type(message) is Heartbeat:
+            rows.append((6, group_id, source, target, message.term, message.commit, message.round, 0, ()))
+        elif type(message) is HeartbeatReply:
+            rows.append((7, group_id, source, target, message.term, message.round, message.support_epoch, 0, ()))
+        else:
+            tag, numbers, entries = _encode_uncommon(message)
+            field1, field2, field3, field4 = (*numbers, 0, 0, 0, 0)[:4]
+            rows.append((tag, group_id, source, target, field1, field2, field3, field4, entries))
+    return rows
 
 
 def encode_raft_row(group_id: int, source: int, target: int, message: RaftMessage) -> RaftRow:
-    """Encode a message from one replica of a group to another as a row."""
-    if type(message) is Append:
-        prev = message.prev
-        return 3, group_id, source, target, message.term, prev.index, prev.term, message.commit, tuple(message.entries)
-    if type(message) is AppendReply:
-        return 4, group_id, source, target, message.term, message.matched, message.support_epoch, 0, ()
-    if type(message) is Heartbeat:
-        return 6, group_id, source, target, message.term, message.commit, message.round, 0, ()
-    if type(message) is HeartbeatReply:
-        return 7, group_id, source, target, message.term, message.round, message.support_epoch, 0, ()
-    tag, numbers, entries = _encode_uncommon(message)
-    field1, field2, field3, field4 = (*numbers, 0, 0, 0, 0)[:4]
-    return tag, group_id, source, target, field1, field2, field3, field4, entries
+    """Encode a single message."""
+    return encode_raft_messages([(group_id, source, target, message)])[0]
 
 
 def _encode_uncommon(message: RaftMessage) -> tuple[int, tuple[int, ...], tuple[Entry, ...]]:
@@ -68,21 +80,31 @@ def _encode_uncommon(message: RaftMessage) -> tuple[int, tuple[int, ...], tuple[
     return {TimeoutNow: 9, SteppedDown: 11, ProbeLeader: 12}[type(message)], (message.term,), ()
 
 
-def decode_raft_row(row: RaftRow) -> tuple[int, int, int, Any]:
-    """Decode a row into (group id, source, target, message). Raises `Malformed`."""
-    tag, group_id, source, target, field1, field2, field3, field4, entries = row
-    if tag == 3:
-        for entry in entries:
-            if entry.kind not in _ENTRY_KINDS:
-                raise Malformed("Append contains an entry of an unknown kind")
-        return group_id, source, target, Append(field1, _new_tuple(EntryId, (field2, field3)), entries, field4)
-    if tag == 4:
-        return group_id, source, target, AppendReply(field1, field2, field3)
-    if tag == 6 and not entries:
-        return group_id, source, target, Heartbeat(field1, field2, field3)
-    if tag == 7 and not entries:
-        return group_id, source, target, HeartbeatReply(field1, field2, field3)
-    return group_id, source, target, _decode_uncommon(tag, field1, field2, field3, field4, entries)
+def decode_raft_messages(rows: Iterable[RaftRow]) -> list[RoutedMessage]:
+    """Decode the rows of a frame. Raises `Malformed`."""
+    messages: list[RoutedMessage] = []
+    message: RaftMessage
+    for tag, group_id, source, target, field1, field2, field3, field4, entries in rows:
+        if tag == 3:
+            for entry in entries:
+                if entry.kind not in _ENTRY_KINDS:
+                    raise Malformed("Append contains an entry of an unknown kind")
+            message = Append(field1, _new_tuple(EntryId, (field2, field3)), entries, field4)
+        elif tag == 4:
+            message = AppendReply(field1, field2, field3)
+        elif tag == 6 and not entries:
+            message = Heartbeat(field1, field2, field3)
+        elif tag == 7 and not entries:
+            message = HeartbeatReply(field1, field2, field3)
+        else:
+            message = _decode_uncommon(tag, field1, field2, field3, field4, entries)
+        messages.append((group_id, source, target, message))
+    return messages
+
+
+def decode_raft_row(row: RaftRow) -> RoutedMessage:
+    """Decode a single row. Raises `Malformed`."""
+    return decode_raft_messages([row])[0]
 
 
 def _decode_uncommon(

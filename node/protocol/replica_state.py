@@ -8,19 +8,35 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.raft.membership import decode_configuration, encode_configuration
 from argosy.node.raft.messages import Configuration, EntryId
 
+_NO_BASE = (0, 0)
 _TOMBSTONE = b"gone"
 _QUARANTINED = b"quarantined"
 _MIN_REPLICA_ID = slice(len(_TOMBSTONE), len(_TOMBSTONE) + 8)
 
 
 def encode_replica_state(
-    replica_id: int, configuration: Configuration, machine_state: bytes, base: tuple[int, int] = (0, 0)
+    replica_id: int, configuration: Configuration, machine_state: bytes, base: tuple[int, int] = _NO_BASE
 ) -> bytes:
     """Encode a replica state.
 
     `base` is the (index, term) at which the rows arrived without a log, from a snapshot or as the group's first state.
     """
     return encode_plain((replica_id, encode_configuration(configuration), machine_state, base))
+
+
+class ReplicaStateTemplate:
+    """The bytes before and after a state machine's state of `size` bytes, in a replica state without a base.
+
+    Every applied batch stores a replica state, and these parts rarely change.
+    """
+
+    __slots__ = ("configuration", "prefix", "size", "suffix")
+
+    def __init__(self, replica_id: int, configuration: Configuration, size: int) -> None:
+        self.configuration = configuration
+        self.size = size
+        self.suffix = encode_plain(_NO_BASE)
+        self.prefix = encode_replica_state(replica_id, configuration, bytes(size))[: -size - len(self.suffix)]
 
 
 def decode_replica_state(replica_state: bytes) -> tuple[int, Configuration, bytes, EntryId]:

@@ -227,6 +227,7 @@ class StateMachine(Protocol):
 
     configuration: Configuration
     frozen_merge_id: int  # The merge for which the range is frozen, or 0 while it serves.
+    may_have_tasks: bool  # While this is False, `background_tasks` need not be called.
 
     @property
     def membership_locked(self) -> bool:

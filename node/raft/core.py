@@ -1,7 +1,8 @@
 """The Raft state of one replica, and the dispatch of inputs and messages to their handlers. Sans-IO.
 
-This module holds the state transitions that several roles share. The handlers are in one module per role. Each message
-first passes `accept_message`, which applies the support check (rule P3) and then the term check (paper 5.1).
+This module holds the state transitions that several roles share. The handlers are in one module per role. A message
+that could change the term or the leader first passes `accept_message`, which applies the support check (rule P3) and
+then the term check (paper 5.1).
 """
 
 from collections.abc import Callable, Sequence
@@ -151,14 +152,23 @@ class Raft:
 
     def receive(self, source: int, message: m.RaftMessage) -> None:
         """Handle a message from another replica of this group, if it passes the support and term checks."""
-        if accept_message(self, source, message):
-            MESSAGE_HANDLERS[type(message)](self, source, message)
+        kind = type(message)
+        # Replication within the term of a known leader is subject to neither check.
+        is_settled = message.term == self.term and self.leader != 0 and kind in _REPLICATION_MESSAGES
+        if is_settled or accept_message(self, source, message):
+            MESSAGE_HANDLERS[kind](self, source, message)
 
-    def persisted_to(self, term: int, index: int) -> None:
-        """Record that the hard state, and the log up to the entry with this term and index, are durable."""
+    def persisted_to(self, term: int, index: int) -> bool:
+        """Record that the hard state, and the log up to the entry with this term and index, are durable.
+
+        Returns whether that may have given `ready` work, which is rare: most entries still wait for a quorum.
+        """
         self.log.stable_to(term, index)
         if self.leader_state is not None:
             leader.on_persisted(self, self.leader_state)
+            if self.leader_state.needs_broadcast:
+                return True
+        return self.commit > self.applying
 
     def applied_to(self, index: int) -> None:
         """Record that the state machine has applied the log up to `index`."""
@@ -418,8 +428,6 @@ def accept_message(raft: "Raft", source: int, message: RaftMessage) -> bool:
     check.
     """
     kind = type(message)
-    if message.term == raft.term and raft.leader and kind in _REPLICATION_MESSAGES:
-        return True  # This is the common case, and neither check applies to it.
     if kind in _LEADER_MESSAGES and _awaits_split(raft):
         return False
     if kind is VoteRequest or kind is VoteReply or kind is TimeoutNow:

@@ -85,7 +85,9 @@ def on_persisted(raft: "Raft", leader: LeaderState) -> None:
         if leader.own_progress.match < leader.term_start_index <= stable:
             leader.needs_broadcast = True
         leader.own_progress.match = stable
-        maybe_commit(raft, leader)
+        # Unless the leader is a quorum alone, the count waits for a follower's acknowledgement.
+        if len(leader.voter_sets[0]) == 1 or max([each.match for each in leader.followers]) > raft.commit:
+            maybe_commit(raft, leader)
 
 
 def maybe_commit(raft: "Raft", leader: LeaderState) -> None:
@@ -171,7 +173,7 @@ def on_append_reject(raft: "Raft", source: int, message: AppendReject) -> None:
         raft.log.find_conflict_by_term(hint.index, hint.term).index + 1 if hint.index >= raft.log.offset else hint.index
     )
     progress.become_probe(min(message.rejected_index, next_index))
-    resume_replication(raft, leader, progress)
+    send_appends(raft, (progress,))
 
 
 def on_heartbeat_reply(raft: "Raft", source: int, message: HeartbeatReply) -> None:
@@ -185,10 +187,13 @@ def on_heartbeat_reply(raft: "Raft", source: int, message: HeartbeatReply) -> No
     if progress.state is ProgressState.PROBE:
         progress.paused = False
         if progress.next <= raft.log.last_index or progress.match < progress.next - 1:
-            resume_replication(raft, leader, progress)
+            send_appends(raft, (progress,))
     elif progress.in_flight and progress.match_at_heartbeat == progress.match:
         # Replication has stalled. The follower rejects an empty Append if an earlier one was lost.
-        resume_replication(raft, leader, progress, empty=progress.next > raft.log.offset)
+        if progress.next > raft.log.offset:
+            _send_single_append(raft, progress, empty=True)
+        else:
+            send_appends(raft, (progress,))
     progress.match_at_heartbeat = progress.match
 
 
@@ -326,31 +331,31 @@ def broadcast_append(raft: "Raft", leader: LeaderState) -> None:
     """Send pending entries to every follower. A sole voter first waits until its term is durable."""
     leader.needs_broadcast = False
     if raft.log.stable >= leader.term_start_index or not leader.is_sole_voter():
-        for progress in leader.followers:
-            send_append(raft, leader, progress)
-        leader.cached_append = None
+        send_appends(raft, leader.followers)
 
 
-def resume_replication(raft: "Raft", leader: LeaderState, progress: Progress, empty: bool = False) -> None:
-    """Resume sending to one follower. With `empty`, send an Append without entries to detect a lost one."""
-    if empty:
-        send_entries(raft, leader, progress, empty)
-    else:
-        send_append(raft, leader, progress)
-    leader.cached_append = None
+def send_appends(raft: "Raft", followers: Sequence[Progress]) -> None:
+    """Send these followers their next entries, pipelined if the logs match. Followers at one index share a message."""
+    log = raft.log
+    in_flight_max = raft.settings.in_flight_appends_max
+    message: Append | None = None
+    for progress in followers:
+        if progress.state is not REPLICATE or progress.next <= log.offset:
+            _probe(raft, progress)
+            continue
+        while progress.next <= log.last_index and len(progress.in_flight) < in_flight_max:
+            if message is None or message.prev.index != progress.next - 1:
+                message = _build_append(raft, progress.next, empty=False)
+            raft.send(progress.member.replica_id, message)
+            progress.record_commit(message)
+            progress.next += len(message.entries)
+            slots = _in_flight_slots(raft, message) if progress.in_flight else 1
+            progress.in_flight += (progress.next - 1,) * slots
 
 
-def send_append(raft: "Raft", leader: LeaderState, progress: Progress) -> None:
-    """Send one follower its next entries, pipelined or as a single probe, or request a snapshot for it."""
+def _probe(raft: "Raft", progress: Progress) -> None:
+    """Send a follower one Append to find where the logs match, or request a snapshot for it."""
     last, offset = raft.log.last_index, raft.log.offset
-    if progress.state is REPLICATE:
-        in_flight_max = raft.settings.in_flight_appends_max
-        while offset < progress.next <= last and len(progress.in_flight) < in_flight_max:
-            progress.next += send_entries(raft, leader, progress)
-            sent = (progress.next - 1,)
-            progress.in_flight += sent * _in_flight_slots(raft, leader) if progress.in_flight else sent
-        if progress.next > offset:
-            return
     if progress.state is ProgressState.SNAPSHOT or progress.paused:
         return
     if progress.next <= offset:
@@ -362,35 +367,26 @@ def send_append(raft: "Raft", leader: LeaderState, progress: Progress) -> None:
         # Each heartbeat reply repeats a probe, so an entry that takes long to send waits until the logs match.
         bytes_max = raft.settings.append_bytes_max
         is_large = progress.next <= last and len(raft.log.entries[progress.next - offset - 1][2]) > bytes_max
-        send_entries(raft, leader, progress, empty=is_large)
+        _send_single_append(raft, progress, empty=is_large)
         progress.paused = True
 
 
-def _in_flight_slots(raft: "Raft", leader: LeaderState) -> int:
-    """Return how many in-flight slots the last Append takes, so that the slot limit also bounds the bytes."""
-    assert leader.cached_append is not None, "no Append was sent"
+def _in_flight_slots(raft: "Raft", message: Append) -> int:
+    """Return how many in-flight slots an Append takes, so that the slot limit also bounds the bytes."""
     settings = raft.settings
-    size = sum([len(each[2]) for each in leader.cached_append.entries])
+    size = sum([len(each[2]) for each in message.entries])
     return 1 + size * settings.in_flight_appends_max // settings.in_flight_bytes_max
 
 
-def send_entries(raft: "Raft", leader: LeaderState, progress: Progress, empty: bool = False) -> int:
-    """Send one Append that starts at `progress.next`, and return the number of its entries.
-
-    Its commit index is the leader's applied index (rule M2). Followers at the same index share one message object.
-    """
-    message = leader.cached_append
-    if empty:
-        message = _build_append(raft, progress.next, empty)
-    elif message is None or message.prev.index != progress.next - 1:
-        message = leader.cached_append = _build_append(raft, progress.next, empty)
+def _send_single_append(raft: "Raft", progress: Progress, empty: bool) -> None:
+    """Send an Append outside the pipeline. It starts at `progress.next`, which it does not advance."""
+    message = _build_append(raft, progress.next, empty)
     raft.send(progress.member.replica_id, message)
-    if message.commit > progress.sent_commit:
-        progress.sent_commit, progress.commit_piggybacked = message.commit, True
-    return len(message.entries)
+    progress.record_commit(message)
 
 
 def _build_append(raft: "Raft", first_index: int, empty: bool) -> Append:
+    """Return the Append that starts at `first_index`. Its commit index is the leader's applied index (rule M2)."""
     log, settings = raft.log, raft.settings
     term = log.term(first_index - 1)
     assert term is not None, "previous entry is not in the log"

@@ -136,7 +136,10 @@ class RaftLog:
 
     def stable_to(self, term: int, index: int) -> None:
         """Mark the log as durable up to this entry, unless the entry was truncated after its write was submitted."""
-        if index <= self.stable or self.term(index) != term:
+        if not self.stable < index <= self.last_index:
+            return
+        # A log that ends in the entry's term is a prefix of that leader's log, so it holds the entry (paper 5.3).
+        if term != self.last_term and self.term(index) != term:
             return
         if self.truncated_in_flight is not None:
             if (index, term) in self.truncated_in_flight:

@@ -68,6 +68,12 @@ class Progress:
         self.paused = False
         self.in_flight = ()
 
+    def record_commit(self, message: Append) -> None:
+        """Record the commit index that an Append has carried to the member."""
+        if message.commit > self.sent_commit:
+            self.sent_commit = message.commit
+            self.commit_piggybacked = True
+
     def update_match(self, index: int) -> None:
         """Record that the member durably holds the log up to `index`, and enter the REPLICATE state."""
         if index > self.match:
@@ -97,7 +103,6 @@ class LeaderState:
     """
 
     __slots__ = (
-        "cached_append",
         "followers",
         "last_active_at",
         "lease_revoked",
@@ -123,7 +128,6 @@ class LeaderState:
         self.voter_sets: tuple[tuple[Progress, ...], ...] = ()
         self.reads = ReadIndexQueue()
         self.needs_broadcast = True  # Some follower may have entries to receive.
-        self.cached_append: Append | None = None  # The last Append built, for followers at the same index.
         self.last_active_at = now  # The time of the last activity, which delays quiescence.
         self.stable_at_heartbeat = 0  # `log.stable` at the last heartbeat.
         self.stalled_heartbeats = 0  # The heartbeats since the last progress of pending log writes.

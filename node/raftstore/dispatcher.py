@@ -21,6 +21,7 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.proxy import ProxyRequest, serve_proxy_request
 from argosy.node.replica.admin import handle_admin_request
 from argosy.node.replica.follower_reads import FollowerReads
+from argosy.node.replica.proposal_batch import BatchWindow
 
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store
@@ -142,10 +143,15 @@ class Dispatcher(DispatchQueues):
     def _should_wait_for_batch(self, group_id: int, incoming: int = 0) -> bool:
         store = self._store
         replica = store.replicas.by_group.get(group_id)
-        window = None if replica is None else replica.batch_window
-        if replica is None or window is None:
+        if replica is None:
             return False
-        batched, in_flight = len(self.batched.get(group_id, ())), bool(replica.pending().proposed)
+        in_flight = replica.queues is not None and bool(replica.queues.proposed)
+        window = replica.batch_window
+        if window is None:
+            if not in_flight:
+                return False
+            window = replica.batch_window = BatchWindow(replica.proposed_at)
+        batched = len(self.batched.get(group_id, ()))
         return window.should_wait(batched, in_flight, store.now, store.steps, incoming)
 
     def _pop_batch(self, group_id: int) -> list[Request]:

@@ -13,7 +13,7 @@ from argosy.node.base.config import FOLLOWER_LOAD_MAX, PD_GROUP_ID, REQUEST_COST
 from argosy.node.base.errors import RECOVERY_ADVICE, Malformed
 from argosy.node.liveness.support import SupportMessage
 from argosy.node.protocol.events import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Frame, FrameKind
-from argosy.node.protocol.raft_codec import RaftRow, decode_raft_row, encode_raft_row
+from argosy.node.protocol.raft_codec import RoutedMessage, decode_raft_messages, encode_raft_messages
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import decode_request
 from argosy.node.raft.follower import contradicts_committed
@@ -24,7 +24,6 @@ from argosy.node.raft.messages import (
     HeartbeatReply,
     ProbeLeader,
     Quiesce,
-    RaftMessage,
     SnapshotOffer,
     SteppedDown,
 )
@@ -50,11 +49,6 @@ def decode_replies(payload: Iterable[tuple[int, bytes]]) -> list[tuple[int, Any]
     for request_id, body in payload:
         replies.append((request_id, decode(body, True)))
     return replies
-
-
-def decode_raft_messages(payload: Iterable[RaftRow]) -> list[tuple[int, int, int, RaftMessage]]:
-    """Decode the rows of a RAFT frame (node/protocol/raft_codec.py)."""
-    return list(map(decode_raft_row, payload))
 
 
 def decode_support_messages(payload: Iterable[bytes]) -> list[SupportMessage]:
@@ -124,7 +118,7 @@ def _admit_requests(store: "Store", conn_id: int, payload: Any) -> Any:
     return payload[:count]
 
 
-def _handle_raft_messages(store: "Store", node: int, rows: list[tuple[int, int, int, RaftMessage]]) -> None:
+def _handle_raft_messages(store: "Store", node: int, rows: list[RoutedMessage]) -> None:
     """Deliver Raft messages to their replicas.
 
     While the memtable is overfull or the disk has no room, Appends are dropped, except those of the placement driver.
@@ -132,17 +126,16 @@ def _handle_raft_messages(store: "Store", node: int, rows: list[tuple[int, int, 
     """
     memtable_full, disk = store.state.load() >= FOLLOWER_LOAD_MAX, store.dispatcher.disk
     is_limited = memtable_full or disk.active
-    for group_id, source, target, message in rows:
-        replica = store.replicas.get_or_create(group_id, target)
+    acknowledged: list[Replica] = []
+    advanced: list[Replica] = []
+    for (group_id, source, target, message), replica in zip(rows, store.replicas.recipients(rows), strict=True):
         if replica is None:
             if type(message) is ProbeLeader and store.replicas.is_removed(group_id, target):
                 _reply_for_removed_replica(store, node, (group_id, target, source), message.term)
             continue
         raft, kind = replica.raft, type(message)
         if kind is AppendReply or kind is HeartbeatReply:
-            raft.now = store.now
-            raft.receive(source, message)
-            store.schedule_if_ready(replica)
+            acknowledged.append(replica)
         else:
             if is_limited and type(message) is Append and group_id != PD_GROUP_ID:
                 admitted = None if memtable_full else disk.admit_append(group_id, message)
@@ -152,12 +145,20 @@ def _handle_raft_messages(store: "Store", node: int, rows: list[tuple[int, int, 
             if kind in _COMMIT_WITHIN_ACKED and message.commit > raft.log.last_index:  # type: ignore[union-attr]
                 _stop_on_lost_entries(store, replica)
                 return
-            if (type(message) is Append or type(message) is SnapshotOffer) and contradicts_committed(raft, message):
+            # A leader that continues this log at its end holds all of it (paper 5.3).
+            if (
+                type(message) is SnapshotOffer
+                or (type(message) is Append and message.prev != (raft.log.last_index, raft.log.last_term))
+            ) and contradicts_committed(raft, message):
                 _stop_on_lost_commit(store, replica, node)
                 return
-            replica.pending().node_by_replica[source] = node  # A replica never moves to another node.
-            store.schedule(replica)
-            raft.receive(source, message)
+            if source != raft.leader:  # The leader's node is known already, because a replica never moves.
+                replica.pending().node_by_replica[source] = node
+            advanced.append(replica)
+        raft.now = store.now
+        raft.receive(source, message)
+    advanced += [each for each in acknowledged if each.raft.has_ready()]
+    store.schedule_after_input(acknowledged, advanced)
 
 
 def _stop_on_lost_entries(store: "Store", replica: "Replica") -> None:
@@ -190,7 +191,7 @@ def _reply_for_removed_replica(store: "Store", node: int, route: tuple[int, int,
 
     A follower that still supports this leader would otherwise never start an election (rule Z4).
     """
-    store.outbox.send_raft(node, encode_raft_row(*route, SteppedDown(term)), store.now)
+    store.outbox.send_raft(node, encode_raft_messages([(*route, SteppedDown(term))]), store.now)
 
 
 _DECODERS: dict[int, Callable[[Any], Any]] = {

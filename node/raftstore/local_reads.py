@@ -60,6 +60,7 @@ class LocalReader:
         outcome = machine.read(request, now)
         store.keys_scanned += request.keys_scanned
         # A replica that serves only local reads never handles a `Ready`, which would start these tasks.
-        for coroutine in machine.background_tasks(now):
-            store.start_task(coroutine)
+        if machine.may_have_tasks:
+            for coroutine in machine.background_tasks(now):
+                store.start_task(coroutine)
         return outcome.reply if type(outcome) is Answer else None

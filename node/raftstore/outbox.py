@@ -124,13 +124,10 @@ class Outbox(PeerConnections):
         waiting = self._awaiting_dial.pop(node, None)
         return node if waiting or conn_id >= 0 else 0
 
-    def send_raft(self, node: int, row: RaftRow, now: float) -> None:
-        """Queue a Raft message. If the node is not connected, drop the message and dial the node."""
-        rows = self._raft.get(node)
-        if rows is not None:
-            rows.append(row)
-        elif node in self.connection_by_node:
-            self._raft[node] = [row]
+    def send_raft(self, node: int, rows: list[RaftRow], now: float) -> None:
+        """Queue Raft messages. If the node is not connected, drop them and dial the node."""
+        if node in self.connection_by_node:
+            self._raft.setdefault(node, []).extend(rows)
         else:
             self.dial(node, now)
 

@@ -1,6 +1,6 @@
 """The store, which runs all replicas of a node one step at a time, without I/O.
 
-A step takes events, lets each affected replica handle its `Ready`, and returns the effects: at most one record for the
+A step takes events, handles the `Ready` of each affected replica, and returns the effects: at most one record for the
 log store, and the frames for each connection. The driver performs the effects (node/drivers/event_loop.py).
 """
 
@@ -9,7 +9,7 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from argosy.node.admission.requests import LIGHT_STEP_EVENTS, RequestAdmission
+from argosy.node.admission.requests import AMPLE_ROOM_LOAD, LIGHT_STEP_EVENTS, RequestAdmission
 from argosy.node.base.codec import Dispatchable, encode
 from argosy.node.base.config import (
     DISK_STALL_TEXT,
@@ -37,13 +37,13 @@ from argosy.node.protocol.events import (
     SnapshotRestored,
     StateFlushed,
 )
-from argosy.node.protocol.messages import OVERLOADED, NotLeader
+from argosy.node.protocol.messages import OVERLOADED, Busy, NotLeader
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
-from argosy.node.protocol.raft_codec import encode_raft_row
+from argosy.node.protocol.raft_codec import encode_raft_messages
 from argosy.node.protocol.requests import CommandRequest, QueryRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION
-from argosy.node.raft.messages import Entry, RaftMessage, Tick
+from argosy.node.raft.messages import Entry, Tick
 from argosy.node.raftstore.access import AccessControl
 from argosy.node.raftstore.dispatcher import Dispatcher
 from argosy.node.raftstore.inbox import handle_frame
@@ -51,15 +51,17 @@ from argosy.node.raftstore.local_reads import LOCAL_CONNECTION, LocalReader
 from argosy.node.raftstore.outbox import OVERLOADED_BODY, Outbox
 from argosy.node.raftstore.page_waits import PageWaits
 from argosy.node.raftstore.scrub import Scrubber
-from argosy.node.replica.context import StoreContext
+from argosy.node.replica.context import OutgoingMessages, StoreContext
 from argosy.node.replica.leader_drain import drain_leaders_on_full_disk
 from argosy.node.replica.lifecycle import ReplicaManager
 from argosy.node.replica.liveness import ReplicaLiveness
 from argosy.node.replica.log_writes import LogWriteBatcher
-from argosy.node.replica.replica import Replica
+from argosy.node.replica.ready import handle_readies
+from argosy.node.replica.replica import Replica, route_messages
 from argosy.node.replica.reply_budget import LARGE_REPLY_BYTES
 from argosy.node.replica.snapshots import SnapshotManager
 from argosy.node.replica.timers import ReplicaTimers
+from argosy.node.storage.disk.space import command_rejection_reason, disk_monitor_of
 
 STEP_ROUNDS_MAX = 10_000
 # The number of rounds in which one step resumes coroutines. In each round, a coroutine may make about 64 local reads.
@@ -196,6 +198,7 @@ class Store(StoreContext):
         self.now = self.coroutines.now = now
         self.steps += 1
         self.keys_scanned = 0
+        self.has_ample_room = False
         self.processed = []
         if self._apply_queue:
             self._apply_committed()
@@ -265,10 +268,7 @@ class Store(StoreContext):
             if dispatcher.awaiting_timestamp:
                 dispatcher.assign_timestamps()
             if self._ready_queue:
-                ready, self._ready_queue = self._ready_queue, {}
-                self.processed += ready
-                for replica in ready:
-                    self._handle_ready(replica)
+                self._handle_readies()
 
     def _apply_committed(self) -> None:
         """Apply the committed entries of the replicas in the apply queue."""
@@ -286,22 +286,21 @@ class Store(StoreContext):
                 replica.raft.step(Tick(self.now))
         self.timers.fire_timeouts(self.now)
 
-    def _handle_ready(self, replica: Replica) -> None:
-        """Let a replica handle its `Ready`, and then update its liveness state, follower reads and timer."""
-        replicas, group_id, raft = self.replicas.by_group, replica.group_id, replica.raft
-        if replicas.get(group_id) is not replica:
-            return
-        replica.handle_ready()
-        if replicas.get(group_id) is not replica:
-            return  # The replica has applied its own removal.
-        if raft.quiesced:
-            self.replicas.on_quiesced(replica)
-        if raft.quiesced or replica.liveness_configuration is not raft.configuration:
-            self.liveness.on_ready_handled(replica)
-        if self.dispatcher.follower_reads.awaiting_apply:
-            self.dispatcher.follower_reads.on_ready_handled(replica)
-        if raft.deadline < replica.scheduled_at:
-            self.timers.reschedule(replica)
+    def _handle_readies(self) -> None:
+        """Handle the scheduled replicas, and then update their liveness state, follower reads and timers."""
+        scheduled = list(self._ready_queue)
+        self._ready_queue = {}
+        self.processed += scheduled
+        for replica in handle_readies(self, scheduled):
+            raft = replica.raft
+            if raft.quiesced:
+                self.replicas.on_quiesced(replica)
+            if raft.quiesced or replica.liveness_configuration is not raft.configuration:
+                self.liveness.on_ready_handled(replica)
+            if self.dispatcher.follower_reads.awaiting_apply:
+                self.dispatcher.follower_reads.on_ready_handled(replica)
+            if raft.deadline < replica.scheduled_at:
+                self.timers.reschedule(replica)
 
     def schedule(self, replica: Replica) -> None:
         """Update a replica's clock, and have it handle its `Ready` before this step ends.
@@ -317,16 +316,16 @@ class Store(StoreContext):
             if raft.deadline <= self.now and raft.leader_state is not None:
                 raft.step(Tick(self.now))
 
-    def schedule_if_ready(self, replica: Replica) -> None:
-        """Schedule a replica that has received an acknowledgement from its disk or a peer, if its Raft core has work.
+    def schedule_after_input(self, acknowledged: list[Replica], advanced: list[Replica]) -> None:
+        """Note the replicas that have received an acknowledgement, and schedule the `advanced` ones.
 
-        Most acknowledgements change nothing. Handling a `Ready` for each would cost a fifth of the CPU time of puts
-        over many ranges.
+        Most acknowledgements from the disk or a peer change nothing. The caller has set the clocks of all these cores,
+        and any tick that is due is left to the timers.
         """
-        if replica.raft.has_ready():
-            self.schedule(replica)
-        else:
-            self.processed.append(replica)
+        self.processed += acknowledged
+        for replica in advanced:
+            self._ready_queue[replica] = None
+            self._changed_groups[replica.group_id] = None
 
     def mark_changed(self, group_id: int) -> None:
         """Record that a group's replica was removed, so that the next node heartbeat reports the change."""
@@ -419,9 +418,18 @@ class Store(StoreContext):
             self.on_reply(request, reply)
         self.outbox.send_reply(request.conn_id, request.request_id, body)
 
-    def admit_command(self, command: CommandRequest, size: int) -> bool:
-        """Return whether the memtables have room for a command of `size` bytes."""
-        return self.admission.admit_command(command, size, self.state.load(), self.now)
+    def refuse_command(self, request: Request) -> Busy | None:
+        """Return the reply to a command for which the disk or the memtables have no room, or None."""
+        load = self.state.load()
+        monitor = disk_monitor_of(self.state)
+        if load < AMPLE_ROOM_LOAD and (monitor is None or not monitor.write_stall_reason()):
+            self.has_ample_room = True
+            return None
+        command: CommandRequest = request.message  # type: ignore[assignment]
+        stall_reason = command_rejection_reason(self.state, request.group_id, command)
+        if stall_reason:
+            return Busy(stall_reason)
+        return None if self.admission.admit_command(command, len(request.body), load, self.now) else OVERLOADED
 
     def reject_read_if_over_budget(self, request: Request) -> bool:
         """Answer a read with `OVERLOADED` if its connection has no reply budget left. Returns whether it did."""
@@ -483,13 +491,10 @@ class Store(StoreContext):
                 node, (request_id, instruction.group_id, instruction.range_version, body), self.now, direct
             )
 
-    def send_raft(self, replica: Replica, target: int, message: RaftMessage) -> None:
-        """Send a Raft message to a replica when this step ends."""
-        node = replica.node_of(target)
-        if node:
-            self.outbox.send_raft(
-                node, encode_raft_row(replica.group_id, replica.replica_id, target, message), self.now
-            )
+    def send_raft(self, outgoing: Sequence[OutgoingMessages]) -> None:
+        """Send the Raft messages of these replicas when this step ends."""
+        for node, messages in route_messages(outgoing).items():
+            self.outbox.send_raft(node, encode_raft_messages(messages), self.now)
 
     def hold_entries(self, replica: Replica, first_index: int, entries: Sequence[Entry]) -> None:
         """Keep newly committed entries from being applied until their pages are in memory."""

@@ -12,9 +12,8 @@ from mypy_extensions import mypyc_attr
 from argosy.node.base.codec import Dispatchable
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.coroutine import Coro, DoneCallback
-from argosy.node.protocol.messages import NotLeader
+from argosy.node.protocol.messages import Busy, NotLeader
 from argosy.node.protocol.ports import NodeIdentity, StateStorePort
-from argosy.node.protocol.requests import CommandRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import Entry, RaftMessage
 from argosy.node.replica.observer import ReplicaObserver
@@ -26,6 +25,9 @@ if TYPE_CHECKING:
     from argosy.node.replica.replica import Replica
     from argosy.node.replica.snapshots import SnapshotManager
     from argosy.node.replica.timers import ReplicaTimers
+
+AddressedMessages = Sequence[tuple[int, RaftMessage]]  # Each message has the id of its target replica.
+OutgoingMessages = tuple["Replica", AddressedMessages]
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # The simulator subclasses the store.
@@ -50,6 +52,8 @@ class StoreContext:
         self.now = now  # The time of the current step, in seconds of the node's clock.
         self.steps = 0  # The number of the current step.
         self.keys_scanned = 0  # The number of keys that queries have scanned in this step. Each read adds its own.
+        # Whether this step has found so much room on the disk and in the memtables that no command needs a check.
+        self.has_ample_room = False
         # The unsent reply bytes. While its total is 0, reads skip `reject_read_if_over_budget`.
         self.reply_budget = ReplyBudget(settings.memory_scale)
         self.observer = ReplicaObserver()  # The node's owner may replace it before the first step.
@@ -60,8 +64,8 @@ class StoreContext:
         """Update a replica's clock, and have it handle its `Ready` before this step ends."""
         raise NotImplementedError
 
-    def schedule_if_ready(self, replica: "Replica") -> None:
-        """Schedule a replica that has received an acknowledgement, if its Raft core now has work."""
+    def schedule_after_input(self, acknowledged: list["Replica"], advanced: list["Replica"]) -> None:
+        """Note the replicas that have received an acknowledgement, and schedule the `advanced` ones."""
         raise NotImplementedError
 
     def hold_entries(self, replica: "Replica", first_index: int, entries: Sequence[Entry]) -> None:
@@ -82,8 +86,8 @@ class StoreContext:
 
     # -- messages --------------------------------------------------------------------------------------------------
 
-    def send_raft(self, replica: "Replica", target: int, message: RaftMessage) -> None:
-        """Send a Raft message to another replica of the group when this step ends."""
+    def send_raft(self, outgoing: Sequence[OutgoingMessages]) -> None:
+        """Send the Raft messages of these replicas when this step ends."""
         raise NotImplementedError
 
     def reply(self, request: Request, reply: Dispatchable) -> None:
@@ -100,8 +104,8 @@ class StoreContext:
 
     # -- flow control ----------------------------------------------------------------------------------------------
 
-    def admit_command(self, command: CommandRequest, size: int) -> bool:
-        """Return whether the memtables have room for a command of `size` bytes."""
+    def refuse_command(self, request: Request) -> Busy | None:
+        """Return the reply to a command for which the disk or the memtables have no room, or None."""
         raise NotImplementedError
 
     def reject_read_if_over_budget(self, request: Request) -> bool:

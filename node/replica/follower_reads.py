@@ -108,7 +108,7 @@ class FollowerReads:
         self.awaiting_apply.setdefault(replica, []).append(grant)
         # The leader responds with its commit index, which would otherwise wait for its next heartbeat.
         if replica.raft.leader:
-            self._store.send_raft(replica, replica.raft.leader, ProbeLeader(replica.raft.term))
+            self._store.send_raft([(replica, [(replica.raft.leader, ProbeLeader(replica.raft.term))])])
         yield Sleep(READ_INDEX_TIMEOUT_SECONDS)
         if grant.requests:
             self._remove_grant(replica, grant)

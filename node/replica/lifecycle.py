@@ -18,6 +18,7 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
 from argosy.node.protocol.events import TOMBSTONE_INDEX, GroupRecord, RecoveredLog
 from argosy.node.protocol.ports import LogStorePort, StateStorePort, StoreHooks
+from argosy.node.protocol.raft_codec import RoutedMessage
 from argosy.node.protocol.replica_state import (
     decode_quarantine,
     decode_replica_state,
@@ -243,14 +244,20 @@ class ReplicaManager:
             self._store.schedule(replica)
             replica.raft.step(Campaign())
 
-    def get_or_create(self, group_id: int, replica_id: int) -> Replica | None:
-        """Return the recipient of a Raft message, or None if the message must be dropped.
+    def recipients(self, messages: list[RoutedMessage]) -> list[Replica | None]:
+        """Return the recipient of each Raft message, or None for a message that must be dropped."""
+        recipients: list[Replica | None] = []
+        for group_id, _, replica_id, _ in messages:
+            replica = self.by_group.get(group_id)
+            if replica is None:
+                replica = self.create_uninitialized(group_id, replica_id)
+            elif replica.replica_id != replica_id or replica.restoring:
+                replica = None
+            recipients.append(replica)
+        return recipients
 
-        A replica that is addressed for the first time is created uninitialized.
-        """
-        replica = self.by_group.get(group_id)
-        if replica is not None:
-            return replica if replica.replica_id == replica_id and not replica.restoring else None
+    def create_uninitialized(self, group_id: int, replica_id: int) -> Replica | None:
+        """Create a replica that is addressed for the first time. Returns None if it must not be created."""
         if (
             self.tombstones.get(group_id, 0) > replica_id
             or group_id in self._destroying

@@ -4,15 +4,15 @@ from collections.abc import Sequence
 from typing import Final
 
 from argosy.node.protocol.events import GroupRecord, LogRecord
-from argosy.node.raft.messages import RaftMessage
-from argosy.node.replica.context import StoreContext
+from argosy.node.replica.context import AddressedMessages, OutgoingMessages, StoreContext
 from argosy.node.replica.replica import Replica
 
 # With a lower limit, the replicas of a group would wait for one disk after another. Without a limit, a stalled disk
 # would be given records forever.
 RECORDS_IN_FLIGHT_MAX: Final = 4
 # Each waiter is a replica, its last term and index at the time of the write, and the messages to send after the sync.
-SyncWaiters = list[tuple[Replica, int, int, Sequence[tuple[int, RaftMessage]]]]
+SyncWaiters = list[tuple[Replica, int, int, AddressedMessages]]
+LogWrite = tuple[Replica, GroupRecord, AddressedMessages]  # A change, and the messages to send when it is durable.
 
 
 class LogWriteBatcher:
@@ -57,33 +57,44 @@ class LogWriteBatcher:
         """Notify the replicas that all records up to `synced_sequence` are durable, and send their held messages."""
         store, replicas = self._store, self._store.replicas.by_group
         self._last_progress_at = now = store.now
+        synced: list[Replica] = []
+        advanced: list[Replica] = []
+        outgoing: list[OutgoingMessages] = []
         for sequence in range(self._next_sequence - len(self._in_flight), synced_sequence + 1):
             for replica, term, index, messages in self._in_flight.pop(sequence):
                 if replicas.get(replica.group_id) is replica:
                     raft = replica.raft
                     raft.now = now
-                    raft.persisted_to(term, index)
-                    store.schedule_if_ready(replica)
-                    for target, message in messages:
-                        store.send_raft(replica, target, message)
+                    synced.append(replica)
+                    if raft.persisted_to(term, index):
+                        advanced.append(replica)
+                    if messages:
+                        outgoing.append((replica, messages))
+        store.schedule_after_input(synced, advanced)
+        if outgoing:
+            store.send_raft(outgoing)
         self.is_busy = len(self._in_flight) >= RECORDS_IN_FLIGHT_MAX
 
-    def persist(self, replica: Replica, change: GroupRecord, messages: Sequence[tuple[int, RaftMessage]]) -> None:
+    def persist(self, replica: Replica, change: GroupRecord, messages: AddressedMessages) -> None:
         """Add a change to this step's record, and send `messages` when that record is durable."""
-        self.batch.append(change)
-        log = replica.raft.log
-        self._batch_waiters.append((replica, log.last_term, log.last_index, messages))
-        replica.last_log_sequence = self._next_sequence
+        self.persist_all([(replica, change, messages)])
 
-    def send_after_sync(self, replica: Replica, messages: Sequence[tuple[int, RaftMessage]]) -> None:
+    def persist_all(self, writes: Sequence[LogWrite]) -> None:
+        """Add the changes of several replicas to this step's record."""
+        for replica, change, messages in writes:
+            self.batch.append(change)
+            log = replica.raft.log
+            self._batch_waiters.append((replica, log.last_term, log.last_index, messages))
+            replica.last_log_sequence = self._next_sequence
+
+    def send_after_sync(self, replica: Replica, messages: AddressedMessages) -> None:
         """Send `messages` once all of the replica's earlier changes are durable."""
         if replica.last_log_sequence == self._next_sequence:
             waiters = self._batch_waiters
         elif replica.last_log_sequence in self._in_flight:
             waiters = self._in_flight[replica.last_log_sequence]
         else:
-            for target, message in messages:
-                self._store.send_raft(replica, target, message)
+            self._store.send_raft([(replica, messages)])
             return
         log = replica.raft.log
         waiters.append((replica, log.last_term, log.last_index, messages))

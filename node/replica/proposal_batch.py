@@ -70,7 +70,9 @@ def split_outcomes(request: Request, applied: ApplyResult) -> Iterable[tuple[Req
 
 
 class BatchWindow:
-    """A short delay that lets a group's new commands share one log entry. Each proposal opens a new window.
+    """A short delay that lets a group's new commands share one log entry. Each proposal has its own window.
+
+    The window of a single command opens only if another arrives while it is in flight. Most never need one.
 
     Commands wait while the previous proposal is in flight, and then for the clients of that proposal to send their next
     commands. Without the second wait, sequential clients split into two alternating groups and a batch holds only half

@@ -1,13 +1,13 @@
 """One replica of a Raft group: a Raft core, a state machine, and the requests that wait for them.
 
-This module takes a request from admission to its reply, and handles each `Ready` in the order persist, send, apply. It
+This module takes a request from admission to its reply, in the stages that node/replica/ready.py calls. It
 reaches the network and the disk only through `StoreContext`.
 """
 
 from collections.abc import Hashable, Sequence
 from itertools import chain
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from argosy.node.base.config import (
     ENTRY_BYTES_MAX,
@@ -17,9 +17,9 @@ from argosy.node.base.config import (
     REQUEST_TIMEOUT_SECONDS,
     RIDE_WAIT_SECONDS,
 )
-from argosy.node.protocol.events import GroupRecord
 from argosy.node.protocol.messages import OVERLOADED, Busy, Done, NotLeader, ReadIndexGrant
-from argosy.node.protocol.replica_state import encode_replica_state
+from argosy.node.protocol.raft_codec import RoutedMessage
+from argosy.node.protocol.replica_state import ReplicaStateTemplate
 from argosy.node.protocol.requests import CommandRequest
 from argosy.node.protocol.state_machine import (
     Answer,
@@ -48,7 +48,7 @@ from argosy.node.raft.messages import (
     TransferLeadership,
     Unquiesce,
 )
-from argosy.node.replica.context import StoreContext
+from argosy.node.replica.context import OutgoingMessages, StoreContext
 from argosy.node.replica.proposal_batch import AdmittedRequest, BatchWindow, build_entries, split_outcomes
 from argosy.node.storage.disk.space import command_rejection_reason
 
@@ -120,7 +120,7 @@ class Replica:
     """
 
     __slots__ = (
-        "_pending",
+        "_state_template",
         "batch_window",
         "configuration",
         "flushed_index",
@@ -132,6 +132,8 @@ class Replica:
         "liveness_configuration",
         "machine",
         "parked_count",
+        "proposed_at",
+        "queues",
         "raft",
         "read_round",
         "replica_id",
@@ -143,7 +145,7 @@ class Replica:
     def __init__(
         self, store: StoreContext, group_id: int, replica_id: int, raft: Raft, machine: StateMachine | None
     ) -> None:
-        self._pending: PendingRequests | None = None
+        self.queues: PendingRequests | None = None  # Use `pending` to add something.
         self.store = store
         self.group_id, self.replica_id = group_id, replica_id
         self.raft = raft
@@ -157,8 +159,10 @@ class Replica:
         self.flushed_index = raft.applied
         self.last_log_sequence = 0  # The sequence of the last log record with changes of this replica.
         self.scheduled_at, self.read_round, self.restoring = inf, 0, False
-        # The number of parked requests, and whether a request has arrived since the last `handle_ready`.
+        # The number of parked requests, and whether a request has arrived since the last `Ready`.
         self.parked_count, self.had_request = 0, False
+        self._state_template: ReplicaStateTemplate | None = None
+        self.proposed_at = 0.0  # The time of the last proposal.
         self.batch_window: BatchWindow | None = None
         if machine is not None:
             machine.configuration = self.configuration
@@ -167,9 +171,9 @@ class Replica:
 
     def pending(self) -> PendingRequests:
         """Return the replica's queues, allocating them if necessary."""
-        if self._pending is None:
-            self._pending = PendingRequests()
-        return self._pending
+        if self.queues is None:
+            self.queues = PendingRequests()
+        return self.queues
 
     def node_of(self, replica_id: int) -> int:
         """Return the node of a replica of this group, or 0 if it is unknown."""
@@ -219,13 +223,14 @@ class Replica:
     def _handle_command(self, request: Request) -> None:
         store, machine = self.store, self.machine
         assert machine is not None, "a leader must have a state machine"
-        command: CommandRequest = request.message  # type: ignore[assignment]
-        stall_reason = command_rejection_reason(store.state, self.group_id, command)
-        if stall_reason or len(request.body) > ENTRY_BYTES_MAX or not self.raft.accepts_proposals:
-            store.reply(request, Busy(stall_reason))
+        if len(request.body) > ENTRY_BYTES_MAX or not self.raft.accepts_proposals:
+            store.reply(
+                request,
+                Busy(command_rejection_reason(store.state, self.group_id, cast(CommandRequest, request.message))),
+            )
             return
-        if not store.admit_command(command, len(request.body)):
-            store.reply(request, OVERLOADED)
+        if not store.has_ample_room and (refusal := store.refuse_command(request)) is not None:
+            store.reply(request, refusal)
             return
         outcome = machine.admit(request, store.now)
         if type(outcome) is Proposal:
@@ -319,45 +324,26 @@ class Replica:
         self.store.schedule(self)
         # Propose the admitted commands first. Otherwise readers would wait for their in-flight writes forever.
         if self.pending().unproposed:
-            self._propose()
+            self.propose(self.pending())
         return self.raft.step(TransferLeadership(target))
 
     # -- handling a Ready --------------------------------------------------------------------------------------------
 
-    def handle_ready(self) -> None:
-        """Propose commands, start read rounds and process each `Ready`, until the Raft core has no more work."""
-        pending = self.pending()
-        self._sync_role(pending)
-        while True:
-            if pending.unproposed:
-                if pending.parked:
-                    self.unpark(NEXT_ENTRY_TOKEN)
-                self._propose()
-            if pending.queued_reads:
-                self._start_read_round()
-            ready = self.raft.ready()
-            if ready is None:
-                break
-            has_more = self._process_ready(ready, pending)
-            if has_more or ready.committed:
-                self._sync_role(pending)
-            if not has_more:
-                break
-        if self.leader_term and self.machine is not None:
-            for coroutine in self.machine.background_tasks(self.store.now):
-                self.store.start_task(coroutine)
-        # A quiesced replica that has just served a query will probably get another soon, so it keeps its queues.
-        if self.raft.quiesced and not self.had_request:
-            self.batch_window = None
-            pending.node_by_replica.clear()
-            if pending.is_empty():
-                self._pending = None
-        self.had_request = False
+    def free_queues(self) -> None:
+        """Release the memory that a quiesced replica does not need."""
+        self.batch_window = None
+        self._state_template = None
+        if self.queues is not None:
+            self.queues.node_by_replica.clear()
+            if self.queues.is_empty():
+                self.queues = None
 
-    def _propose(self) -> None:
-        pending = self.pending()
+    def propose(self, pending: PendingRequests) -> None:
+        """Append the admitted commands to the log."""
         admitted, pending.unproposed = pending.unproposed, []
-        self.batch_window = BatchWindow(self.store.now)
+        self.proposed_at = self.store.now
+        is_alone = len(admitted) == 1 and not pending.proposed
+        self.batch_window = None if is_alone else BatchWindow(self.proposed_at)
         bodies, index = [], self.raft.log.last_index
         for body, request in build_entries(admitted):
             index += 1
@@ -366,21 +352,20 @@ class Replica:
         self.raft.step(Propose(bodies))
         assert index == self.raft.log.last_index, "the Raft core must append all proposed entries"
 
-    def _start_read_round(self) -> None:
+    def start_read_round(self, pending: PendingRequests) -> None:
+        """Start a ReadIndex round for the queued reads."""
         self.read_round += 1
-        pending = self.pending()
         pending.reads_by_round[self.read_round], pending.queued_reads = pending.queued_reads, []
         self.raft.step(ReadIndex(self.read_round))
 
-    def _sync_role(self, pending: PendingRequests) -> None:
+    def sync_role(self, leader_term: int) -> None:
         """Tell the state machine when its leadership begins and ends, and retry the requests that waited for that.
 
-        Leadership begins only after the leader has applied an entry of its own term (rule L1).
+        `leader_term` is the term in which the Raft core leads, or 0. Leadership begins only after the leader has
+        applied an entry of its own term (rule L1).
         """
         raft = self.raft
-        leader_term = raft.term if raft.leader_state is not None else 0
-        if leader_term == self.leader_term and (leader_term or not pending.parked):
-            return
+        pending = self.pending()
         if self.leader_term and leader_term != self.leader_term:
             self._on_leadership_lost()
         elif not leader_term and LEADER_READY_TOKEN in pending.parked:
@@ -428,39 +413,8 @@ class Replica:
         for request in unproposed:
             self.store.reply(request, self.not_leader_reply())
 
-    def _process_ready(self, ready: Ready, pending: PendingRequests) -> bool:
-        """Persist, send and apply the contents of a `Ready`.
-
-        Returns True if the Raft core may have more work. Persisting and sending never cause that, because they complete
-        in a later step. Neither does applying entries on a follower.
-        """
-        store = self.store
-        if ready.hard_state is not None:  # Every change of the log comes with a hard state.
-            change = GroupRecord(self.group_id, ready.hard_state, ready.first_index, ready.entries, ready.base)
-            store.log_batcher.persist(self, change, ready.messages_after_append)
-        elif ready.messages_after_append:
-            store.log_batcher.send_after_sync(self, ready.messages_after_append)
-        for target, message in ready.messages:
-            store.send_raft(self, target, message)
-        if ready.committed:
-            pending.apply_queue.append((ready.first_committed_index, ready.committed))
-            if store.state.is_cold:
-                store.hold_entries(self, ready.first_committed_index, ready.committed)
-            size = 0
-            for entry in ready.committed:
-                size += len(entry.body)
-            if size < store.settings.deferred_apply_bytes:
-                self.apply_committed()
-            else:
-                store.schedule_apply(self)
-        if not ready.has_uncommon:
-            if pending.unproposed or pending.queued_reads:
-                return True
-            return self.raft.leader_state is not None and self.raft.has_ready()
-        self._process_rare_ready(ready)
-        return True
-
-    def _process_rare_ready(self, ready: Ready) -> None:
+    def handle_uncommon(self, ready: Ready) -> None:
+        """Handle the reads and snapshots of a `Ready`."""
         store = self.store
         if ready.snapshot is not None:
             self.pending().held_indexes.clear()  # No entry may be applied on top of a later snapshot (rule IO2).
@@ -478,6 +432,22 @@ class Replica:
 
     # -- applying ----------------------------------------------------------------------------------------------------
 
+    def on_committed(self, first_index: int, entries: Sequence[Entry]) -> None:
+        """Apply newly committed entries. They pass through the apply queue if they are large or may have to wait."""
+        store = self.store
+        pending = self.pending()
+        is_small = sum([len(entry.body) for entry in entries]) < store.settings.deferred_apply_bytes
+        if is_small and not pending.apply_queue and not store.state.is_cold:
+            self._apply_entries(first_index, entries, pending.proposed)
+            return
+        pending.apply_queue.append((first_index, entries))
+        if store.state.is_cold:
+            store.hold_entries(self, first_index, entries)
+        if is_small:
+            self.apply_committed()
+        else:
+            store.schedule_apply(self)
+
     def apply_committed(self) -> None:
         """Apply the committed entries in the apply queue, up to the first that waits for the disk (rule IO2)."""
         pending = self.pending()
@@ -487,10 +457,10 @@ class Replica:
             pending.apply_queue = apply_queue[count:]
             del apply_queue[count:]
         for first, committed in apply_queue:
-            self._apply_entries(first, committed)
+            self._apply_entries(first, committed, pending.proposed)
 
-    def _apply_entries(self, first_index: int, entries: Sequence[Entry]) -> None:
-        machine, proposed = self.machine, self.pending().proposed
+    def _apply_entries(self, first_index: int, entries: Sequence[Entry], proposed: dict[int, Request]) -> None:
+        machine = self.machine
         assert machine is not None, "an uninitialized replica cannot apply entries"
         index, config_changed = first_index, False
         for entry in entries:
@@ -503,10 +473,7 @@ class Replica:
                         self._commit_batch(index - 1, applied.previous_state)
                     self._apply_effects(EntryId(index, entry.term), applied.effects)
                 if request is not None:
-                    for each, outcome in split_outcomes(request, applied):
-                        self._reply_applied(each, outcome)
-                    if self.batch_window is not None:
-                        self.batch_window.on_replied(request, self.store.now, self.store.steps)
+                    self._reply_applied(request, applied)
                 for token in applied.wake_tokens:
                     self.unpark(token)
             elif kind == EntryKind.CONFIGURATION:
@@ -553,10 +520,14 @@ class Replica:
             self.store.replicas.remove(self.group_id, self.replica_id)
 
     def _reply_applied(self, request: Request, applied: ApplyResult) -> None:
-        if applied.wait is not None:
-            self.park(request, applied.wait, applied.reply)
-        else:
-            self.store.reply(request, applied.reply)
+        """Answer the requests of an applied entry."""
+        for each, outcome in split_outcomes(request, applied):
+            if outcome.wait is not None:
+                self.park(each, outcome.wait, outcome.reply)
+            else:
+                self.store.reply(each, outcome.reply)
+        if self.batch_window is not None:
+            self.batch_window.on_replied(request, self.store.now, self.store.steps)
 
     def _commit_batch(self, index: int, machine_state: bytes | None = None) -> None:
         """End an atomic batch of rows, with the applied index and the state, which by default is the current one.
@@ -566,5 +537,21 @@ class Replica:
         assert self.machine is not None, "an uninitialized replica cannot apply entries"
         if machine_state is None:
             machine_state = self.machine.encode_state()
-        replica_state = encode_replica_state(self.replica_id, self.configuration, machine_state)
+        template = self._state_template
+        if template is None or template.configuration is not self.configuration or template.size != len(machine_state):
+            template = ReplicaStateTemplate(self.replica_id, self.configuration, len(machine_state))
+            self._state_template = template
+        replica_state = template.prefix + machine_state + template.suffix
         self.store.state.commit_batch(self.group_id, index, replica_state)
+
+
+def route_messages(outgoing: Sequence[OutgoingMessages]) -> dict[int, list[RoutedMessage]]:
+    """Group Raft messages by the node of their target. A message is dropped if that node is unknown."""
+    by_node: dict[int, list[RoutedMessage]] = {}
+    for replica, messages in outgoing:
+        known_nodes = {} if replica.queues is None else replica.queues.node_by_replica
+        for target, message in messages:
+            node = known_nodes.get(target) or replica.node_of(target)
+            if node:
+                by_node.setdefault(node, []).append((replica.group_id, replica.replica_id, target, message))
+    return by_node

@@ -163,6 +163,7 @@ class RangeStateMachine:
         "large_txn_agent",
         "leader_observer",
         "leader_state",
+        "may_have_tasks",
         "merge_target",
         "min_start_ts",
         "mvcc",
@@ -196,6 +197,7 @@ class RangeStateMachine:
         self._resolve_intent = resolve_intent
         self._get_timestamps = get_timestamps
         self._background_tasks: Sequence[Coro[Any]] = ()
+        self.may_have_tasks = False
         # The requests received as leader, the keys that they scanned, and the work that they cause on every replica.
         self.request_count = self.keys_read = self.command_work = 0
         self.restore(machine_state)
@@ -324,6 +326,7 @@ class RangeStateMachine:
         leader_state = RangeLeaderState(term, previous_term)
         self.leader_state = leader_state
         self._background_tasks = [self._enable_writes(leader_state)]
+        self.may_have_tasks = True
         self.leader_observer.on_lead(self)
 
     def on_step_down(self) -> None:
@@ -336,10 +339,12 @@ class RangeStateMachine:
     def start_leader_task(self, task: Coro[Any]) -> None:
         """Have the replica start a coroutine once it has finished its current request or entry."""
         self._background_tasks = [*self._background_tasks, task]
+        self.may_have_tasks = True
 
     def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
         """Return the coroutines that have not been started yet. The first of each term enables writes."""
         tasks, self._background_tasks = self._background_tasks, ()
+        self.may_have_tasks = False
         return tasks
 
     def _enable_writes(self, leader_state: RangeLeaderState) -> Coro[None]:

@@ -31,6 +31,7 @@ from argosy.node.raft.messages import (
     VoteRequest,
 )
 from argosy.node.raftstore.store import Store
+from argosy.node.replica.context import OutgoingMessages
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.txn.protocol.replies import (
@@ -70,9 +71,11 @@ class DurabilityLeaseChecker:
         """Intercept the Raft messages and replies of a newly started `ObservedStore`."""
         send = store.send_raft
 
-        def checked_send(replica: Any, target: int, message: RaftMessage) -> None:
-            self._check_message(process, replica, target, message)
-            send(replica, target, message)
+        def checked_send(outgoing: Sequence[OutgoingMessages]) -> None:
+            for replica, messages in outgoing:
+                for target, message in messages:
+                    self._check_message(process, replica, target, message)
+            send(outgoing)
 
         store.send_raft = checked_send
         reply = store.reply

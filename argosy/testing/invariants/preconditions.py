@@ -26,10 +26,11 @@ from argosy.node.base.pauses import MARGIN_SECONDS_MAX
 from argosy.node.liveness.support import ECHO_AGE_FACTOR, SupportGrant
 from argosy.node.protocol.events import RAFT, SUPPORT, Frame
 from argosy.node.protocol.messages import Done, NotLeader
+from argosy.node.protocol.raft_codec import decode_raft_messages
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.lease import is_fortifying
 from argosy.node.raft.messages import VoteRequest
-from argosy.node.raftstore.inbox import decode_raft_messages, decode_support_messages
+from argosy.node.raftstore.inbox import decode_support_messages
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.replica.lifecycle import initialized_replicas
 from argosy.ranges.base.keys import ROLLBACK_SUFFIX, encode_key

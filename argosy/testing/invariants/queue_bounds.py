@@ -181,7 +181,7 @@ def _components(node: Any) -> Iterator[Any]:
     yield from (node.log_store, node.state_store, store.log_batcher, store.liveness._support, store.scrubber)
     for replica in store.replicas.by_group.values():
         machine = replica.machine
-        yield from (replica, replica._pending, replica.raft, replica.raft.log, replica.raft.leader_state)
+        yield from (replica, replica.queues, replica.raft, replica.raft.log, replica.raft.leader_state)
         yield from (machine, getattr(machine, "leader_state", None))
 
 

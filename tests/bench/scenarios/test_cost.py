@@ -10,20 +10,20 @@ from argosy.bench.scenarios.cost.meter import Cost
 from argosy.bench.scenarios.cost.run import run
 
 BUDGETS = {
-    "put": Cost(client_calls=36, node_calls=149, requests=1, log_entries=1, syncs=1),
+    "put": Cost(client_calls=36, node_calls=129, requests=1, log_entries=1, syncs=1),
     "get": Cost(client_calls=32, node_calls=56, requests=1, log_entries=0, syncs=0),
-    "transfer": Cost(client_calls=170, node_calls=267, requests=3, log_entries=1, syncs=1),
+    "transfer": Cost(client_calls=170, node_calls=245, requests=3, log_entries=1, syncs=1),
     "select-only": Cost(client_calls=102, node_calls=56, requests=1, log_entries=0, syncs=0),
-    "simple-update": Cost(client_calls=830, node_calls=328, requests=3, log_entries=1, syncs=1),
-    "tpcb-like": Cost(client_calls=1_278, node_calls=476, requests=5, log_entries=1, syncs=1),
-    "new-order": Cost(client_calls=7_815, node_calls=2_547, requests=36, log_entries=1, syncs=1),
+    "simple-update": Cost(client_calls=830, node_calls=306, requests=3, log_entries=1, syncs=1),
+    "tpcb-like": Cost(client_calls=1_278, node_calls=464, requests=5, log_entries=1, syncs=1),
+    "new-order": Cost(client_calls=7_815, node_calls=2_500, requests=36, log_entries=1, syncs=1),
     "orm-select": Cost(client_calls=264, node_calls=94, requests=2, log_entries=0, syncs=0),
-    "orm-insert": Cost(client_calls=815, node_calls=565, requests=6, log_entries=2, syncs=2),
+    "orm-insert": Cost(client_calls=815, node_calls=523, requests=6, log_entries=2, syncs=2),
 }
 LOAD_BUDGETS = {
-    "put-1-range": LoadCost(client_calls=24, node_calls=70),
-    "put-100-ranges": LoadCost(client_calls=24, node_calls=270),
-    "transfer-2-ranges": LoadCost(client_calls=172, node_calls=555),
+    "put-1-range": LoadCost(client_calls=24, node_calls=64),
+    "put-100-ranges": LoadCost(client_calls=24, node_calls=167),
+    "transfer-2-ranges": LoadCost(client_calls=172, node_calls=535),
 }
 
 

@@ -46,11 +46,13 @@ class FakeReplica:
     batch_window: BatchWindow | None = None
     is_follower = False
     leader_term = 0
+    proposed_at = 0.0
 
     def __init__(self, group_id: int, delivered: list[tuple[Any, ...]]) -> None:
         self.group_id = group_id
         self.delivered = delivered
-        self.proposed, self.pending = False, lambda: self
+        self.proposed = False
+        self.queues = self
 
     def handle_request(self, request: Request) -> None:
         self.delivered.append(("handle_request", self.group_id, request.request_id, request.ts))
@@ -422,6 +424,15 @@ def test_commands_wait_for_batch_window_of_their_group():
     store.submit(command(4))  # A new command queues behind the waiting ones.
     assert store.dispatcher.release_batches()
     assert store.delivered[2:] == [("handle_request", 5, 1, 0), ("handle_request", 5, 4, 0)]
+
+
+def test_window_of_a_single_command_opens_when_another_meets_it():
+    store = DispatcherStore()
+    store.by_group[5].proposed = True
+    store.now = BATCH_WAIT_SECONDS / 2
+    store.submit(command(1))
+    assert not store.delivered
+    assert store.dispatcher.wake_at == BATCH_WAIT_SECONDS, "the window counts from the proposal"
 
 
 def test_batched_commands_are_limited_expire_and_can_be_rejected(monkeypatch):

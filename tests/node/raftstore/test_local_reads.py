@@ -11,12 +11,12 @@ from argosy.node.base.coroutine import INLINE_REPLIES_MAX, LOCAL_NODE, Coro, Cor
 from argosy.node.protocol.events import Connected, Effects, Frame, FrameKind, Hello, LogSynced, PeerRole
 from argosy.node.protocol.messages import OVERLOADED, Done, GetProgress
 from argosy.node.protocol.ports import NodeIdentity, StoreHooks
+from argosy.node.protocol.replica_state import encode_replica_state
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Wait
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.local_reads import LocalReader
 from argosy.node.raftstore.store import COROUTINE_ROUNDS_MAX, Store
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
-from argosy.node.replica.replica import encode_replica_state
 from argosy.ranges.placement.protocol.messages import PutNode
 from argosy.testing.sim.disk import MemoryLogStore, SimDisk
 from argosy.testing.sim.state_store import MemoryStateStore
@@ -39,6 +39,7 @@ class RecordingMachine:
         self.waits = False
         self.scan_size = 0
         self.reads: list[tuple[Any, int, int]] = []
+        self.may_have_tasks = True
         self.tasks: list[Coro[Any]] = []
 
     def encode_state(self) -> bytes:
@@ -299,12 +300,13 @@ def test_step_handles_replicas_until_none_is_scheduled(monkeypatch: pytest.Monke
     node, handled = SingleNode(), list[Any]()
     node.elect()
 
-    def handle_ready(group: Any) -> None:
-        handled.append(group)
+    def handle_readies(store: Any, scheduled: list[Any]) -> list[Any]:
+        handled.extend(scheduled)
         if len(handled) < 2 * COROUTINE_ROUNDS_MAX:
-            node.store.schedule(group)
+            store.schedule(*scheduled)
+        return scheduled
 
-    monkeypatch.setattr(node.store, "_handle_ready", handle_ready)
+    monkeypatch.setattr("argosy.node.raftstore.store.handle_readies", handle_readies)
     node.store.schedule(node.store.replicas.by_group[GROUP])
     node.step()
     assert len(handled) == 2 * COROUTINE_ROUNDS_MAX

@@ -30,8 +30,8 @@ def new_outbox():
 def test_one_frame_per_kind_and_connection():
     outbox = new_outbox()
     outbox.on_connected(2, 20)
-    outbox.send_raft(2, ROW, 0.0)
-    outbox.send_raft(2, ROW, 0.0)
+    outbox.send_raft(2, [ROW], 0.0)
+    outbox.send_raft(2, [ROW], 0.0)
     outbox.send_reply(7, 1, b"a")
     outbox.send_reply(7, 2, b"b")
     assert drain(outbox).sends == [(20, FrameKind.RAFT, (ROW, ROW)), (7, FrameKind.REPLIES, ((1, b"a"), (2, b"b")))]
@@ -60,7 +60,7 @@ def test_oversized_reply_refuses_only_its_own_request(unfragmented, limit, frame
 
 def test_request_waits_for_dial_but_raft_message_is_dropped():
     outbox = new_outbox()
-    outbox.send_raft(2, ROW, 0.0)
+    outbox.send_raft(2, [ROW], 0.0)
     outbox.send_request(2, ROW, 0.0)
     assert drain(outbox).dials == [(2, "two:1")]
     outbox.on_connected(2, 20)
@@ -89,7 +89,7 @@ def test_request_right_after_failed_dial_is_not_queued():
 def test_request_for_unreachable_node_is_proxied():
     outbox = new_outbox()
     outbox.on_connected(3, 30)
-    outbox.send_raft(2, ROW, 0.0)
+    outbox.send_raft(2, [ROW], 0.0)
     assert outbox.on_disconnected(-1, 2, 0.0) == 0, "no request waited for this dial"
     outbox.send_request(2, ROW, 1.0)
     effects = drain(outbox)
@@ -127,7 +127,7 @@ def test_dials_are_rate_limited_and_need_an_address():
 def test_messages_for_lost_connection_are_dropped():
     outbox = new_outbox()
     outbox.on_connected(2, 20)
-    outbox.send_raft(2, ROW, 0.0)
+    outbox.send_raft(2, [ROW], 0.0)
     assert outbox.on_disconnected(20, 0, 0.0) == 2
     assert drain(outbox).sends == []
 
@@ -137,14 +137,14 @@ def test_closing_old_connection_keeps_the_newer_one():
     outbox.on_connected(2, 20)
     outbox.on_connected(2, 21)
     outbox.on_disconnected(20, 0, 0.0)
-    outbox.send_raft(2, ROW, 0.0)
+    outbox.send_raft(2, [ROW], 0.0)
     assert drain(outbox).sends == [(21, FrameKind.RAFT, (ROW,))]
 
 
 def test_snapshot_chunks_are_sent_before_raft_messages():
     outbox = new_outbox()
     outbox.on_connected(2, 20)
-    outbox.send_raft(2, ROW, 0.0)
+    outbox.send_raft(2, [ROW], 0.0)
     assert outbox.send_snapshot_chunk(2, (1, 2, 3, 0, b"rows", 0))
     assert [kind for _, kind, _ in drain(outbox).sends] == [FrameKind.SNAPSHOT, FrameKind.RAFT]
     assert not outbox.send_snapshot_chunk(3, (1, 2, 3, 0, b"rows", 0))

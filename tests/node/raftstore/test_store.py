@@ -53,6 +53,7 @@ class EchoMachine:
     configuration = TWO_VOTERS
     frozen_merge_id = 0
     membership_locked = False
+    may_have_tasks = False
 
     def __init__(self, group_id: int, machine_state: bytes, view: Any) -> None:
         self._state = machine_state

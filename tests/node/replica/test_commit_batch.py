@@ -1,6 +1,6 @@
 """Atomic apply batches: rows, applied index and replica state must match, whenever the node crashes."""
 
-from argosy.node.protocol.replica_state import encode_replica_state
+from argosy.node.protocol.replica_state import ReplicaStateTemplate, encode_replica_state
 from argosy.node.protocol.state_machine import ApplyResult, StartGroup
 from argosy.node.raft.messages import Append, Configuration, EntryId, Member
 from tests.node.replica.test_handle_ready import WITHOUT_REPLICA_1, append_committed, configuration_entry, entry
@@ -28,6 +28,13 @@ def test_replica_state_is_written_with_every_batch():
         ("commit_batch", 5, encode_replica_state(1, changed, b"another")),
         ("commit_batch", 6, encode_replica_state(1, changed, b"another")),
     ]
+
+
+def test_template_fits_every_size_of_state():
+    for size in (0, 23, 24, 255, 256, 65_535, 65_536):  # The encoding of the length grows at these sizes.
+        template = ReplicaStateTemplate(300, WITHOUT_REPLICA_1, size)
+        state = b"s" * size
+        assert template.prefix + state + template.suffix == encode_replica_state(300, WITHOUT_REPLICA_1, state)
 
 
 def test_rows_before_split_are_committed_before_right_side_starts():

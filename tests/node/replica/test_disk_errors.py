@@ -7,9 +7,9 @@ import pytest
 from argosy.node.base.config import EXPORT_RETRY_SECONDS
 from argosy.node.base.errors import DiskError
 from argosy.node.protocol.events import Frame, FrameKind, LogSynced, RecoveredLog, SnapshotExported
+from argosy.node.protocol.replica_state import encode_replica_state
 from argosy.node.raft.messages import Campaign, Configuration, Entry, EntryKind, Member, SnapshotOffer, SnapshotSent
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
-from argosy.node.replica.replica import encode_replica_state
 from tests.node.raftstore.test_store import GROUP, TWO_VOTERS, Node, sent_raft_messages
 
 

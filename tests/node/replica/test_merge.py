@@ -141,6 +141,19 @@ def test_merge_destroys_right_side_and_keeps_its_rows():
     assert node.groups == [LEFT], "a late message must not recreate the replica"
 
 
+def test_right_side_applies_nothing_after_a_merge_in_the_same_step():
+    """Its replica state would otherwise replace its tombstone."""
+    node = MergeNode()
+    rows = tuple(
+        encode_raft_row(group_id, 1, 2, Append(1, EntryId(1, 1), (Entry(1, EntryKind.COMMAND, body),), 2))
+        for group_id, body in ((LEFT, MERGED_STATE), (RIGHT, RIGHT_STATE + b"*"))
+    )
+    node.step(Frame(CONN_ID, FrameKind.RAFT, rows))
+    node.complete_io()
+    assert node.groups == [LEFT]
+    assert right_is_destroyed(node)
+
+
 def test_state_change_after_snapshot_is_saved_despite_version_reset():
     node = MergeNode()
     node.append(b"abb", b"abc")

@@ -10,6 +10,7 @@ from argosy.node.protocol.messages import OVERLOADED, NotLeader
 from argosy.node.protocol.state_machine import Answer, Wait
 from argosy.node.raft.messages import Append, Heartbeat, HeartbeatReply, Ready, Role, TransferLeadership
 from argosy.node.replica import replica
+from argosy.node.replica.proposal_batch import BatchWindow
 from tests.node.support.replica_harness import (
     GROUP,
     INITIAL_ENTRY_ID,
@@ -33,7 +34,7 @@ NO_LEADER = NotLeader(GROUP, 0, "")
 def test_read_under_lease_is_answered_without_messages():
     harness = ReplicaHarness(3, support=True).serve(SUPPORT_EPOCH)
     harness.submit(get(1))
-    assert harness.replies == {1: "read"}, "the reply does not wait for handle_ready"
+    assert harness.replies == {1: "read"}, "the reply does not wait for a Ready"
     harness.run_until_idle()
     assert not harness.sent_messages
 
@@ -85,7 +86,7 @@ def test_reads_of_a_dropped_round_are_redirected():
     (token,) = harness.replica.pending().reads_by_round
     ready = Ready()
     ready.dropped_reads, ready.has_uncommon = [token], True
-    harness.replica._process_ready(ready, harness.replica.pending())
+    harness.replica.handle_uncommon(ready)
     assert (harness.request_queues, harness.replies) == ({}, {1: NO_LEADER})
 
 
@@ -207,8 +208,8 @@ def test_batch_window_tracks_proposals_and_replies():
     harness = ReplicaHarness(3).serve()
 
     def should_wait(queued: int = 0) -> bool:
-        window = harness.replica.batch_window
-        return window is not None and window.should_wait(
+        window = harness.replica.batch_window or BatchWindow(harness.replica.proposed_at)
+        return window.should_wait(
             queued, bool(harness.replica.pending().proposed), harness.store.now, harness.store.steps
         )
 

@@ -142,7 +142,7 @@ def test_quiesced_replica_frees_its_queues_only_if_empty(tokens):
     harness.replica.pending().running_tokens |= tokens
     harness.receive(3, Quiesce(3, 1))
     assert harness.raft.quiesced
-    assert (harness.replica._pending is None) == (not tokens)
+    assert (harness.replica.queues is None) == (not tokens)
     assert harness.replica.pending().running_tokens == tokens
 
 

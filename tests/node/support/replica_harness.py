@@ -7,8 +7,7 @@ from typing import Any
 from argosy.node.admission.requests import RequestAdmission
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.coroutine import Coro, CoroutineRunner, Send
-from argosy.node.protocol.events import GroupRecord
-from argosy.node.protocol.messages import ChangeMembers, NotLeader, TransferLeader
+from argosy.node.protocol.messages import OVERLOADED, Busy, ChangeMembers, NotLeader, TransferLeader
 from argosy.node.protocol.requests import CommandRequest, QueryRequest
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StartGroup, StopGroup, Wait
 from argosy.node.raft.core import Raft
@@ -27,7 +26,10 @@ from argosy.node.raft.messages import (
     VoteReply,
 )
 from argosy.node.replica.admin import handle_admin_request
+from argosy.node.replica.context import OutgoingMessages
+from argosy.node.replica.log_writes import LogWrite
 from argosy.node.replica.observer import ReplicaObserver
+from argosy.node.replica.ready import handle_readies
 from argosy.node.replica.replica import Replica
 from argosy.node.replica.reply_budget import ReplyBudget
 
@@ -80,6 +82,7 @@ class ScriptedMachine:
     configuration: Configuration | None = None
     frozen_merge_id = 0
     membership_locked = False
+    may_have_tasks = True
 
     def __init__(self, calls: CallLog) -> None:
         self.calls = calls
@@ -155,6 +158,8 @@ class FakeStore:
             lambda request_id, instruction: self.sent.append((request_id, instruction.message))
         )
         self.replica: Replica
+        self.by_group: dict[int, Replica] = {}
+        self.has_ample_room = False
         self.ready_queue: dict[Replica, None] = {}
         self.written: list[tuple[EntryId, Sequence[tuple[int, RaftMessage]]]] = []
 
@@ -164,8 +169,9 @@ class FakeStore:
     def redirect(self, group_id: int, node: int) -> NotLeader:
         return NotLeader(group_id, node, f"n{node}" if node else "")
 
-    def admit_command(self, command: CommandRequest, size: int) -> bool:
-        return self.admission.admit_command(command, size, self.state.load(), self.now)
+    def refuse_command(self, request: Request) -> Busy | None:
+        is_admitted = self.admission.admit_command(request.message, len(request.body), self.state.load(), self.now)
+        return None if is_admitted else OVERLOADED
 
     def try_defer(self, request: Request) -> bool:
         return False
@@ -183,13 +189,14 @@ class FakeStore:
         self.calls.append(("start_task",))
         self.coroutines.start(coroutine, done)
 
-    def send_raft(self, replica: Replica, target: int, message: RaftMessage) -> None:
-        self.calls.append(("send", target, message))
+    def send_raft(self, outgoing: Sequence[OutgoingMessages]) -> None:
+        self.calls += [("send", *each) for _, messages in outgoing for each in messages]
 
-    def persist(self, replica: Replica, change: GroupRecord, messages: Sequence[tuple[int, RaftMessage]]) -> None:
-        assert change.group_id == replica.group_id
-        self.calls.append(("persist", change))
-        self.written.append((replica.raft.last_entry_id, messages))
+    def persist_all(self, writes: Sequence[LogWrite]) -> None:
+        for replica, change, messages in writes:
+            assert change.group_id == replica.group_id
+            self.calls.append(("persist", change))
+            self.written.append((replica.raft.last_entry_id, messages))
 
     def send_after_sync(self, replica: Replica, messages: Sequence[tuple[int, RaftMessage]]) -> None:
         self.calls.append(("send_after_sync", list(messages)))
@@ -238,6 +245,7 @@ class ReplicaHarness:
         )
         self.raft.grace_until = 0.0  # No earlier incarnation has granted support.
         self.replica = self.store.replica = Replica(self.store, GROUP, 1, self.raft, self.machine)  # type: ignore[arg-type]
+        self.store.by_group[GROUP] = self.replica
 
     def calls_of(self, *kinds: str) -> CallLog:
         """Return the recorded calls of these kinds."""
@@ -298,11 +306,10 @@ class ReplicaHarness:
         self.admin_request(request_id, TransferLeader(node))
 
     def run_until_idle(self) -> None:
-        """Call `handle_ready` on the scheduled replicas until none is left."""
+        """Handle the scheduled replicas until none is left."""
         while self.store.ready_queue:
             scheduled, self.store.ready_queue = self.store.ready_queue, {}
-            for replica in scheduled:
-                replica.handle_ready()
+            handle_readies(self.store, list(scheduled))
 
     def submit(self, *requests: Request) -> None:
         """Deliver requests without finishing the step."""
@@ -326,8 +333,7 @@ class ReplicaHarness:
         self.store.schedule(self.replica)
         for last, messages in written:
             self.raft.persisted_to(last.term, last.index)
-            for target, message in messages:
-                self.store.send_raft(self.replica, target, message)
+            self.store.send_raft([(self.replica, messages)])
         self.run_until_idle()
 
     def tick(self, now: float) -> None:

@@ -12,15 +12,15 @@ pytestmark = pytest.mark.usefixtures("calm_network")
 @pytest.fixture
 def rounds(monkeypatch):
     """Return the commands of each round of replication. A resolution waits for up to 10 s in these tests."""
-    found, propose = [], replica.Replica._propose
+    found, propose = [], replica.Replica.propose
 
-    def record(self):
+    def record(self, pending):
         names = [type(request.message).__name__ for _, request in self.pending().unproposed]
         if "Prewrite" in names or "ResolveIntents" in names:
             found.append(sorted(names))
-        propose(self)
+        propose(self, pending)
 
-    monkeypatch.setattr(replica.Replica, "_propose", record)
+    monkeypatch.setattr(replica.Replica, "propose", record)
     monkeypatch.setattr(replica, "RIDE_WAIT_SECONDS", 10.0)
     return found
 

@@ -140,7 +140,8 @@ class FollowerReadHarness(ScriptHarness):
             self.postponed.append(request)
         return request.message.is_long
 
-    def send_raft(self, replica: FakeFollower, target: int, message: Any) -> None:
+    def send_raft(self, outgoing: Any) -> None:
+        ((replica, ((target, message),)),) = outgoing
         assert (target, message) == (1, ProbeLeader(1))
         self.lines.append(f"r{replica.group_id}' waits for the read index, probes the leader")
 

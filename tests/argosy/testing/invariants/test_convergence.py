@@ -92,6 +92,7 @@ def test_version_superseded_after_the_safe_point_may_remain(simulation, leader_r
 
 
 def test_container_sizes_covers_every_component(node):
+    node.store.replicas.by_group[0].pending()  # An idle replica may have freed its queues.
     sizes = container_sizes(node)
     assert {
         "ObservedStore._inbox",

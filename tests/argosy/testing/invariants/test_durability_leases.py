@@ -73,10 +73,10 @@ def test_election_during_a_valid_lease_is_detected():
 def test_announcing_an_unapplied_commit_index_is_detected(make):
     checker, node = DurabilityLeaseChecker(None), FakeNode("n1", 2, 0.0)
     checker.attach(node, node.store)
-    node.store.send_raft(node.replica, 2, make(4))
+    node.store.send_raft([(node.replica, [(2, make(4))])])
     assert len(node.sent) == 1
     with pytest.raises(Violation, match="n1 announced a commit index of group 7 that it has not applied"):
-        node.store.send_raft(node.replica, 2, make(5))
+        node.store.send_raft([(node.replica, [(2, make(5))])])
 
 
 def attach_checker(*nodes, leader=1):
@@ -92,9 +92,9 @@ def attach_checker(*nodes, leader=1):
 def test_acknowledgement_in_a_term_that_is_not_durable_is_detected():
     node = FakeNode("n1", 3)
     attach_checker(node)
-    node.store.send_raft(node.replica, 2, AppendReply(2, 4, 0))
+    node.store.send_raft([(node.replica, [(2, AppendReply(2, 4, 0))])])
     with pytest.raises(Violation, match="n1 acknowledged an Append of group 7 in term 3, but its durable term is 2"):
-        node.store.send_raft(node.replica, 2, AppendReply(3, 4, 0))
+        node.store.send_raft([(node.replica, [(2, AppendReply(3, 4, 0))])])
 
 
 def test_vote_while_supporting_the_leader_is_detected():
@@ -102,12 +102,12 @@ def test_vote_while_supporting_the_leader_is_detected():
     attach_checker(leader, voter)
     vote = VoteReply(2, True)
     leader.raft.support.record_grant(2, 4, 11.0)  # an earlier support epoch than that of the acknowledgement
-    voter.store.send_raft(voter.replica, 3, vote)
+    voter.store.send_raft([(voter.replica, [(3, vote)])])
     leader.raft.support.record_grant(2, 5, 11.0)
     with pytest.raises(Violation, match=r"replica 3 .* but the leader n1 relies on its support for another 1\.000 s"):
-        voter.store.send_raft(voter.replica, 3, vote)
+        voter.store.send_raft([(voter.replica, [(3, vote)])])
     leader.clock = 11.0
-    voter.store.send_raft(voter.replica, 3, vote)
+    voter.store.send_raft([(voter.replica, [(3, vote)])])
 
 
 @pytest.mark.parametrize(("term_start_index", "change_index", "prior_index"), [(3, 6, 5), (5, 6, 2)])

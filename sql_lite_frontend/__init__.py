@@ -62,6 +62,7 @@ is a span within it. Index 1 is the primary key, whose entries are the rows.
 
 A unique index omits the rest of the primary key from the key unless an indexed column is NULL. Keys sort in the order
 of their values, so a condition on leading columns is a span. The catalog is stored under table id 0.
+A hash-sharded index has a bucket after its id (docs/internals/sharded-keys.md).
 
 A table without a primary key has a hidden row id. An index entry that is too long for a key is stored under its head
 and a digest. Each row names the version of its layout, so adding or dropping a column rewrites no rows. A column has a

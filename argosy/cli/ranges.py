@@ -6,7 +6,7 @@ import click
 
 from argosy.cli.support import notation, output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
-from argosy.cli.support.hot_spots import describe_hot_spot
+from argosy.cli.support.hot_spots import describe_hot_spots
 from argosy.cli.support.json_output import range_json, settings_json
 from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, POSTGRES_DEFAULTS_HELP, StrictFloatRange, cluster_options
 from argosy.node.base.terminal import escape_control_chars
@@ -166,9 +166,8 @@ def print_ranges(session: AdminSession, with_garbage: bool = False) -> None:
                 click.echo("A range has no figures while its leader does not answer, or until an upgrade is finalized.")
         return
     output.console().print(output.make_table("", RANGE_COLUMNS, [range_cells(each) for each in ranges]))
-    for each in ranges:
-        if each.hot_spot is not None:
-            click.echo(describe_hot_spot(each.hot_spot))
+    for line in describe_hot_spots(session, [each.hot_spot for each in ranges if each.hot_spot is not None]):
+        click.echo(line)
 
 
 def _figures(session: AdminSession, ranges: list[RangeStatus]) -> list[RangeFigures]:

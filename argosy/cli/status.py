@@ -9,7 +9,7 @@ import click
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.holds import describe_holds, fetch_holds, holds_json
-from argosy.cli.support.hot_spots import describe_hot_spot
+from argosy.cli.support.hot_spots import describe_hot_spots
 from argosy.cli.support.json_output import node_json, status_json
 from argosy.cli.support.options import cluster_options
 from argosy.cli.support.upgrade_status import describe_upgrade, upgrade_json
@@ -57,7 +57,8 @@ def print_status(session: AdminSession) -> bool:
             | {"holds": holds_json(holds)}
         )
         return status.healthy
-    for line in (*_status_lines(status, certificates), *describe_holds(holds)):
+    hot_spots = describe_hot_spots(session, status.hot_spots)
+    for line in (*_status_lines(status, certificates), *hot_spots, *describe_holds(holds)):
         click.echo(line)
     return status.healthy
 
@@ -94,7 +95,6 @@ def _status_lines(status: ClusterStatusResponse, certificates: "CertificateRepor
         yield f"{count(status.leaderless, 'range')} without a known leader"
     if certificates is not None:
         yield from certificates.warnings()
-    yield from map(describe_hot_spot, status.hot_spots)
     yield from _pending_change_lines(status)
     if status.retention_seconds != RETENTION_SECONDS:
         retention = output.format_duration(int(status.retention_seconds * 1000))

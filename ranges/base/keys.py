@@ -26,6 +26,10 @@ POSTGRES_DEFAULTS_ON: Final = b""  # the value of that key while the setting is 
 PINNABLE_START: Final = SQL_SPACE + b"\x20"
 PINNABLE_END: Final = SQL_SPACE + b"\x21"
 _PINNABLE_SUFFIX: Final = b"\x20\x20"
+# In a hash-sharded SQL index, this tag and the number of a bucket follow the ids of the storage and of the index.
+BUCKET_TAG: Final = b"\x60"
+BUCKET_BYTES: Final = 2
+_SQL_INTEGER_ZERO: Final = 0x20  # An id of n bytes starts with this value plus n.
 # The display names of the key spaces.
 SPACE_NAMES: Final = {
     SYSTEM_SPACE[0]: "system",
@@ -151,3 +155,15 @@ def format_range_key(key: bytes) -> str:
     space = SPACE_NAMES.get(key[0], f"0x{key[0]:02x}") if key else ""
     rest = format_key(key[1:])
     return f"{space}:{rest}" if space else rest or "·"
+
+
+def bucket_start(key: bytes) -> bytes | None:
+    """Return the start of the bucket that holds a range key, or None if the key is in no hash-sharded SQL index."""
+    if not key.startswith(SQL_SPACE):
+        return None
+    position = len(SQL_SPACE)
+    for _ in ("storage id", "index id"):
+        if position >= len(key) or key[position] <= _SQL_INTEGER_ZERO:
+            return None
+        position += 1 + key[position] - _SQL_INTEGER_ZERO
+    return key[: position + BUCKET_BYTES] if key.startswith(BUCKET_TAG, position) else None

@@ -16,7 +16,7 @@ from argosy.ranges.base.config import (
     SPLIT_CANDIDATES,
     SPLIT_SCAN_ROWS_MAX,
 )
-from argosy.ranges.base.keys import decode_key, encode_key, encoded_key_end, is_valid_key, key_weight
+from argosy.ranges.base.keys import bucket_start, decode_key, encode_key, encoded_key_end, is_valid_key, key_weight
 from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
 
 LCG_MULTIPLIER, LCG_INCREMENT = 1_664_525, 1_013_904_223  # a linear congruential generator modulo 2**32
@@ -166,7 +166,24 @@ class LoadSplitKeyFinder:
         """
         if len(self._samples) < LOAD_SAMPLES_MIN:
             return LoadDivision()
-        return _divide(sorted(self._samples), start, end, parts)
+        samples = sorted(self._samples)
+        division = _divide_between_buckets(samples, start, end, parts)
+        return division if division.keys else _divide(samples, start, end, parts)
+
+
+def _divide_between_buckets(samples: list[_Sample], start: bytes, end: bytes, parts: int) -> LoadDivision:
+    """Divide the samples without cutting a bucket of a hash-sharded index, if any of them is in one (rule H3).
+
+    Both ends of such a request count. An insert that writes a row and an entry would otherwise span every candidate.
+    """
+    moved: list[_Sample] = []
+    for position, first, last in samples:
+        if bucket_start(first) or bucket_start(last):
+            ends = dict.fromkeys([bucket_start(first) or first, bucket_start(last) or last])
+            moved += [(position, key, key) for key in ends]
+        else:
+            moved.append((position, first, last))
+    return LoadDivision() if moved == samples else _divide(moved, start, end, parts)
 
 
 def _divide(samples: list[_Sample], start: bytes, end: bytes, parts: int) -> LoadDivision:

@@ -14,6 +14,7 @@ lexical.py     the quoting of names and strings
 limits.py      size limits and tuning constants, and the checks that run before parsing
 rows.py        the annotations for SQL values and rows
 settings.py    the settings of SET and PRAGMA
+sharding.py    the storage parameter `bucket_count`
 system/        the definitions of PostgreSQL's system tables and functions
 temporal.py    the text formats of dates and times, and time zones
 text_formats/  the text that PostgreSQL reads and writes

@@ -23,6 +23,7 @@ from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_scalar
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.planner import plan
+from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import ScanPage
 
@@ -65,14 +66,21 @@ class ExecutionContext:
         """Return the values of keys."""
         return self._read(self.transaction.get_many, keys)
 
-    def scan_page(self, span: Span, limit: int | None, reverse: bool) -> Coro[ScanPage]:
-        """Return the first page of a span."""
-        if self.runs == 1 and self.meter is None:
+    def scan_page(self, span: Span, buckets: Buckets | None, limit: int | None, reverse: bool) -> Coro[ScanPage]:
+        """Return the first page of a logical span, given the buckets of its index."""
+        if buckets is None and self.runs == 1 and self.meter is None:
             return self.transaction.scan_page(span[0], span[1], limit, reverse)
-        return _only(self.scan_pages([span], limit, reverse))
+        return _only(self.scan_pages([span], buckets, limit, reverse))
 
-    def scan_pages(self, spans: Sequence[Span], limit: int | None, reverse: bool) -> Coro[Sequence[ScanPage]]:
-        """Return the first page of each span."""
+    def scan_pages(
+        self, spans: Sequence[Span], buckets: Buckets | None, limit: int | None, reverse: bool
+    ) -> Coro[Sequence[ScanPage]]:
+        """Return the first page of each logical span, given the buckets of their index."""
+        if buckets is not None:
+            return buckets.scan_pages(self._scan_stored, spans, limit, reverse)
+        return self._scan_stored(spans, limit, reverse)
+
+    def _scan_stored(self, spans: Sequence[Span], limit: int | None, reverse: bool) -> Coro[Sequence[ScanPage]]:
         return self._read(self.transaction.scan_pages, spans, limit, reverse)
 
     def _read(

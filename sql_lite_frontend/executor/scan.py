@@ -41,7 +41,7 @@ from argosy.sql.expression.nodes import (
 from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, encode_value, prefix_end
-from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, stored_key, widen_to_buckets
+from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key, widen_to_groups
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout
 from argosy.txn.client.reads.read_ahead import PAGES_AHEAD_MAX
@@ -81,6 +81,7 @@ class ScanDecoder:
 
     def __init__(self, scan: plan.Scan) -> None:
         self.prefix = scan.prefix
+        self.buckets = scan.table.buckets(scan.index)
         self.entry_lookup, self.row_lookup = BatchLookup(), BatchLookup()
         self.row_key = scan.table.row_key
         self.row_keys = scan.table.row_keys
@@ -106,7 +107,7 @@ class ScanDecoder:
 
     def with_prefix(self, prefix: bytes, pairs: KeyValues) -> KeyValues:
         """Return those pairs from the `prefix_span` of `prefix` whose full keys start with it."""
-        if len(prefix) < BUCKET_KEY_LENGTH_MIN:
+        if len(prefix) < LONG_KEY_LENGTH_MIN:
             return pairs
         keys = [key for key, _ in pairs] if self._encoder is None else self._encoder.full_keys(pairs)
         return [pair for key, pair in zip(keys, pairs, strict=True) if key.startswith(prefix)]
@@ -134,6 +135,7 @@ class SpanEvaluator:
     def __init__(self, scan: plan.Scan) -> None:
         span = scan.span
         self._prefix = scan.prefix
+        self.buckets = scan.table.buckets(scan.index)
         self.encoder = None if scan.index.is_primary else IndexEncoder(scan.table, scan.index)
         self._equal = [
             [compile_scalar(each) for each in values if each != plan.NULL and not plan.is_subquery_values(each)]
@@ -155,7 +157,7 @@ class SpanEvaluator:
             if value is None:
                 return None
             key += ENCODERS[type(value)](value)
-        return key if len(key) < BUCKET_KEY_LENGTH_MIN else stored_key(key)
+        return key if len(key) < LONG_KEY_LENGTH_MIN and self.buckets is None else stored_key(key, self.buckets)
 
     def prefixes(self, params: Sequence[Value]) -> list[bytes]:
         """Return the sorted key prefixes for all combinations of the equality values."""
@@ -167,7 +169,7 @@ class SpanEvaluator:
         return sorted(prefixes)
 
     def bounds(self, params: Sequence[Value]) -> list[tuple[bytes, bytes]]:
-        """Return the start and end key of each span to read. A range condition excludes NULL."""
+        """Return the start and end key of each logical span to read. A range condition excludes NULL."""
         low = (b"" if self._high is None else prefix_end(NULL)) if self._low is None else self._low(params)
         high = MAX_BYTE if self._high is None or low is None else self._high(params)
         if low is None or high is None:
@@ -183,7 +185,7 @@ class SpanEvaluator:
         fitted: list[tuple[bytes, bytes]] = []
         for start, end in spans:
             if self.encoder is not None or is_key_too_long(start) or is_key_too_long(end):
-                start, end = widen_to_buckets(start, end)
+                start, end = widen_to_groups(start, end)
             if fitted and start < fitted[-1][1]:
                 start, end = min(start, fitted[-1][0]), max(end, fitted.pop()[1])
             fitted.append((start, end))
@@ -241,6 +243,7 @@ class SpanScan:
         self._reverse = reverse
         self._page_sizes = page_sizes(execution.workspace, limit_hint)
         self._encoder = span.encoder
+        self._buckets = span.buckets
         self._spans = span.bounds(execution.params)
         if not reverse:
             self._spans.reverse()
@@ -257,15 +260,16 @@ class SpanScan:
         if len(self._spans) > 1 and not self._first_pages and not self._is_inside_span:
             yield from self._read_first_pages()
         execution = self._execution
-        transaction = execution.transaction
         pairs: KeyValues = []
         while True:
             start, end = span = self._spans.pop()
             page = self._first_pages.pop(span, None)
             if page is None:
-                page = yield from execution.scan_page(span, next(self._page_sizes), self._reverse)
+                page = yield from execution.scan_page(span, self._buckets, next(self._page_sizes), self._reverse)
             if self._encoder is not None:
-                page = yield from in_full_key_order(transaction, page, span, self._reverse, self._encoder.full_keys)
+                page = yield from in_full_key_order(
+                    execution, self._buckets, page, span, self._reverse, self._encoder.full_keys
+                )
             pairs += page.rows
             self._is_inside_span = page.resume_key is not None
             if page.resume_key is not None:
@@ -277,7 +281,7 @@ class SpanScan:
     def _read_first_pages(self) -> Coro[None]:
         spans = self._spans[-max(1, self._width // self._execution.runs) :]
         self._width = min(4 * self._width, LOOKUP_SPANS)
-        pages = yield from self._execution.scan_pages(spans, self._first_page_rows, self._reverse)
+        pages = yield from self._execution.scan_pages(spans, self._buckets, self._first_page_rows, self._reverse)
         self._first_pages = dict(zip(spans, pages, strict=True))
 
 
@@ -337,7 +341,7 @@ class BatchPointGet:
     def __init__(self, execution: ExecutionContext, keys: Sequence[bytes], decoder: ScanDecoder, reverse: bool) -> None:
         self._execution = execution
         self._decode, self._lookup = decoder.decode_entries, decoder.entry_lookup
-        self._keys = list(map(stored_key, keys))
+        self._keys = [stored_key(key, decoder.buckets) for key in keys]
         if not reverse:
             self._keys.reverse()
         self.exhausted = not self._keys

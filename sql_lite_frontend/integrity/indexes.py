@@ -10,6 +10,7 @@ from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index
 from argosy.sql.storage.index_entries import entry_encoder, entry_layout, format_stored_key
 from argosy.sql.storage.key_names import describe_key
+from argosy.sql.storage.long_keys import stored_key
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 
 
@@ -70,7 +71,7 @@ class IndexComparison:
     def _row_keys(self, entries: KeyValues) -> list[bytes]:
         table = self._reader.table
         if self.index.term_classes:
-            return list(dict.fromkeys(table.prefix + value for _, value in entries))
+            return list(dict.fromkeys(stored_key(table.prefix + value, table.row_buckets) for _, value in entries))
         positions = self.index.entry_columns
         fields = [
             Field("", table.columns[each].type, True, position=positions.index(each)) for each in table.primary_key

@@ -540,6 +540,7 @@ class IndexDef:
     location: int = -1
     nulls_not_distinct: bool = False
     deferral: str = ""  # as in the descriptor of an index
+    bucket_count: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -565,6 +566,7 @@ class CreateTable:
     foreign_keys: tuple[ForeignKeyDef, ...] = ()
     primary_key_name: str = ""
     on_commit: str = ""  # `drop`, `delete rows` or `preserve rows`, for a temporary table
+    bucket_count: int = 0  # of the primary key, which may be hidden
 
 
 @dataclass(frozen=True, slots=True)

@@ -155,7 +155,14 @@ def _create_table_as(context: SchemaContext, parsed: CachedStatement, params: tu
     for each in columns:  # The whole row of a table can become a column.
         if composite := composite_of(each):
             context.transaction.put(row_type_use_key(composite.id), b"")
-    definition = ast.CreateTable(statement.table, columns, (), statement.if_not_exists, on_commit=statement.on_commit)
+    definition = ast.CreateTable(
+        statement.table,
+        columns,
+        (),
+        statement.if_not_exists,
+        on_commit=statement.on_commit,
+        bucket_count=statement.bucket_count,
+    )
     created = yield from _create_table(context, definition)
     if not created or not statement.with_data:
         return -1

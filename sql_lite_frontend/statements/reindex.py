@@ -1,7 +1,6 @@
 """REINDEX. An index is built again from the rows under a new id, so none of its old entries is read or kept."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
@@ -10,11 +9,11 @@ from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.system.qualified import TEMPORARY, is_temporary, schema_of, sibling_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import Reindex
+from argosy.sql.statements.alter.rebuild import rebuild_index
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.namespaces.creation import schema_exists
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import inert_index_warning, with_key_form
-from argosy.sql.statements.schema.storage import add_built_index, discard_storage
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_dependency import find_by_term, find_in_catalog
 from argosy.sql.storage.descriptor_encoding import decode_table
@@ -64,10 +63,7 @@ def _rebuild(context: SchemaContext, table: Table, indexes: Sequence[Index]) -> 
             if is_unbuilt(table, old):
                 context.state.session.warn(inert_index_warning(table, old))
             continue
-        extended = yield from add_built_index(context, table, replace(old, id=table.next_index_id, building=False))
-        discard_storage(context, table.index_prefix(old))
-        in_place = tuple(extended.indexes[-1] if each.id == old.id else each for each in table.indexes)
-        table = context.save(table, replace(extended, indexes=in_place))
+        table = yield from rebuild_index(context, table, old)
 
 
 def _whole(table: Table) -> Rebuild:

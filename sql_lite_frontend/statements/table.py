@@ -60,7 +60,15 @@ def add_index(
         count += 1
     suffix_columns = tuple(position for position in table.primary_key if position not in columns)
     unique = definition.unique and not definition.deferral
-    index = Index(table.next_index_id, name, columns, suffix_columns, unique, constraint=constraint)
+    index = Index(
+        table.next_index_id,
+        name,
+        columns,
+        suffix_columns,
+        unique,
+        constraint=constraint,
+        bucket_count=definition.bucket_count,
+    )
     index = replace(index, nulls_not_distinct=definition.nulls_not_distinct, deferral=definition.deferral)
     return replace(table, indexes=(*table.indexes, index), next_index_id=table.next_index_id + 1)
 

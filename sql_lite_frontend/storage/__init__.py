@@ -17,6 +17,8 @@ notifications.py        the notifications of a transaction, and the keys that ca
 counters.py             the counters of sequences and row ids
 key_encoding.py         order-preserving key encoding and the layout of the SQL key space
 key_names.py            the names that errors give to keys
+key_owners.py           the tables and indexes that stored keys belong to
+buckets.py              the keys and merged scans of hash-sharded indexes
 row_encoding.py         the format of row values
 row_decoder.py          generated functions that decode and filter stored rows
 index_entries.py        the keys and values of secondary index entries

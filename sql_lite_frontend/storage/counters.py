@@ -146,11 +146,30 @@ class _Block:
         )
 
 
+@dataclass(slots=True)
+class _SharedRead:
+    """A read of a counter that is in progress. `position` stays None if it fails."""
+
+    done: Signal = field(default_factory=Signal)
+    position: Position | None = None
+
+
+@dataclass(slots=True, eq=False)
+class _Claim:
+    """A waiting call for `count` values of a counter without blocks. A later reservation sets its `values`."""
+
+    counter: Counter
+    count: int
+    values: range = range(0)
+
+
 class Counters:
     """The blocks of one engine, which its sessions share. Other sessions can run whenever a method waits.
 
     With `honors_cache`, a block has the size that its sequence's CACHE gives. With CACHE 1, every value is then
     reserved when it is asked for, so the values of all engines rise in the order of the calls.
+
+    Concurrent calls share a read or a reservation, but only one that has begun after them (rule H4).
     """
 
     def __init__(self, database: KvDatabase) -> None:
@@ -158,6 +177,8 @@ class Counters:
         self._blocks: dict[bytes, _Block] = {}
         self._reservations: dict[bytes, int] = {}
         self._in_progress: dict[bytes, Signal] = {}  # Each is set when a reservation from that counter has ended.
+        self._reads: dict[bytes, _SharedRead] = {}
+        self._claims: dict[_Claim, None] = {}
         self._past_stored: dict[bytes, None] = {}
         self.honors_cache = False
         self.reserved_ts = 0  # No reservation of this engine has committed above this timestamp.
@@ -191,27 +212,54 @@ class Counters:
         An engine keeps one block for each counter, so concurrent reservations would waste all blocks but one. A session
         therefore waits for the reservation that is in progress.
         """
-        key = counter.key
+        if self.honors_cache and counter.cache == 1:
+            return (yield from self._take_uncached(counter, count, floor, guard))
         while (values := (yield from self._take_from_block(counter, count, floor))) is None:
-            other = self._in_progress.get(key)
-            if other is None or not (yield from Wait(other, RESERVATION_WAIT_SECONDS)):
-                own = self._in_progress[key] = Signal()
-                try:
-                    return (yield from self._reserve(counter, count, floor, guard))
-                finally:
-                    own.set()
-                    if self._in_progress.get(key) is own:
-                        del self._in_progress[key]
+            if not (yield from self._wait_for_reservation(counter)):
+                return (yield from self._lead_reservation(counter, count, floor, guard))
         return values
 
+    def _take_uncached(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[range]:
+        """Get values from a later reservation of another call, or else reserve for all calls that are waiting."""
+        claim = _Claim(counter, count)
+        if floor is None:
+            self._claims[claim] = None
+        try:
+            while not claim.values and (yield from self._wait_for_reservation(counter)):
+                pass
+        finally:
+            self._claims.pop(claim, None)
+        if claim.values:
+            if guard is not None:
+                yield from guard(self.reserved_ts, False)
+            return claim.values
+        claims = [claim, *(each for each in self._claims if each.counter == counter and not each.values)]
+        values = yield from self._lead_reservation(counter, sum(each.count for each in claims), floor, guard)
+        for each in claims:
+            each.values = values[: each.count]
+            values = values[each.count :]
+        return claim.values
+
+    def _wait_for_reservation(self, counter: Counter) -> Coro[bool]:
+        """Return whether a reservation was in progress, and has ended in time."""
+        other = self._in_progress.get(counter.key)
+        return other is not None and (yield from Wait(other, RESERVATION_WAIT_SECONDS))
+
+    def _lead_reservation(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[range]:
+        own = self._in_progress[counter.key] = Signal()
+        try:
+            return (yield from self._reserve(counter, count, floor, guard))
+        finally:
+            own.set()
+            if self._in_progress.get(counter.key) is own:
+                del self._in_progress[counter.key]
+
     def _take_from_block(self, counter: Counter, count: int, floor: int | None) -> Coro[range | None]:
-        block = self._blocks.get(counter.key)
-        if (
-            block is not None
-            and block.values
-            and block.counter == counter
-            and not (self.honors_cache and counter.cache == 1)
-        ):
+        block = None
+        while block is not self._blocks.get(counter.key):  # A reservation may replace the block during the read.
+            block = self._blocks.get(counter.key)
+            if block is None or not block.values or block.counter != counter:
+                break
             overtaken = floor is not None and floor >= block.values[-1]
             position = (yield from self._read(counter)) if counter.settable or overtaken else block.position
             if floor is not None and block.values and (floor <= block.values[-1] or floor > position.value):
@@ -261,7 +309,23 @@ class Counters:
             yield from database.run(restore)
 
     def _read(self, counter: Counter) -> Coro[Position]:
-        return counter.decode((yield from self._database.get(counter.key)))
+        """Return the position from a read that begins after this call, and so sees every earlier `setval`."""
+        key = counter.key
+        if (earlier := self._reads.get(key)) is not None:
+            yield from Wait(earlier.done, RESERVATION_WAIT_SECONDS)
+            later = self._reads.get(key)
+            if later is not None and later is not earlier:
+                yield from Wait(later.done, RESERVATION_WAIT_SECONDS)
+                if later.position is not None:
+                    return later.position
+        own = self._reads[key] = _SharedRead()
+        try:
+            own.position = counter.decode((yield from self._database.get(key)))
+            return own.position
+        finally:
+            own.done.set()
+            if self._reads.get(key) is own:
+                del self._reads[key]
 
     def _reserve(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[range]:
         """Reserve a new block, and return its first 1 to `count` values."""

@@ -20,6 +20,7 @@ from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_keys, encode_tuple, index_prefix
 from argosy.sql.storage.routines import Trigger
 from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
@@ -116,6 +117,7 @@ class Index:
       can hold duplicates until the constraint is checked.
     - `normalized` holds the offsets in `columns` whose keys are made with `DataType.normalizer`. Such a column can be
       searched only for equal values, because its keys are in the order of neither dialect.
+    - `bucket_count` is 0 unless the index is hash-sharded. A release that knows no buckets refuses the table.
     """
 
     id: int
@@ -137,6 +139,7 @@ class Index:
     deferral: str = ""
     normalized: tuple[int, ...] = ()
     term_classes: tuple[str, ...] = ()
+    bucket_count: int = 0
 
     @property
     def is_inert(self) -> bool:
@@ -252,7 +255,7 @@ class Table:
     - `short_names` means that generated names follow PostgreSQL's rule, whose parser cuts a name after 63 bytes.
     - With `triggers_disabled`, a write to the table neither checks foreign keys nor runs their actions.
     - `triggers` is ordered by name, as they fire.
-    - `normalized_key` is `Index.normalized` for the primary key.
+    - `normalized_key` and `bucket_count` are `Index.normalized` and `Index.bucket_count` for the primary key.
     """
 
     id: int
@@ -273,6 +276,7 @@ class Table:
     triggers_disabled: bool = False
     triggers: tuple[Trigger, ...] = ()
     normalized_key: tuple[int, ...] = ()
+    bucket_count: int = 0
 
     def __post_init__(self) -> None:
         """Give the table its first storage id, and ids to the columns that have none."""
@@ -310,11 +314,25 @@ class Table:
         """Return the key prefix of an index's entries."""
         return index_prefix(self.storage_id, index.id)
 
+    def buckets(self, index: Index) -> Buckets | None:
+        """Return the buckets of an index, or None if it is not hash-sharded."""
+        return Buckets(self.index_prefix(index), index.bucket_count) if index.bucket_count else None
+
+    @cached_property
+    def row_buckets(self) -> Buckets | None:
+        """The `buckets` of the primary key."""
+        return self.buckets(self.primary_index)
+
     def row_key(self, values: Items[Value]) -> bytes:
-        """Return the key of the row with these values of the primary key."""
-        if self.normalized_key:
-            return self.key_prefix(self.primary_index, values)
-        return self.prefix + encode_tuple(values)
+        """Return the stored key of the row with these values of the primary key."""
+        key = self.key_prefix(self.primary_index, values) if self.normalized_key else self.prefix + encode_tuple(values)
+        return key if self.row_buckets is None else self.row_buckets.stored_key(key)
+
+    def row_key_encoder(self, positions: Items[int]) -> KeyEncoder:
+        """Return a function from rows to the `row_key` of their values at `positions`."""
+        encode = self.key_encoder(self.primary_index, positions)
+        buckets = self.row_buckets
+        return encode if buckets is None else lambda rows: list(map(buckets.stored_key, encode(rows)))
 
     def key_encoder(self, index: Index, positions: Items[int]) -> KeyEncoder:
         """Return a function from rows to the `key_prefix` of their values at `positions`."""
@@ -325,10 +343,10 @@ class Table:
     @cached_property
     def row_keys(self) -> KeyEncoder:
         """The function that returns the keys of rows which start with the values of the primary key."""
-        return self.key_encoder(self.primary_index, range(len(self.primary_key)))
+        return self.row_key_encoder(range(len(self.primary_key)))
 
     def key_prefix(self, index: Index, values: Items[Value]) -> bytes:
-        """Return the prefix of the full keys of the entries or rows whose first columns have these values."""
+        """Return the prefix of the full logical keys of the entries or rows whose first columns have these values."""
         return self.index_prefix(index) + encode_tuple(self.key_values(index, values))
 
     def key_values(self, index: Index, values: Items[Value]) -> Items[Value]:
@@ -384,7 +402,15 @@ class Table:
     @cached_property
     def primary_index(self) -> Index:
         """The primary key as an index."""
-        return Index(PRIMARY_INDEX_ID, "", self.primary_key, (), unique=True, normalized=self.normalized_key)
+        return Index(
+            PRIMARY_INDEX_ID,
+            "",
+            self.primary_key,
+            (),
+            unique=True,
+            normalized=self.normalized_key,
+            bucket_count=self.bucket_count,
+        )
 
     @property
     def unique_indexes(self) -> tuple[Index, ...]:

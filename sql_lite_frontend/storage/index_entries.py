@@ -8,7 +8,7 @@ primary key. Readers therefore never decode keys, and values such as NUMERICs co
 A key that would be too long is shortened (sql_lite_frontend/storage/long_keys.py).
 
 A GIN index has an entry for each term of a row (sql_lite_frontend/storage/terms.py). Its value is the encoded primary
-key, as the row's own key has it.
+key, as the row's logical key has it.
 
     storage id, index id, term, primary key
 """
@@ -24,7 +24,7 @@ from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.key_encoding import encode_tuple
-from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, stored_key
+from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
 
@@ -91,6 +91,7 @@ class IndexEncoder:
         self.index = index
         self._width = len(index.columns)
         self.prefix = table.index_prefix(index)
+        self.buckets = table.buckets(index)
         self._normalizers = table.normalizers(index) if index.normalized else None
         self._layout = entry_layout(table, index)
         self._decode: RowDecoder | None = None
@@ -101,14 +102,16 @@ class IndexEncoder:
 
     def key(self, values: Row) -> bytes:
         """Return the key under which the entry is stored."""
-        return stored_key(self._full_key(values))
+        return stored_key(self._full_key(values), self.buckets)
 
     def keys(self, entries: Rows) -> list[bytes]:
         """Return the result of `key` for each entry."""
         if self._has_distinct_nulls and None in chain.from_iterable(map(self._indexed, entries)):
             return list(map(self.key, entries))
         keys = self._encode_keys(entries)
-        return keys if max(map(len, keys), default=0) < BUCKET_KEY_LENGTH_MIN else list(map(stored_key, keys))
+        if self.buckets is None and max(map(len, keys), default=0) < LONG_KEY_LENGTH_MIN:
+            return keys
+        return [stored_key(key, self.buckets) for key in keys]
 
     def values(self, entries: Rows) -> list[bytes]:
         """Return the result of `value` for each entry."""
@@ -121,7 +124,7 @@ class IndexEncoder:
         return self._can_collide
 
     def full_keys(self, entries: KeyValues) -> list[bytes]:
-        """Return the keys that stored entries would have if keys had no size limit."""
+        """Return the logical keys that stored entries would have if keys had no size limit."""
         if self._decode is None:
             fields = [Field("", kind, True, position=position) for position, kind in enumerate(self._layout.types)]
             self._decode = compile_decoder(self._layout, fields, None)
@@ -150,7 +153,7 @@ class TermEncoder(IndexEncoder):
 
     def key(self, values: Row) -> bytes:
         """Return the key under which the entry is stored."""
-        return stored_key(self.prefix + values[0] + values[1])
+        return stored_key(self.prefix + values[0] + values[1], self.buckets)
 
     def keys(self, entries: Rows) -> list[bytes]:
         """Return the result of `key` for each entry."""

@@ -4,6 +4,7 @@ Keys sort in the order of their values, with NULL first. They live in `SQL_SPACE
 collide with keys of the key-value API.
 
     storage id, index id, value, value, …      a row (index 1) or an entry of a secondary index
+    storage id, index id, bucket, value, …     the same in a hash-sharded index (buckets.py)
     storage id, 0                              the counter of a table's generated keys
     storage id, 0, 0                           the statistics of a table
     0, 0                                       the catalog version, on which every statement depends
@@ -44,7 +45,7 @@ from functools import lru_cache
 from itertools import repeat
 from operator import itemgetter
 
-from argosy.ranges.base.keys import NOTIFICATIONS, POSTGRES_DEFAULTS
+from argosy.ranges.base.keys import BUCKET_BYTES, BUCKET_TAG, NOTIFICATIONS, POSTGRES_DEFAULTS
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.datatypes.definition import Sender
@@ -141,6 +142,12 @@ def index_prefix_of(key: bytes) -> bytes:
     """Return the `index_prefix` that a key starts with."""
     storage_end = key[0] - INTEGER_ZERO + 1
     return key[: storage_end + key[storage_end] - INTEGER_ZERO + 1]
+
+
+def ordered_prefix_of(key: bytes) -> bytes:
+    """Return the prefix under which stored keys have the order of their values: that of the bucket, or of the index."""
+    prefix = index_prefix_of(key)
+    return key[: len(prefix) + BUCKET_BYTES] if key.startswith(BUCKET_TAG, len(prefix)) else prefix
 
 
 def prefix_end(prefix: bytes) -> bytes:

@@ -21,7 +21,7 @@ def describe_key(key: bytes, tables: Iterable[Table]) -> str:
     if index is None or key in (table.prefix, keys.writers_key(table.prefix)):
         return f"table {table.name}"
     kinds = [table.key_column(index, each).type for each in index.columns]
-    values = tuple(_leading_values(key.removeprefix(table.index_prefix(index)), kinds))
+    values = tuple(_leading_values(key.removeprefix(keys.ordered_prefix_of(key)), kinds))
     is_named = not index.method and len(values) == len(kinds) and max(index.columns) < len(table.visible_columns)
     subject = f"row {format_key(table, index.columns, values)}" if is_named else "a row"
     return f"{subject} of table {table.name}"

@@ -133,6 +133,16 @@ class SqlTransaction(KvTransaction):
             return self.scan_page(start, end, limit, reverse)
         return super().peek_page(start, end, limit, reverse)
 
+    def peek_pages(self, spans: Sequence[Span], limit: int | None, reverse: bool) -> Coro[Sequence[ScanPage]]:
+        """Fetch the first page of each span without adding anything to the read set."""
+        state = self.state
+        tracked = state.spans, state.scanned_rows
+        state.spans = []
+        try:
+            return (yield from self.scan_pages(spans, limit, reverse))
+        finally:
+            state.spans, state.scanned_rows = tracked
+
     def peek_last_key(self, start: bytes, end: bytes) -> Coro[bytes | None]:
         """Return the last key in [start, end), or None, without adding anything to the read set."""
         if self.loading is not None and self.is_unpublished(start) and (key := self.loading.known_last_key(start, end)):

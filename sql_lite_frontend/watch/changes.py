@@ -59,6 +59,11 @@ class RowFormat:
             rows = (map(_as_result, row, self._lengths) for row in rows)
         return map(dict, map(zip, repeat(self.columns), rows))
 
+    def in_key_order(self, writes: Sequence[Change]) -> Sequence[Change]:
+        """Return the writes of a batch in the order of the primary key, whatever their buckets are."""
+        buckets = self.table.row_buckets
+        return writes if buckets is None else sorted(writes, key=lambda each: buckets.logical_key(each.key))
+
     def real_changes(self, writes: Iterable[Change]) -> list[Change]:
         """Return the writes that change a row. The others are the marks of locks, or store the same values again."""
         changes = [each for each in writes if each.value != each.previous]

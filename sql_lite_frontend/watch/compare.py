@@ -1,6 +1,7 @@
 """The changes that lead from one stored state of a table to another, found by scanning both (rule W10)."""
 
 from bisect import bisect_left
+from functools import partial
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.text import padded_length
@@ -8,6 +9,7 @@ from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import MAX_BYTE
 from argosy.sql.watch.changes import NamedRow, RowChange, RowFormat, TableBatch, decode_changes
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.reads.spans import scan_pages
 from argosy.txn.client.transaction import Row
 from argosy.txn.watch.buffer import Change
 from argosy.txn.watch.limits import change_size
@@ -43,6 +45,7 @@ class _Scan:
     def __init__(self, database: KvDatabase, table: Table | None, timestamp: int) -> None:
         self._snapshot = database.read_at(timestamp)
         self._prefix = b"" if table is None else table.prefix
+        self._buckets = None if table is None else table.row_buckets
         self.position = MAX_BYTE if table is None else b""
         self.rows: list[Row] = []
 
@@ -53,7 +56,12 @@ class _Scan:
     def fill(self) -> Coro[None]:
         if not self.rows and self.position != MAX_BYTE:
             prefix, size = self._prefix, len(self._prefix)
-            page = yield from self._snapshot.scan_page(prefix + self.position, prefix + MAX_BYTE)
+            span = (prefix + self.position, prefix + MAX_BYTE)
+            if self._buckets is None:
+                page = yield from self._snapshot.scan_page(*span)
+            else:
+                read = partial(scan_pages, self._snapshot)
+                (page,) = yield from self._buckets.scan_pages(read, [span], limit=None, reverse=False)
             self.rows = [(key[size:], value) for key, value in page.rows]
             self.position = MAX_BYTE if page.resume_key is None else page.resume_key[size:]
 

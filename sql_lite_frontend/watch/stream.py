@@ -220,7 +220,7 @@ class TableStream:
             return
         while stored and stored[0].timestamp <= known_ts and len(stored[0].changes) <= STEP_CHANGES:
             timestamp, changes = stored.popleft()
-            real = row_format.real_changes(changes)
+            real = row_format.real_changes(row_format.in_key_order(changes))
             if real or not changes or self._progress:
                 batches.append((timestamp, real))
         decoded = iter(decode_changes([each for _, real in batches for each in real], row_format, row_format))
@@ -231,6 +231,8 @@ class TableStream:
 
     def _decode_slice(self, stored: deque[Batch], row_format: RowFormat) -> None:
         """Decode the next writes of a large batch, and deliver it after the last."""
+        if not self._decoded_writes:
+            stored[0] = stored[0]._replace(changes=tuple(row_format.in_key_order(stored[0].changes)))
         (timestamp, writes), first = stored[0], self._decoded_writes
         real = row_format.real_changes(writes[first : first + STEP_CHANGES])
         self._decoded += decode_changes(real, row_format, row_format)
@@ -259,7 +261,7 @@ class TableStream:
         else:
             has_rows = rows is not None and rows.batches and rows.batches[0].timestamp == timestamp
             written = rows.batches.popleft().changes if rows is not None and has_rows else ()
-            real = new.real_changes(written)
+            real = new.real_changes(new.in_key_order(written))
             if real or new.columns != old.columns:
                 self._deliver(TableBatch(timestamp, tuple(decode_changes(real, old, new)), new.columns))
         if self._comparison is not None or table.name != self._name:

@@ -1,4 +1,4 @@
-"""Simulated clusters under skewed load, with checks of what balancing by load does to them (rules B1 to B6).
+"""Simulated clusters under skewed load, with checks of what balancing by load does to them (rules B1 to B6, H3).
 
 The checks count the requests that each node receives, and do not use the scheduler's own estimates.
 """
@@ -9,7 +9,7 @@ from itertools import count
 from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.base.keys import USER_SPACE, bucket_start
 from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
 from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS
@@ -18,11 +18,13 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.network import LAN
 from argosy.testing.sim.zones import ZoneLayout
+from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 
 CLIENTS = 8  # These send their requests at the same instants, so that they share steps and the run is cheap.
 PERIOD_SECONDS = 0.05
+INSERT_PERIOD_SECONDS = 0.1
 SLOWNESS = 16.0  # With this factor, a node that leads all of the load is saturated.
 CONVERGE_SECONDS = 45.0
 STEADY_SECONDS = 25.0
@@ -74,6 +76,25 @@ class LoadedCluster(Simulation):
                     yield from database.put(next_key(), b"v") if write else database.get(next_key())
                 except (Unavailable, OutcomeUnknown) as error:
                     raise Violation(f"a request failed although no fault was injected: {error}") from error
+
+        for _ in range(CLIENTS):
+            self.admin_client.spawn(client())
+
+    def start_sharded_inserts(self) -> None:
+        """Insert at a steady rate into a new table with a serial key and a time index, both hash-sharded."""
+        database = KvDatabase(self.admin_client.client.router, timeout=10.0)
+        gateways = Gateways()
+        schema = (
+            "CREATE TABLE events (id serial PRIMARY KEY, at timestamptz DEFAULT now()) WITH (bucket_count = 8);"
+            "CREATE INDEX ON events (at) WITH (bucket_count = 8)"
+        )
+        self._run_until_done("the schema", 10.0, query(gateways.connect(database, {}), schema))
+
+        def client() -> Coro[None]:
+            session = gateways.connect(database, {})
+            while True:
+                yield Sleep(INSERT_PERIOD_SECONDS - (self.world.now + 0.001) % INSERT_PERIOD_SECONDS + 0.001)
+                yield from query(session, "INSERT INTO events DEFAULT VALUES")
 
         for _ in range(CLIENTS):
             self.admin_client.spawn(client())
@@ -157,6 +178,19 @@ def sequential_keys(seed: int) -> None:
     cluster.require_hot_spots(SEQUENTIAL_KEYS)
 
 
+def sharded_inserts(seed: int) -> None:
+    """Check that inserts with hash-sharded keys spread over the nodes, in ranges that consist of whole buckets."""
+    cluster = LoadedCluster(seed, 5, slowness=0.75 * SLOWNESS)
+    cluster.start_sharded_inserts()
+    cluster.world.run(30.0)
+    share = cluster.require_steady(5.0, changes_max=5)
+    if share > BUSIEST_SHARE_MAX:
+        raise Violation(f"one of five nodes still serves {share:.0%} of the requests")
+    if cuts := [each.start for _, each in cluster.leaders() if bucket_start(each.start) not in (None, each.start)]:
+        raise Violation(f"ranges start inside of buckets, at {cuts}")
+    cluster.require_hot_spots()
+
+
 def light_load(seed: int) -> None:
     """Check that nothing changes while the nodes have time to spare, however skewed the load is."""
     cluster = LoadedCluster(seed, 4, slowness=1.0)
@@ -173,5 +207,13 @@ def single_node(seed: int) -> None:
 
 SCENARIOS: dict[str, Callable[[int], None]] = {
     each.__name__: each
-    for each in (skewed_load, hot_key, hot_key_among_warm_ranges, sequential_keys, light_load, single_node)
+    for each in (
+        skewed_load,
+        hot_key,
+        hot_key_among_warm_ranges,
+        sequential_keys,
+        sharded_inserts,
+        light_load,
+        single_node,
+    )
 }

@@ -32,6 +32,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-keys": 1,
     "turns": 3,
     "sql-schema": 1,
+    "sql-shards": 1,
     "sql-locks": 1,
     "sql-notify": 2,
     "sql-triggers": 2,

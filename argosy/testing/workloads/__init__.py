@@ -23,6 +23,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql         sql/                transfers between SQL rows, while indexes are built and dropped
     sql-code    sql/                stored code that waits for locks while its table changes; no row is lost
     sql-keys    sql/                foreign keys and generated keys; no orphan, and no value is generated twice
+    sql-shards  sql/                hash-sharded keys and their conversion; every key gives the same rows, in order
     sql-locks   sql/                advisory locks whose leases end; one holder at a time, and its writes are fenced
     sql-mixed   sql/                rows, jobs, keys and guards in one transaction; each order ships at most once
     sql-triggers sql/               functions and triggers; a ledger explains each balance
@@ -74,6 +75,12 @@ def _create_sql_workload(rng: Random, clock: Callable[[], float]) -> Workload:
     from argosy.testing.workloads.sql.transfers import SqlWorkload
 
     return SqlWorkload(rng, clock)
+
+
+def _create_sql_shards_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.shards import SqlShardsWorkload
+
+    return SqlShardsWorkload(rng, clock)
 
 
 def _create_sql_keys_workload(rng: Random, clock: Callable[[], float]) -> Workload:
@@ -181,4 +188,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-code": _create_sql_code_workload,
     "drops": DropWorkload,
     "holds": HoldWorkload,
+    "sql-shards": _create_sql_shards_workload,
 }

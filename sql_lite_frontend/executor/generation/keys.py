@@ -5,7 +5,7 @@ from itertools import filterfalse, groupby
 from operator import itemgetter
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.datatypes.keys import decode_integer, encode_integer
+from argosy.sql.base.datatypes.keys import decode_integer
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.transaction_state import TransactionState
@@ -13,7 +13,8 @@ from argosy.sql.planner.plan import GeneratedValue
 from argosy.sql.storage.catalog import Schema, Sequence, Table
 from argosy.sql.storage.counters import Counter, Position, row_counter, sequence_counter
 from argosy.sql.storage.key_encoding import prefix_end, row_counter_key
-from argosy.txn.client.transaction import KvTransaction
+from argosy.sql.storage.transaction import SqlTransaction
+from argosy.txn.client.transaction import KvTransaction, ScanPage
 
 # In a batch that alternates more often between given and omitted keys, all generated keys follow the highest given one.
 RUNS_MAX = 16
@@ -27,9 +28,17 @@ def require_sequence(name: str, schema: Schema, transaction: KvTransaction) -> C
     return sequence
 
 
-def last_key(table: Table, transaction: KvTransaction) -> Coro[int]:
+def last_key(table: Table, transaction: SqlTransaction) -> Coro[int]:
     """Return the highest integer key of a table, or 0. It is not added to the read set, so inserts do not conflict."""
-    key = yield from transaction.peek_last_key(table.prefix, prefix_end(table.prefix))
+    buckets = table.row_buckets
+    if buckets is None:
+        key = yield from transaction.peek_last_key(table.prefix, prefix_end(table.prefix))
+    else:
+        page = ScanPage([], prefix_end(table.prefix))
+        while not page.rows and page.resume_key is not None:
+            spans = [(table.prefix, page.resume_key)]
+            page = (yield from buckets.scan_pages(transaction.peek_pages, spans, limit=1, reverse=True))[0]
+        key = page.rows[0][0] if page.rows else None
     return 0 if key is None else decode_integer(key[len(table.prefix) :])
 
 
@@ -135,7 +144,7 @@ class KeyGenerator:
         return keys
 
     def _in_use(self, values: range, floor: int, written: Container[bytes]) -> Coro[set[int]]:
-        suspects = {each: self._table.prefix + encode_integer(each) for each in values if each <= floor}
+        suspects = {each: self._table.row_key((each,)) for each in values if each <= floor}
         stored = yield from self._state.transaction.get_many(suspects.values())
         return {each for (each, key), row in zip(suspects.items(), stored, strict=True) if row or key in written}
 

@@ -44,6 +44,8 @@ class KeySourceScan:
             read = self._stream.read(self._position, self._batch_size)
             (page,) = yield from interleave([read], is_shared=execution.runs > 1)
             self._keys = [self._decoder.prefix + each for each in oriented(page.keys, self._reverse)]
+            if self._decoder.buckets is not None:
+                self._keys = list(map(self._decoder.buckets.stored_key, self._keys))
             self._position = page.last
         lookup = self._decoder.row_lookup
         keys = self._keys[: min(self._batch_size, lookup.size)]

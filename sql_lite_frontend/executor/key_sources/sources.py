@@ -23,7 +23,7 @@ from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Field
 from argosy.sql.planner import plan
 from argosy.sql.storage.descriptors import Table
-from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN
+from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN
 from argosy.sql.storage.terms import TermQuery, term_query
 
 INTERSECTED_SETS_MAX = 256
@@ -62,6 +62,7 @@ class ScanSource:
         fields = plan.table_fields(scan.table)
         key_fields = tuple(fields[each] for each in scan.table.primary_key)
         self._scan = scan
+        self._logical_keys = scan.table.key_encoder(scan.table.primary_index, range(len(key_fields)))
         self._reverse = reverse
         self._decoder = ScanDecoder(replace(scan, fields=key_fields, condition=None))
         self._has_ordered_prefixes = _has_ordered_prefixes(scan)
@@ -75,7 +76,7 @@ class ScanSource:
     def _read(self, span: SpanEvaluator, execution: ExecutionContext, limit_hint: int | None) -> Operator:
         prefixes = span.prefixes(execution.params)
         # The span of a long prefix is widened, and then includes other prefixes.
-        is_one_prefix = len(prefixes) == 1 and len(prefixes[0]) < BUCKET_KEY_LENGTH_MIN
+        is_one_prefix = len(prefixes) == 1 and len(prefixes[0]) < LONG_KEY_LENGTH_MIN
         is_ordered = self._scan.index.is_primary or (self._has_ordered_prefixes and is_one_prefix)
         entries: Operator
         if self._scan.is_point and len(prefixes) <= KEYS_MAX:
@@ -88,7 +89,7 @@ class ScanSource:
 
     def _stream_keys(self, primary_keys: Rows, _: Sequence[Value]) -> Rows:
         table = self._scan.table
-        keys = [each.removeprefix(table.prefix) for each in table.row_keys(primary_keys)]
+        keys = [each.removeprefix(table.prefix) for each in self._logical_keys(primary_keys)]
         return list(zip(oriented(keys, self._reverse)))
 
 

@@ -1,7 +1,7 @@
 """Ordered streams of row keys, with their unions and intersections. A stream holds about one page for each input.
 
-The keys of a stream lack the table's prefix, and always ascend. A reverse scan inverts their bits. That reverses their
-order, because no row key is a prefix of another.
+The keys of a stream lack the prefix and the bucket, and always ascend. A reverse scan inverts their bits. That
+reverses their order, because no row key is a prefix of another.
 
 A stream leaves a key out only if an input has read the place of its entry. The transaction's read set therefore
 covers every row that could appear in the result.
@@ -18,7 +18,7 @@ from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, Operator
 from argosy.sql.executor.query.interleaving import interleave
 from argosy.sql.storage.key_encoding import MAX_BYTE, prefix_end
-from argosy.sql.storage.long_keys import widen_to_buckets
+from argosy.sql.storage.long_keys import widen_to_groups
 from argosy.sql.storage.row_decoder import KeyValues
 
 START = b""
@@ -98,11 +98,11 @@ class TermStream(_BufferedStream):
         if after != START:
             (row_key,) = oriented([after], self._reverse)
             entry = self._prefix + row_key
-            following, preceding = widen_to_buckets(prefix_end(entry), entry)
+            following, preceding = widen_to_groups(prefix_end(entry), entry)
             self._skip_to(preceding if self._reverse else following)
-        transaction = self._execution.transaction
-        page = yield from self._execution.scan_page(self._span, count, self._reverse)
-        page = yield from in_full_key_order(transaction, page, self._span, self._reverse, _row_keys)
+        buckets = None  # A GIN index is never hash-sharded.
+        page = yield from self._execution.scan_page(self._span, buckets, count, self._reverse)
+        page = yield from in_full_key_order(self._execution, buckets, page, self._span, self._reverse, _row_keys)
         if page.resume_key is None:
             self._is_complete = True
         else:

@@ -4,16 +4,19 @@ Wherever the ranges do not run the program, the scan reads stored rows and compu
 """
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import cache, partial
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.aggregation import CompiledAggregation, HashAggregate
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
-from argosy.sql.executor.pushed.translation import PARTIAL_AGGREGATES, Pushdown, partial_aggregates
-from argosy.sql.executor.scan import ScanDecoder, SpanEvaluator, SpanScan, page_sizes
+from argosy.sql.executor.pushed.buckets import MergedBuckets, UnorderedBuckets
+from argosy.sql.executor.pushed.translation import PARTIAL_AGGREGATES, Pushdown, merge_fields, partial_aggregates
+from argosy.sql.executor.scan import ScanDecoder, SpanEvaluator, SpanScan, build_map, page_sizes
 from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_values
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.accumulators import Count
@@ -28,6 +31,7 @@ from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
 # Partial aggregation stops after a reply with more than this many groups, if they average fewer than this many rows.
 # Each such group costs more to aggregate twice than its rows cost to send.
 FEW_GROUPS, ROWS_PER_GROUP_MIN = 256, 6
+AGGREGATED_BUCKETS_MAX = 16  # at a time
 
 
 class PushedPlan:
@@ -50,6 +54,9 @@ class PushedPlan:
         self._prefix, self._span = scan.prefix, SpanEvaluator(scan)
         self._limit_hint = compile_row_count(scan.limit_hint, "LIMIT")
         self._arguments = compile_values((pushdown.arguments,))
+        self.merged_buckets = None if aggregates else self._span.buckets
+        key_positions = [] if aggregates else list(map(scan.fields.index, merge_fields(scan)))
+        self._logical_keys = scan.table.key_encoder(scan.index, key_positions)
 
     def __call__(self, execution: ExecutionContext) -> Operator:
         """Create the operator, which is a plain scan if this execution cannot use the program."""
@@ -57,7 +64,17 @@ class PushedPlan:
         arguments = self._encode_arguments(execution.params)
         if transaction.is_unpublished(self._prefix) or arguments is None:
             return SpanScan(execution, self._span, self.decoder(), False, limit_hint)
-        return PushedScan(execution, transaction, self, arguments, self._span.bounds(execution.params), limit_hint)
+        spans = self._span.bounds(execution.params)
+        buckets = self._span.buckets
+        if buckets is None:
+            return PushedScan(execution, transaction, self, arguments, spans, limit_hint)
+        spans = buckets.stored_spans(spans)
+        width = min(buckets.count, AGGREGATED_BUCKETS_MAX) if self.aggregates else buckets.count
+        sharing = replace(execution, runs=execution.runs * width)
+        scans = [PushedScan(sharing, transaction, self, arguments, spans[at::width], limit_hint) for at in range(width)]
+        if self.aggregates:
+            return UnorderedBuckets(execution, scans)
+        return MergedBuckets(execution, scans, buckets, self._logical_keys)
 
     def _encode_arguments(self, params: Sequence[Value]) -> bytes | None:
         try:
@@ -91,6 +108,11 @@ class PushedScan:
         self._is_pushed = True
         self.exhausted = not self._spans
 
+    @property
+    def position(self) -> bytes:
+        """The stored key below which all rows have been returned. The scan must not be exhausted."""
+        return self._spans[-1][0] if self._computation is None else self._computation.position
+
     def next(self) -> Coro[Rows | None]:
         """Return the output for the next part of the spans."""
         if self.exhausted:
@@ -98,6 +120,8 @@ class PushedScan:
         computation = self._computation or self._begin(*self._spans.pop())
         computation.is_pushed = self._is_pushed
         limit = min(filter(None, (next(self._page_sizes), self._workspace.slice_rows)), default=None)
+        if self._pushed.merged_buckets is not None:
+            limit = self._pushed.merged_buckets.share_of(min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX))
         part = yield from self._read(computation.next(limit, self._wants_few))
         self._is_pushed = computation.is_pushed
         self._computation = None if computation.is_done else computation
@@ -116,6 +140,9 @@ class PushedScan:
 
 def build_pushed_scan(scan: plan.Scan, pushdown: Pushdown) -> OperatorFactory:
     """Return the operator factory for a Scan node whose filter and projection run at the ranges."""
+    if missing := [each for each in merge_fields(scan) if each not in scan.fields]:
+        keyed = replace(scan, fields=(*scan.fields, *missing))
+        return build_map(build_pushed_scan(keyed, pushdown), compile_projection(scan.fields, keyed.fields))
     finish = [] if pushdown.residual is None else [compile_filter(pushdown.residual, pushdown.fields)]
     if pushdown.fields != scan.fields:
         finish.append(compile_projection(scan.fields, pushdown.fields))

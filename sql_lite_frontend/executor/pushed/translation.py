@@ -64,10 +64,15 @@ def push_scan(scan: plan.Scan) -> Pushdown | None:
     conjuncts = nodes.split_conjuncts(scan.condition)
     pushed = tuple(takewhile(_is_pushable, conjuncts))
     residual = nodes.conjoin(*conjuncts[len(pushed) :])
-    fields = tuple(dict.fromkeys((*scan.fields, *nodes.referenced_fields(residual))))
+    fields = tuple(dict.fromkeys((*scan.fields, *merge_fields(scan), *nodes.referenced_fields(residual))))
     if not pushed and not _is_narrow(scan, fields):
         return None
     return _translate(scan, nodes.conjoin(*pushed), fields, None, residual)
+
+
+def merge_fields(scan: plan.Scan) -> tuple[Field, ...]:
+    """Return the fields by which the client merges the rows of a table's buckets, if it has any."""
+    return tuple(scan.all_fields[each] for each in scan.table.primary_key) if scan.table.bucket_count else ()
 
 
 def _has_many_spans(scan: plan.Scan) -> bool:

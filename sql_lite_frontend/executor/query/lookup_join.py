@@ -1,7 +1,7 @@
 """The lookup join, which reads only the right rows that have the keys of its left rows."""
 
 from collections.abc import Iterator, Sequence
-from itertools import chain, groupby
+from itertools import chain, groupby, repeat
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import LOOKUP_CACHE_SIZE, LOOKUP_SPANS, SHORT_SPAN_ROWS
@@ -112,7 +112,8 @@ class _PrefixScan:
         if self.exhausted:
             return None
         execution = self._execution
-        page = yield from execution.scan_page((self._start, self._end), next(self._page_sizes), reverse=False)
+        span = (self._start, self._end)
+        page = yield from execution.scan_page(span, self._decoder.buckets, next(self._page_sizes), reverse=False)
         self.exhausted = page.resume_key is None
         self._start = page.resume_key or self._end
         pairs = self._decoder.with_prefix(self._prefix, page.rows)
@@ -144,11 +145,14 @@ class KeyLookup:
         prefixes = list(map(decoder.key_prefix, keys))
         entries: dict[Row, KeyValues]
         if self.is_unique:
-            values = yield from decoder.entry_lookup.values(execution, map(stored_key, prefixes))
+            values = yield from decoder.entry_lookup.values(
+                execution, map(stored_key, prefixes, repeat(decoder.buckets))
+            )
             entries = {key: [] if value is None else [(b"", value)] for key, value in zip(keys, values, strict=True)}
         else:
             limit = min(SHORT_SPAN_ROWS, execution.workspace.allowance // (LOOKUP_SPANS * self._row_bytes) + 1)
-            first_pages = yield from execution.scan_pages(list(map(prefix_span, prefixes)), limit, reverse=False)
+            spans = list(map(prefix_span, prefixes))
+            first_pages = yield from execution.scan_pages(spans, decoder.buckets, limit, reverse=False)
             pages = zip(keys, prefixes, first_pages, strict=True)
             entries = {
                 key: decoder.with_prefix(prefix, page.rows) for key, prefix, page in pages if not page.resume_key

@@ -24,10 +24,11 @@ from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
 from argosy.sql.planner.plan import table_fields
+from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.catalog import Column, ForeignKey, Index, Schema, Table
 from argosy.sql.storage.index_entries import entry_layout, format_key, is_key_too_long, tuple_getter
 from argosy.sql.storage.key_encoding import prefix_end
-from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, prefix_span, stored_key
+from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key, stored_spans
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.transaction import get_values
 from argosy.txn.client.locks.held import locks_of
@@ -128,6 +129,7 @@ class Link:
         self.problem: SqlError | None = None
         self._parent_key: ValueEncoder | None = None
         self._parent_index: Index | None = None  # It is set unless the link references the primary key.
+        self._parent_buckets: Buckets | None = None
         self._is_mixed = False
         self._normalizers: list[Converter | None] = []  # of the parent's key, by `positions`, if that is normalized
         if parent is not None:
@@ -140,6 +142,7 @@ class Link:
                 self._is_mixed = any(child.columns[own].type is not parent.columns[other].type for own, other in pairs)
                 self._parent_key = _key_encoder(parent, index, self.parent_positions, self._is_mixed)
                 self._parent_index = None if index.is_primary else index
+                self._parent_buckets = parent.buckets(index)
                 if index.normalized:
                     self._normalizers = _normalizers(parent, index, self.parent_positions)
                     self.value_of = lambda row: self.normalized(tuple(row[each] for each in self.positions))
@@ -207,11 +210,11 @@ class Link:
         if self.problem is not None or self._parent_key is None:
             return {}
         keys = self._parent_key([each for each in values if None not in each])
-        if max(map(len, keys.values()), default=0) < BUCKET_KEY_LENGTH_MIN:
+        if self._parent_buckets is None and max(map(len, keys.values()), default=0) < LONG_KEY_LENGTH_MIN:
             return keys
         if self._parent_index is None:
-            return {value: key for value, key in keys.items() if not is_key_too_long(key)}
-        return {value: stored_key(key) for value, key in keys.items()}
+            keys = {value: key for value, key in keys.items() if not is_key_too_long(key)}
+        return {value: stored_key(key, self._parent_buckets) for value, key in keys.items()}
 
     def without_parent(
         self, values: Sequence[Value], transaction: KvTransaction, lock: bool = False, known: Mapping[bytes, bool] = {}
@@ -303,7 +306,8 @@ class Link:
                 yield from select(page.rows)
             return
         encode = _key_encoder(self.child, index, self.positions, self._is_mixed)
-        spans = sorted(set(map(prefix_span, encode(wanted).values())))
+        buckets = self.child.buckets(index)
+        spans = sorted({span for prefix in encode(wanted).values() for span in stored_spans(prefix, buckets)})
         while spans:
             pairs, spans = yield from (_scan_across if len(wanted) > KEYS_MAX else _scan_each)(spans, transaction)
             if not index.is_primary:

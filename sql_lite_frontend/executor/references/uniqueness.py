@@ -16,7 +16,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_searches import table_with_id
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key
-from argosy.sql.storage.long_keys import head_of, prefix_span, stored_key
+from argosy.sql.storage.long_keys import head_of, stored_key, stored_spans
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import NO_KEY_UPDATE
 
@@ -50,24 +50,26 @@ def find_duplicates(
 
     def look_up(value: bytes) -> Coro[None]:
         prefix = encoder.prefix + value
-        if head_of(prefix) is None:
-            entries = yield from transaction.scan(*prefix_span(prefix), 2)
-        else:  # The bucket of a long key also holds other values.
-            bucket = yield from transaction.scan(*prefix_span(prefix))
-            pairs = zip(bucket, encoder.full_keys(bucket), strict=True)
+        is_long = head_of(prefix) is not None
+        scans = (transaction.scan(*each, None if is_long else 2) for each in stored_spans(prefix, encoder.buckets))
+        entries = [entry for part in (yield from Gather(tuple(scans))) for entry in part]
+        if is_long:  # The group of a long key also holds other values.
+            pairs = zip(entries, encoder.full_keys(entries), strict=True)
             entries = [entry for entry, key in pairs if key.startswith(prefix)]
         if len(entries) > 1:
             found[value] = entries[0][1]
 
-    for start in range(0, len(distinct), LOOKUP_SPANS):
-        yield from Gather(tuple(map(look_up, distinct[start : start + LOOKUP_SPANS])))
+    width = max(1, LOOKUP_SPANS // (index.bucket_count or 1))
+    for start in range(0, len(distinct), width):
+        yield from Gather(tuple(map(look_up, distinct[start : start + width])))
     return {each: found[each] for each in distinct if each in found}
 
 
 def check_written(table: Table, index: Index, values: list[bytes], state: TransactionState) -> Coro[None]:
     """Check encoded values whose entries have reached the transaction. Raises 23505, unless that is deferred."""
     if locks_writes(state.transaction, table):
-        keys = sorted({stored_key(table.index_prefix(index) + each) for each in values})
+        buckets = table.buckets(index)
+        keys = sorted({stored_key(table.index_prefix(index) + each, buckets) for each in values})
         yield from lock_keys(state.transaction, table, keys, NO_KEY_UPDATE)
         if not is_escalated(state.transaction, table):  # The commit would validate the reads themselves.
             state.rechecks.append(UniqueCheck(table.id, index.id, values))

@@ -35,7 +35,7 @@ class RowEncoder:
         self._moves_rows = moves_rows
         self._layout = table.layout
         self.old_keys = table.row_keys
-        self._new_keys = table.key_encoder(table.primary_index, table.primary_key)
+        self._new_keys = table.row_key_encoder(table.primary_key)
         self._can_have_long_keys = any(table.columns[each].type is not Type.INTEGER for each in table.primary_key)
         self._indexes: list[_Entries] = []
         self.has_terms = any(each.term_classes for each in indexes)

@@ -15,7 +15,7 @@ from argosy.sql.optimizer.estimates.cost import Cost
 from argosy.sql.optimizer.estimates.selectivity import Selectivity
 from argosy.sql.optimizer.filter_pushdown import push_conjuncts
 from argosy.sql.optimizer.search.paths import Goal, Path, Search
-from argosy.sql.optimizer.search.scans import fetch_cost
+from argosy.sql.optimizer.search.scans import fetch_cost, span_cost
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Index
 
@@ -140,7 +140,7 @@ class JoinStep:
         fields = {field for _, field in keys}
         on_keys = (each for each in split_conjuncts(scan.condition) if nodes.referenced_fields(each).keys() <= fields)
         entries = self._selectivity.join(keys, (), table.rows * estimator.over(table.columns).of_all(on_keys)).matches
-        return _Lookup(scan, keys, cost.SPAN + entries * (cost.ROW + fetch))
+        return _Lookup(scan, keys, span_cost(index) + entries * (cost.ROW + fetch))
 
     def _lookup_join(self, lookup: _Lookup, left: plan.Node) -> plan.Join:
         others = (equality(*each) for each in self._pairs if each not in lookup.keys)

@@ -22,6 +22,7 @@ from argosy.sql.optimizer.search.spans import constrain, usable_indexes
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 from argosy.sql.planner.stored.indexes import bind_index_predicate
+from argosy.sql.storage.descriptors import Index
 
 UNION_BRANCHES_MAX = 256
 FIRST_PAGE_MARGIN = 1.2
@@ -125,6 +126,11 @@ def fetch_cost(estimator: Estimator, scan: plan.Scan) -> float:
     return cost.KEY + cost.ROW + cost.BYTE * estimator.knowledge.table(scan.table).row_bytes
 
 
+def span_cost(index: Index) -> float:
+    """Return the work of finding one span of an index, which has a part in every bucket."""
+    return cost.SPAN * (index.bucket_count or 1)
+
+
 def _entries(estimator: Estimator, scan: plan.Scan) -> _Keys:
     """Return the number of entries in the spans of a scan, and the work of finding the spans."""
     table = estimator.table(scan)
@@ -136,7 +142,7 @@ def _entries(estimator: Estimator, scan: plan.Scan) -> _Keys:
         for values in span.equal
     )
     if count > (KEYS_MAX if scan.is_point else SPANS_MAX):  # The scan reads everything between the values.
-        return _Keys((scan,), table.rows, cost.SPAN)
+        return _Keys((scan,), table.rows, span_cost(scan.index))
     if scan.is_point:
         return _Keys((scan,), count, count * cost.KEY)
     share = prod(map(selectivity.among, keys, span.equal))
@@ -146,7 +152,7 @@ def _entries(estimator: Estimator, scan: plan.Scan) -> _Keys:
         share *= selectivity.of_all(split_conjuncts(fold(predicate)))
     # Estimates of few rows are uncertain, and of two such scans the one with more constraints is the safer one.
     constraints = len(span.equal) + (bool(span.low) + bool(span.high) + bool(predicate)) / 3
-    return _Keys((scan,), table.rows * share + 1 / (1 + constraints), count * cost.SPAN)
+    return _Keys((scan,), table.rows * share + 1 / (1 + constraints), count * span_cost(scan.index))
 
 
 def _scan_cost(estimator: Estimator, scan: plan.Scan, entries: _Keys) -> Cost:
@@ -154,6 +160,9 @@ def _scan_cost(estimator: Estimator, scan: plan.Scan, entries: _Keys) -> Cost:
     bounds = sum(each not in (None, plan.ABOVE_NULL) for each in (span.low, span.high))
     surcharge = 0.0 if span.equal or scan.index.predicate else cost.UNBOUNDED_SCAN / 3**bounds
     work = Cost(first=cost.ROUND_TRIP + surcharge / 2, rest=entries.work + surcharge / 2)
+    if not scan.is_point:  # All buckets of the first span are read before the first row.
+        other_buckets = min(entries.work, span_cost(scan.index) - cost.SPAN)
+        work = work.plus(first=other_buckets, rest=-other_buckets)
     if scan.index.is_primary:
         sent = entries.rows if scan.condition is None else min(entries.rows, estimator.rows(scan))
         size = entries.rows * estimator.knowledge.table(scan.table).row_bytes

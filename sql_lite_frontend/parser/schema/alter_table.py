@@ -6,7 +6,7 @@ from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.indexes import read_expression
 from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.sequence import read_sequence_options
-from argosy.sql.parser.utility.table_definition import TableElements, read_collation, read_identity
+from argosy.sql.parser.utility.table_definition import TableElements, read_bucket_count, read_collation, read_identity
 
 # These concern PostgreSQL's roles, physical layout and statistics, none of which can change a result here.
 NO_EFFECT = (
@@ -50,6 +50,12 @@ def _action(reader: TokenReader, kind: str, table: ast.TableName) -> changes.Act
         return None
     if reader.accept_any(*NO_EFFECT):
         return None
+    if kind != "view" and reader.accept("RESET", "(", "BUCKET_COUNT", ")"):
+        return changes.SetBucketCount(0)
+    if kind != "view" and reader.at("SET", "("):
+        reader.expect("SET")
+        count = read_bucket_count(reader)
+        return changes.SetBucketCount(count) if count else None
     if kind == "table" and not reader.at("ALTER", "CONSTRAINT"):
         if reader.accept("ADD"):
             return _add(reader, table)
@@ -81,6 +87,7 @@ def _add(reader: TokenReader, table: ast.TableName) -> changes.Add:
         tuple(elements.checks),
         tuple(elements.foreign_keys),
         elements.primary_key_name,
+        bucket_count=elements.bucket_count,
     )
     return changes.Add(definition, if_not_exists, not_valid)
 

@@ -40,6 +40,7 @@ class CreateIndex:
     nulls_not_distinct: bool = False
     method: str = ""
     operator_classes: tuple[str, ...] = ()
+    bucket_count: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +65,7 @@ class CreateTableAs:
     if_not_exists: bool = False
     with_data: bool = True
     on_commit: str = ""
+    bucket_count: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -223,9 +225,16 @@ class Rename:
     name: ast.Column
 
 
+@dataclass(frozen=True, slots=True)
+class SetBucketCount:
+    """SET (bucket_count = n) on an index or on the primary key of a table, or RESET if `count` is 0."""
+
+    count: int
+
+
 Action = (
     Add | AdoptIndex | SetDeferrable | SetTriggers | DropMember | Validate | SetDefault | SetNotNull | SetType
-    | SetIdentity | Rename
+    | SetIdentity | SetBucketCount | Rename
 )  # fmt: skip
 
 

@@ -6,6 +6,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.ddl import convert_stored_expression
 from argosy.sql.parser.schema.changes import CreateIndex, IndexKey, SourceExpression
 from argosy.sql.parser.tokens import TokenReader
+from argosy.sql.parser.utility.table_definition import read_bucket_count
 
 ACCESS_METHODS = ("BTREE", "HASH")  # An ordered index answers every query that a hash index does.
 # Text always sorts by code point, which is what these collations and operator classes ask for.
@@ -31,9 +32,7 @@ def parse_create_index(reader: TokenReader, unique: bool) -> CreateIndex:
     if reader.at("NULLS", "NOT") and not unique:
         raise reader.unsupported("NULLS NOT DISTINCT without UNIQUE")
     not_distinct = reader.accept_any("NULLS DISTINCT", "NULLS NOT DISTINCT") == "NULLS NOT DISTINCT"
-    if reader.accept("WITH", "(", "FILLFACTOR", "="):  # Entries are not stored in pages.
-        _ = reader.string() or reader.integer()
-        reader.expect(")")
+    bucket_count = read_bucket_count(reader) if reader.accept("WITH") else 0
     predicate = read_expression(reader, "an index") if reader.accept("WHERE") else None
     if reader.peek() in ("WITH", "TABLESPACE"):
         raise reader.unsupported(f"{reader.peek()} in CREATE INDEX")
@@ -49,6 +48,7 @@ def parse_create_index(reader: TokenReader, unique: bool) -> CreateIndex:
         not_distinct,
         method,
         classes if any(classes) else (),
+        bucket_count,
     )
 
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from argosy.sql.base.datatypes.builtin.integers import SMALLINT
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.sharding import BUCKET_COUNT, parse_bucket_count
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.ddl import convert_stored_expression
@@ -51,7 +52,7 @@ def parse_create_table(reader: TokenReader) -> ast.CreateTable | None:
     if not elements.columns:
         raise SqlError("42601", "a table must have at least one column", table.location)
     columns = elements.columns
-    if _read_table_options(reader):
+    if _read_table_options(reader, elements):
         if not elements.primary_key or any(each.generation == "autoincrement" for each in columns):
             raise SqlError("42P16", "a table WITHOUT ROWID needs a primary key, without AUTOINCREMENT", table.location)
         columns = [replace(each, rowid_type=False) for each in columns]
@@ -64,6 +65,7 @@ def parse_create_table(reader: TokenReader) -> ast.CreateTable | None:
         tuple(elements.checks),
         tuple(elements.foreign_keys),
         elements.primary_key_name,
+        bucket_count=elements.bucket_count,
     )
 
 
@@ -78,29 +80,43 @@ def _has_query(reader: TokenReader) -> bool:
     return False
 
 
-def _read_table_options(reader: TokenReader) -> bool:
+def _read_table_options(reader: TokenReader, elements: "TableElements") -> bool:
     """Read the options after the column list, and return whether they include WITHOUT ROWID."""
     without_rowid = False
     while not reader.at_end:
         if reader.accept("WITHOUT", "ROWID"):
             without_rowid = True
-        elif not (reader.accept_any("STRICT", "WITHOUT OIDS", "USING HEAP", ",") or _skip_storage_option(reader)):
+        elif (count := _read_storage_option(reader)) is not None:
+            elements.bucket_count = elements.bucket_count or count
+        elif not reader.accept_any("STRICT", "WITHOUT OIDS", "USING HEAP", ","):
             raise reader.unsupported(f"the table option {reader.peek() or reader.tokens[reader.index].text}")
     return without_rowid
 
 
-def _skip_storage_option(reader: TokenReader) -> bool:
-    """Skip one of PostgreSQL's options for the physical layout, and return whether there was one."""
+def _read_storage_option(reader: TokenReader) -> int | None:
+    """Read an option for the physical layout. Returns its bucket count or 0, or None if there was no option."""
     if reader.accept_any("TABLESPACE", "USING INDEX TABLESPACE"):
         reader.name()
-    elif reader.accept("WITH", "("):
-        while not reader.accept(")"):
-            if reader.at_end:
-                raise reader.error("expected )")
-            reader.index += 1
-    else:
-        return False
-    return True
+        return 0
+    if not reader.at("WITH", "("):
+        return None
+    reader.expect("WITH")
+    return read_bucket_count(reader)
+
+
+def read_bucket_count(reader: TokenReader) -> int:
+    """Read storage parameters in parentheses, and return the bucket count or 0. The others have no effect."""
+    location = reader.location
+    values = []
+    reader.expect("(")
+    while not reader.accept(")"):
+        if reader.at_end:
+            raise reader.error("expected )")
+        reader.index += 1
+        if reader.tokens[reader.index - 1].text.lower() == BUCKET_COUNT:
+            has_value = reader.accept("=") and reader.peek(1) in (",", ")")
+            values.append(reader.tokens[reader.index].text if has_value else "")
+    return parse_bucket_count(values, location)
 
 
 def read_expression(reader: TokenReader, context: str, rule: str = "bitwise") -> tuple[ast.Expression, str]:
@@ -149,6 +165,7 @@ class TableElements:
         self.columns: list[ast.ColumnDef] = []
         self.primary_key: Columns = ()
         self.primary_key_name = ""
+        self.bucket_count = 0
         self.indexes: list[ast.IndexDef] = []
         self.checks: list[ast.CheckDef] = []
         self.foreign_keys: list[ast.ForeignKeyDef] = []
@@ -175,7 +192,7 @@ class TableElements:
         name = reader.name() if reader.accept("CONSTRAINT") else ""
         if reader.accept("PRIMARY KEY"):
             self._set_primary_key(name, reader.bracketed(self._key_column))
-            self._read_key_options("a PRIMARY KEY")
+            _, self.bucket_count = self._read_key_options("a PRIMARY KEY")
         elif reader.accept("UNIQUE"):
             self._read_nulls_distinct()
             self._add_unique(name, reader.bracketed(self._key_column))
@@ -211,27 +228,30 @@ class TableElements:
         self.primary_key_name, self.primary_key = name, columns
 
     def _add_unique(self, name: str, columns: Columns) -> None:
-        deferral = self._read_key_options("UNIQUE")
-        self.indexes.append(ast.IndexDef(name, columns, True, columns[0].location, deferral=deferral))
+        deferral, count = self._read_key_options("UNIQUE")
+        self.indexes.append(
+            ast.IndexDef(name, columns, True, columns[0].location, deferral=deferral, bucket_count=count)
+        )
 
     def _read_nulls_distinct(self) -> None:
         if self._reader.at("NULLS", "NOT"):
             raise self._reader.unsupported("NULLS NOT DISTINCT")
         self._reader.accept("NULLS", "DISTINCT")
 
-    def _read_key_options(self, context: str) -> str:
-        """Read what follows the columns of a key, and return its deferral, which only UNIQUE can have."""
+    def _read_key_options(self, context: str) -> tuple[str, int]:
+        """Read what follows the columns of a key. Returns its deferral, which only UNIQUE can have, and its buckets."""
         reader = self._reader
         if reader.accept("INCLUDE"):
             reader.bracketed(reader.column)
-        while _skip_storage_option(reader):
-            pass
+        bucket_count = 0
+        while (count := _read_storage_option(reader)) is not None:
+            bucket_count = count or bucket_count
         self._read_conflict_clause()
         location = reader.location
         deferrable, deferred = self._read_timing()
         if deferrable and context != "UNIQUE":
             raise SqlError("0A000", f"DEFERRABLE in {context} is not supported", location)
-        return "deferred" if deferred else "immediate" if deferrable else ""
+        return "deferred" if deferred else "immediate" if deferrable else "", bucket_count
 
     def _read_conflict_clause(self) -> None:
         """Read SQLite's ON CONFLICT. Only ABORT, the default, describes what Argosy does."""
@@ -318,7 +338,7 @@ class TableElements:
         if reader.accept("PRIMARY KEY"):
             self._set_primary_key(name, columns)
             reader.accept_any("ASC", "DESC")
-            self._read_key_options("a PRIMARY KEY")
+            _, self.bucket_count = self._read_key_options("a PRIMARY KEY")
         elif reader.accept("UNIQUE"):
             self._read_nulls_distinct()
             self._add_unique(name, columns)

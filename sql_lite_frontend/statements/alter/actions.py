@@ -4,6 +4,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.parser.schema import changes
 from argosy.sql.statements.alter import columns, constraints, renaming
 from argosy.sql.statements.alter.column_type import set_types
+from argosy.sql.statements.alter.rebuild import set_bucket_count
 from argosy.sql.statements.alter.shape import has_column
 from argosy.sql.statements.routines.triggers import set_triggers
 from argosy.sql.statements.schema.context import SchemaContext
@@ -35,6 +36,8 @@ def apply_action(context: SchemaContext, table: Table, action: changes.Action) -
             return columns.set_identity(context, table, action)
         case changes.SetType():
             return set_types(context, table, (action,))
+        case changes.SetBucketCount(count):
+            return set_bucket_count(context, table, table.primary_index, count)
     if action.member is None:
         return renaming.rename_table(context, table, action.name)
     rename = renaming.rename_column if action.kind == "column" else renaming.rename_constraint
@@ -50,7 +53,9 @@ def _add(context: SchemaContext, table: Table, action: changes.Add) -> Coro[None
             return
         table = yield from columns.add_column(context, table, definition)
     if elements.primary_key:
-        table = yield from constraints.add_primary_key(context, table, elements.primary_key, elements.primary_key_name)
+        table = yield from constraints.add_primary_key(
+            context, table, elements.primary_key, elements.primary_key_name, elements.bucket_count
+        )
     for index in elements.indexes:
         table = yield from constraints.add_unique(context, table, index)
     for check in elements.checks:

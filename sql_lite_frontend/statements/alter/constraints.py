@@ -43,7 +43,9 @@ from argosy.sql.storage.key_encoding import prefix_end
 PARENT_READS_MAX = 10_000
 
 
-def add_primary_key(context: SchemaContext, table: Table, columns: tuple[ast.Column, ...], name: str) -> Coro[Table]:
+def add_primary_key(
+    context: SchemaContext, table: Table, columns: tuple[ast.Column, ...], name: str, bucket_count: int
+) -> Coro[Table]:
     """Replace the hidden row id with a primary key, which rewrites the table. Raises 42P16, 23502 or 23505."""
     location = columns[0].location
     if not table.has_hidden_key:
@@ -57,7 +59,7 @@ def add_primary_key(context: SchemaContext, table: Table, columns: tuple[ast.Col
         replace(each, not_null=True, manual_key=True) if position in key else each
         for position, each in enumerate(table.visible_columns)
     ]
-    new = with_columns(table, kept, key)
+    new = replace(with_columns(table, kept, key), bucket_count=bucket_count or table.bucket_count)
     new = new if name == new.primary_key_constraint else replace(new, primary_key_name=name)
     return (yield from rewrite_table(context, table, new))
 
@@ -94,7 +96,9 @@ def add_unique(context: SchemaContext, table: Table, definition: ast.IndexDef) -
         definition.name, ast.TableName(table.name, table.name), keys, True, location=location
     )
     index = replace(describe_index(table, statement), constraint=True, nulls_not_distinct=definition.nulls_not_distinct)
-    index = replace(index, unique=not definition.deferral, deferral=definition.deferral)
+    index = replace(
+        index, unique=not definition.deferral, deferral=definition.deferral, bucket_count=definition.bucket_count
+    )
     index = replace(index, name=(yield from choose_index_name(context, table, index, location)))
     require_new_constraint(table, definition.name, location)
     return context.save(table, (yield from add_built_index(context, table, index)))
@@ -116,7 +120,7 @@ def adopt_index(context: SchemaContext, table: Table, action: changes.AdoptIndex
         discard_storage(context, table.index_prefix(index))
         table = context.save(table, replace(table, indexes=tuple(each for each in table.indexes if each is not index)))
         key = tuple(ast.Column("", table.columns[each].name, location) for each in index.columns)
-        yield from add_primary_key(context, table, key, action.name)
+        yield from add_primary_key(context, table, key, action.name, index.bucket_count)
         return
     adopted = replace(index, name=action.name, constraint=True)
     if action.name != name:

@@ -10,6 +10,7 @@ from argosy.sql.parser.schema import changes
 from argosy.sql.statements.alter import renaming
 from argosy.sql.statements.alter.actions import apply_action
 from argosy.sql.statements.alter.passes import alter_in_passes
+from argosy.sql.statements.alter.rebuild import set_bucket_count
 from argosy.sql.statements.definition.sequences import change_sequence
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table
@@ -85,7 +86,14 @@ def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]
     table = yield from _table_of_index(context, target)
     if table is None and not statement.if_exists:
         raise SqlError("42704", f"index {target.name} does not exist", target.location)
+    if table is None:
+        return
+    name = bare_name(target.name)
     for action in statement.actions:
-        assert isinstance(action, changes.Rename), "an index can only be renamed"
-        if table is not None:
-            yield from renaming.rename_constraint(context, table, ast.Column("", bare_name(target.name)), action.name)
+        if isinstance(action, changes.SetBucketCount):
+            table = yield from context.current(table)
+            index = next((each for each in table.indexes if each.name == name), table.primary_index)
+            yield from set_bucket_count(context, table, index, action.count)
+        else:
+            assert isinstance(action, changes.Rename), "an index has no other actions"
+            yield from renaming.rename_constraint(context, table, ast.Column("", name), action.name)

@@ -40,7 +40,9 @@ def expand_likes(context: SchemaContext, statement: CreateTableLike) -> Coro[ast
             if definition.primary_key:
                 raise SqlError("42P16", "multiple primary keys for a table are not allowed", like.source.location)
             key = tuple(ast.Column("", source.columns[each].name) for each in source.primary_key)
-            definition = replace(definition, primary_key=key)
+            definition = replace(
+                definition, primary_key=key, bucket_count=definition.bucket_count or source.bucket_count
+            )
     return definition
 
 

@@ -62,7 +62,7 @@ def _with_columns(statement: ast.CreateTable, state: TransactionState, rng: Rng,
     if not key:
         key = (len(columns),)
         columns.append(ROW_ID_COLUMN)
-    table = replace(table, columns=tuple(columns), primary_key=key)
+    table = replace(table, columns=tuple(columns), primary_key=key, bucket_count=statement.bucket_count)
     check_generated_columns(table, statement.columns)
     is_default_name = statement.primary_key_name == table.primary_key_constraint
     return table if is_default_name else replace(table, primary_key_name=statement.primary_key_name)

@@ -15,6 +15,7 @@ from argosy.sql.executor.scan import SpanEvaluator
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.planner import plan
 from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.long_keys import stored_key
 from argosy.sql.storage.terms import is_unbuilt
 from argosy.txn.client.database import KvDatabase
 
@@ -55,7 +56,7 @@ def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequ
         if isinstance(node, plan.Scan):
             qualifier = "some of " if node.key_sources or id(node) in lookup_scans else ""
             try:
-                bounds = SpanEvaluator(node).bounds(params)
+                bounds = _stored_bounds(node, params)
             except (IndexError, SqlError):  # A parameter is not known yet or is invalid.
                 qualifier, bounds = "some of ", [(node.prefix, prefix_end(node.prefix))]
             descriptions[id(node)] = qualifier + (yield from _describe_ranges(bounds, database))
@@ -64,6 +65,16 @@ def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequ
                     push_scan(node), "projection"
                 )
     return descriptions
+
+
+def _stored_bounds(scan: plan.Scan, params: Sequence[Value]) -> list[tuple[bytes, bytes]]:
+    span = SpanEvaluator(scan)
+    if span.buckets is None or scan.span.is_full:
+        return span.bounds(params)
+    if not scan.is_point:
+        return span.buckets.stored_spans(span.bounds(params))
+    keys = (stored_key(each, span.buckets) for each in span.prefixes(params))
+    return [(key, key + b"\x00") for key in keys]
 
 
 def _describe_pushdown(pushdown: Pushdown | None, output: str) -> str:
@@ -238,6 +249,8 @@ def _format_scan(scan: plan.Scan) -> str:
     if not scan.index.is_primary:
         name += f" by index {scan.index.name}{' alone' if scan.is_covering else ''}"
     parts = [f"{method} {name}", _format_span(scan)]
+    if scan.index.bucket_count and not (scan.is_point or scan.key_sources):
+        parts.append(f"in {scan.index.bucket_count} buckets")
     if scan.reverse:
         parts.append("backwards")
     if scan.limit_hint is not None:

@@ -8,6 +8,7 @@ from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING, EnumType
 from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES, SMALLINT, sequence_limits
 from argosy.sql.base.datatypes.registry import postgres_spelling
 from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.sharding import bucket_clause
 from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.base.types import Type
 from argosy.sql.planner.columns import column_default
@@ -78,7 +79,7 @@ def table_statements(table: Table, catalog: Catalog, script: bool = False) -> li
     parts += [_constraint(table, each) for each in (*inline, *(each for each in constraints if each.validated))]
     body = "\n  " + ",\n  ".join(parts) + "\n" if script else ", ".join(parts)
     return [
-        f"CREATE TABLE {quote_identifier(table.name)} ({body})",
+        f"CREATE TABLE {quote_identifier(table.name)} ({body}){bucket_clause(table.bucket_count)}",
         *(_index_statement(table, each) for each in table.indexes[len(inline) :] if has_statement(table, each)),
         *(add_constraint(table, each) for each in constraints if not each.validated),
         *_table_comments(table, catalog),
@@ -102,7 +103,8 @@ def _constraint(table: Table, constraint: Check | ForeignKey | Index) -> str:
         case Check():
             body = f"CHECK {constraint.text}"
         case Index():
-            body = f"UNIQUE ({_column_list(table, constraint.columns)}){constraint_timing(constraint)}"
+            body = f"UNIQUE ({_column_list(table, constraint.columns)}){bucket_clause(constraint.bucket_count)}"
+            body += constraint_timing(constraint)
         case ForeignKey():
             body = foreign_key_text(table, constraint)
     return f"CONSTRAINT {quote_identifier(constraint.name)} {body}"
@@ -167,7 +169,7 @@ def _index_statement(table: Table, index: Index) -> str:
     head = f"CREATE {kind} {quote_identifier(index.name)} ON {quote_identifier(table.name)}"
     head += f" USING {index.method}" if index.method else ""
     included = f" INCLUDE ({_column_list(table, index.included)})" if index.included else ""
-    included += " NULLS NOT DISTINCT" * index.nulls_not_distinct
+    included += " NULLS NOT DISTINCT" * index.nulls_not_distinct + bucket_clause(index.bucket_count)
     return f"{head} ({', '.join(keys)}){included}{index.predicate and f' WHERE {index.predicate}'}"
 
 

@@ -62,6 +62,7 @@ def describe_index(table: Table, statement: CreateIndex) -> Index:
         nulls_not_distinct=statement.nulls_not_distinct,
         method=statement.method,
         operator_classes=statement.operator_classes,
+        bucket_count=statement.bucket_count,
     )
 
 

@@ -6,9 +6,10 @@ The choice is made whenever an index is empty and about to be filled, and holds 
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import FINALIZE_ADVICE, NORMALIZED_KEYS_VERSION, PLANS_VERSION
+from argosy.node.protocol.versions import FINALIZE_ADVICE, NORMALIZED_KEYS_VERSION, PLANS_VERSION, SHARDED_KEYS_VERSION
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.user_types import composite_of
+from argosy.sql.base.errors import SqlError
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import bind_index_expressions
 from argosy.sql.statements.schema.context import SchemaContext
@@ -19,6 +20,8 @@ from argosy.txn.client.cluster_version import has_cluster_version
 
 def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
     """Return an index without entries, with the form of its future keys. One that was normalized stays so."""
+    if index.bucket_count:
+        yield from _require_shardable(context, index)
     if classes := supported_classes(table, index):
         can_build = yield from has_cluster_version(context.transaction.database, PLANS_VERSION, 0.0)
         return replace(index, term_classes=classes if can_build else ())
@@ -42,6 +45,13 @@ def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[In
     if offsets and not (yield from has_cluster_version(context.transaction.database, NORMALIZED_KEYS_VERSION, 0.0)):
         return index
     return replace(typed, normalized=offsets)
+
+
+def _require_shardable(context: SchemaContext, index: Index) -> Coro[None]:
+    if index.method:
+        raise SqlError("0A000", f"a {index.method} index cannot be hash-sharded", hint="leave out bucket_count")
+    if not (yield from has_cluster_version(context.transaction.database, SHARDED_KEYS_VERSION, 0.0)):
+        raise SqlError("0A000", f"bucket_count needs cluster version {SHARDED_KEYS_VERSION}", hint=FINALIZE_ADVICE)
 
 
 def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.storage.descriptors import Table
-from argosy.sql.storage.key_encoding import index_prefix_of
+from argosy.sql.storage.key_encoding import ordered_prefix_of
 from argosy.sql.storage.unpublished.buffer import Changes, LoadBuffer
 from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, end_leases, holds_leases, take_leases
 from argosy.sql.storage.unpublished.spilling import revert, write_in_batches
@@ -156,10 +156,10 @@ class UnpublishedStorage:
         if buffer.spilled is None:
             return found
         highest = self._highest
-        index = index_prefix_of(first := min(keys))
+        index = ordered_prefix_of(first := min(keys))
         if first > highest.get(index, b"") and max(keys).startswith(index):
             return found
-        if stored := [key for key in keys if key <= highest.get(index_prefix_of(key), b"") and key not in found]:
+        if stored := [key for key in keys if key <= highest.get(ordered_prefix_of(key), b"") and key not in found]:
             found.update(zip(stored, (yield from buffer.spilled.get_many(stored)), strict=True))
         return found
 
@@ -176,7 +176,7 @@ class UnpublishedStorage:
     def known_last_key(self, start: bytes, end: bytes) -> bytes | None:
         """Return the last key in [start, end) if it is known without a request."""
         rows = self._buffer.overlay(ScanPage([], None), start, end, 1, reverse=True, hidden=()).rows
-        return rows[0][0] if rows and rows[0][0] >= self._highest.get(index_prefix_of(start), b"") else None
+        return rows[0][0] if rows and rows[0][0] >= self._highest.get(ordered_prefix_of(start), b"") else None
 
     # -- Spilling and commit -----------------------------------------------------------------------------------------
 
@@ -217,7 +217,7 @@ class UnpublishedStorage:
 
     def _record_highest(self, keys: list[bytes]) -> None:
         while keys:
-            prefix = index_prefix_of(keys[-1])
+            prefix = ordered_prefix_of(keys[-1])
             self._highest[prefix] = max(keys[-1], self._highest.get(prefix, b""))
             del keys[bisect_left(keys, prefix) :]
 

@@ -8,6 +8,7 @@ from itertools import zip_longest
 
 from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.sharding import BUCKET_COUNT
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type
@@ -124,6 +125,10 @@ def _nulls(index: Index) -> str:
     return " NULLS NOT DISTINCT" * index.nulls_not_distinct
 
 
+def _parameters(index: Index) -> str:
+    return f" WITH ({BUCKET_COUNT}='{index.bucket_count}')" if index.bucket_count else ""
+
+
 def _included(table: Relation, index: Index) -> str:
     return f" INCLUDE ({_column_list(table, (each + 1 for each in index.included))})" if index.included else ""
 
@@ -165,9 +170,8 @@ def index_definition(relation: Relation, style: Style = PLAIN) -> str:
     target = style.spell(table.stored_name) if style.pretty else table.text(qualified=True)
     where = index.predicate and f" WHERE {print_expression(table, index.predicate, style, BOOL).text}"
     head = f"CREATE {'UNIQUE ' * index.declared_unique}INDEX {quote_name(relation.name)}"
-    return (
-        f"{head} ON {target} USING {index.method or 'btree'} ({ordered}){_included(table, index)}{_nulls(index)}{where}"
-    )
+    options = _included(table, index) + _nulls(index) + _parameters(index)
+    return f"{head} ON {target} USING {index.method or 'btree'} ({ordered}){options}{where}"
 
 
 def _with_public(text: str, tree: object, routines: Container[str]) -> str:

@@ -7,6 +7,7 @@ from argosy.sql.base.arrays import Array, vector
 from argosy.sql.base.datatypes.builtin.integers import INTEGER
 from argosy.sql.base.datatypes.user_types import nested_types
 from argosy.sql.base.rows import Value
+from argosy.sql.base.sharding import BUCKET_COUNT
 from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import is_temporary
@@ -76,8 +77,14 @@ def classes(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
             relpersistence="t" if is_temporary(each.stored_name) else "p",
             relnatts=len(each.attributes), relchecks=sum(constraint.kind == "c" for constraint in each.constraints),
             relhasrules=each.kind == "v", relhastriggers=each.has_triggers, relispopulated=True,
-            relreplident="d" if each.kind == "r" and each.source else "n",
+            relreplident="d" if each.kind == "r" and each.source else "n", reloptions=_options(each),
         )  # fmt: skip
+
+
+def _options(relation: Relation) -> Array | None:
+    """Return the storage parameters. A table shows those of its primary key, which may be hidden."""
+    count = relation.source.bucket_count if relation.kind in "ri" and relation.source else 0
+    return Array((f"{BUCKET_COUNT}={count}",)) if count else None
 
 
 def _collation(attribute: Attribute) -> int:

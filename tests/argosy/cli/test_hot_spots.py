@@ -1,6 +1,7 @@
 """Tests of how the commands and the event log report load and hot spots, and of the switch for balancing by load."""
 
 import json
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -10,10 +11,13 @@ from argosy.cli import main
 from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.event_log import EventLog
 from argosy.cli.support.event_observer import EventObserver
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS, HotSpot
 from argosy.ranges.placement.protocol.messages import RangeReport
 from argosy.runtime.monitoring.summaries import RangeFigures
+from argosy.sql.storage.catalog import all_tables
 from tests.ranges.support.catalog_harness import FULL_RANGE, CatalogHarness
+from tests.sql.support.sync_session import open_session
 
 
 @pytest.fixture
@@ -43,6 +47,24 @@ def test_status_and_ranges_report_a_hot_spot_with_its_key_escaped(harness, patte
     (reported,) = json.loads(run("status", "--json"))["hot_spots"]
     assert (reported["range"], reported["pattern"], reported["key_hex"]) == (1, pattern, "10611b5b324a")
     assert json.loads(run("ranges", "--json"))[0]["hot_spot"] == reported
+
+
+def test_the_report_names_the_table_or_index_and_prints_a_statement_that_shards_it(harness, tmp_path, monkeypatch):
+    with open_session(tmp_path / "node") as sql:
+        database = sql.engine.database
+        connection = SimpleNamespace(client=database), SimpleNamespace(run=sql.wait)
+        monkeypatch.setattr(AdminSession, "connect", lambda session: nullcontext(connection))
+        sql("CREATE SCHEMA s")
+        sql('CREATE TABLE s."Log" (at INTEGER CONSTRAINT by_time UNIQUE)')
+        for position, (command, name) in enumerate((("status", "table"), ("ranges", "index by_time of table"))):
+            (table,) = sql.wait(database.run(all_tables))
+            key = SQL_SPACE + table.unique_prefixes[position] + b"\x21\x07"
+            harness.catalog.cluster_view.load.record_no_split_key(1, HotSpot(1, SEQUENTIAL_KEYS, key))
+            report, _, statement = run(command).partition("spread them with: ")
+            assert f' in {name} s."Log" of database argosy' in report
+            sql(statement)
+        (table,) = sql.wait(database.run(all_tables))
+        assert [each.bucket_count for each in table.unique_indexes] == [16, 16]
 
 
 def test_nodes_and_ranges_show_their_load(harness):

@@ -65,6 +65,13 @@ class Rewrites(Unchanged):
                 self.execute(f"ALTER TABLE {table} {action}")
 
 
+class ShardedKeys(MoreIndexes):
+    def after_setup(self):
+        super().after_setup()
+        for index in self.argosy.send("SELECT indexname::text FROM pg_indexes WHERE schemaname = 'public'").rows:
+            self.execute(f"ALTER INDEX {index} SET (bucket_count = 3)")
+
+
 class SingleRows(Unchanged):
     def after_setup(self):
         set_constant(self.monkeypatch, "sql.executor.writes.operation", "BATCH_ROWS_MAX", 1)
@@ -111,5 +118,5 @@ def run_history(node, seed, variant_class, expected=None):
 )
 def test_no_result_changes(node, seed):
     expected = run_history(node, seed, Unchanged)
-    for variant_class in (IdleTriggers, ReadingTriggers, MoreIndexes, Rewrites, SingleRows, Spilling):
+    for variant_class in (IdleTriggers, ReadingTriggers, MoreIndexes, Rewrites, ShardedKeys, SingleRows, Spilling):
         run_history(node, seed, variant_class, expected)

@@ -19,7 +19,10 @@ def test_logic_script_passes(run, file, batch_size):
 
 @pytest.mark.parametrize(
     "distortion",
-    [pytest.param(each, marks=() if each == "random costs" else pytest.mark.long) for each in DISTORTIONS],
+    [
+        pytest.param(each, marks=() if each in ("random costs", "sharded keys") else pytest.mark.long)
+        for each in DISTORTIONS
+    ],
     indirect=True,
 )
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)

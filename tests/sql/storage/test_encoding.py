@@ -22,7 +22,7 @@ from argosy.sql.storage.key_encoding import (
     prefix_end,
     table_key,
 )
-from argosy.sql.storage.long_keys import widen_to_buckets
+from argosy.sql.storage.long_keys import widen_to_groups
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout
 
@@ -86,7 +86,7 @@ def test_keys_with_a_tuple_prefix_form_one_span(text, number):
 @given(st.binary(max_size=1_200), st.binary(max_size=1_200))
 def test_truncating_a_long_bound_widens_the_span(key, bound):
     key, bound = b"\x20" + key, b"\x20" + bound
-    widened = widen_to_buckets(bound, bound)
+    widened = widen_to_groups(bound, bound)
     assert widened[0] <= bound <= widened[1]
     for is_upper in (True, False):
         truncated = widened[is_upper]

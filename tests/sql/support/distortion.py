@@ -1,4 +1,4 @@
-"""Ways to mislead the optimizer, under each of which every statement must keep its result."""
+"""Ways to mislead the optimizer or to shard all keys, under each of which every statement must keep its result."""
 
 import os
 from pathlib import Path
@@ -10,6 +10,8 @@ from argosy.sql.optimizer.estimates import cost
 from argosy.sql.optimizer.estimates.knowledge import Knowledge
 from argosy.sql.optimizer.search import join_methods
 from argosy.sql.optimizer.search.paths import Search
+from argosy.sql.parser import ast
+from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.storage.statistics.model import ColumnStatistics, TableStatistics
 
 PROHIBITIVE = 1e12
@@ -21,7 +23,7 @@ PRICES = {
     "indexes": {"UNBOUNDED_SCAN": PROHIBITIVE},
     "ordered inputs": {"COMPARISON": PROHIBITIVE},
 }
-DISTORTIONS = (*PRICES, "random costs", "random statistics")
+DISTORTIONS = (*PRICES, "random costs", "random statistics", "sharded keys")
 
 
 def distort_plans(monkeypatch: pytest.MonkeyPatch, name: str, seed: object = 0) -> None:
@@ -39,6 +41,21 @@ def distort_plans(monkeypatch: pytest.MonkeyPatch, name: str, seed: object = 0) 
         monkeypatch.setattr(Search, "best", lambda self, node, goal: best(self, node, goal._replace(share=0.01)))
     if name == "random statistics":
         monkeypatch.setattr(Knowledge, "table", lambda self, table: _random_statistics(table, random))
+    if name == "sharded keys":
+        monkeypatch.setattr("argosy.sql.system.printing.definitions._parameters", lambda index: "")
+        for definition in (ast.CreateTable, ast.IndexDef, CreateIndex):
+            _shard_by_default(monkeypatch, definition, random.randint(2, 5))
+
+
+def _shard_by_default(monkeypatch: pytest.MonkeyPatch, definition: type, count: int) -> None:
+    initialize = definition.__init__
+
+    def initialize_sharded(self, *arguments, **named) -> None:
+        initialize(self, *arguments, **named)
+        if not self.bucket_count and not getattr(self, "method", ""):
+            object.__setattr__(self, "bucket_count", count)
+
+    monkeypatch.setattr(definition, "__init__", initialize_sharded)
 
 
 def distorted_environment(name: str) -> dict[str, str]:

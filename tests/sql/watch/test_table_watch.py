@@ -69,6 +69,17 @@ def test_transactions_arrive_whole_with_their_net_changes_and_can_be_resumed(db,
     assert drain(db.watch_table("t", after=0))[0] == [(None, (1, 10)), (None, (2, 20))]
 
 
+@pytest.mark.parametrize("step_changes", [4, 4_096])
+def test_buckets_and_their_changes_are_invisible(db, sql, monkeypatch, step_changes):
+    monkeypatch.setattr("argosy.sql.watch.stream.STEP_CHANGES", step_changes)
+    live = db.watch_table("t")
+    inserts = [(None, (n, 10 * n)) for n in range(1, 21)]
+    sql("ALTER TABLE t SET (bucket_count = 4); INSERT INTO t SELECT n, 10 * n FROM generate_series(3, 20) AS s (n)")
+    assert drain(db.watch_table("t", snapshot=True)) == [inserts]
+    sql("ALTER TABLE t SET (bucket_count = 7); DELETE FROM t WHERE id = 9; ALTER TABLE t RESET (bucket_count)")
+    assert drain(live) == [inserts[2:], [((9, 90), None)]]
+
+
 DELETES = [((1, 10), None), ((2, 20), None)]
 SCHEMA_CHANGES = {
     "TRUNCATE t": DELETES,

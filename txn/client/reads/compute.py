@@ -50,6 +50,11 @@ class SpanComputation:
         """Whether the whole span has been returned."""
         return self._position >= self._end
 
+    @property
+    def position(self) -> bytes:
+        """The key, without its key space, below which the span has been returned."""
+        return self._position[1:]
+
     def next(self, limit: int | None, few: bool) -> Coro[ComputeResponse | list[Row]]:
         """Return the result or the rows of the next part of the span, which is read in slices of `limit` rows.
 

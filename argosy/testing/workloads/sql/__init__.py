@@ -11,6 +11,7 @@
 - `temporary`: temporary tables.
 - `triggers`: functions and triggers that keep a ledger.
 - `waiting_code`: stored code that waits for locks while the schema changes.
-- `connections`: the PostgreSQL sessions of the last six, which also need the `postgres` extra.
+- `shards`: hash-sharded keys and their conversion.
+- `connections`: the PostgreSQL sessions of the last seven, which also need the `postgres` extra.
 - `watchers`: the copies that `table_watches` and `waiting_code` keep.
 """

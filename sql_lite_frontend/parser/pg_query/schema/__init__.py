@@ -4,6 +4,7 @@ statements.py            the table of statements, and the short ones
 tables.py                CREATE TABLE, and the columns and constraints that ALTER TABLE shares with it
 alterations.py           ALTER TABLE and RENAME
 indexes.py               CREATE INDEX
+parameters.py            storage parameters
 sequences.py             sequences and their options
 enums_and_extensions.py  enum types and extensions
 schemas.py               the schema `public`

@@ -3,11 +3,13 @@
 import re
 from dataclasses import replace
 
+from argosy.sql.base.sharding import parse_bucket_count
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import Node, unsupported
 from argosy.sql.parser.pg_query.schema import source
 from argosy.sql.parser.pg_query.schema.enums_and_extensions import type_name
 from argosy.sql.parser.pg_query.schema.names import object_kind, relation
+from argosy.sql.parser.pg_query.schema.parameters import bucket_count_values
 from argosy.sql.parser.pg_query.schema.routines import FUNCTION_KINDS, signature
 from argosy.sql.parser.pg_query.schema.schemas import rename_schema
 from argosy.sql.parser.pg_query.schema.sequences import sequence_options
@@ -37,16 +39,26 @@ def alter_table(translator: Translator, node: Node) -> Tagged:
     tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
     if kind not in ("table", "view", "index", "sequence"):
         raise unsupported(tag, target.location)
-    actions = []
+    actions: list[changes.Action] = []
     lists = items(tokens_of(translator.text, target.location))
     for command, tokens in zip((each["AlterTableCmd"] for each in node["cmds"]), lists, strict=True):
-        if command["subtype"] not in NO_EFFECT:
+        if kind in ("table", "index") and (sharding := _set_bucket_count(command, tokens)):
+            actions.append(sharding)
+        elif command["subtype"] not in NO_EFFECT:
             if kind != "table":
                 raise _unsupported_action(tag, command, tokens)
             actions.append(_action(translator, target, command, tokens))
     if kind == "sequence":
         return ast.AlterSequence(target, (), if_exists), tag
     return changes.Alter(kind, target, tuple(actions), if_exists), tag
+
+
+def _set_bucket_count(command: Node, tokens: Tokens) -> changes.SetBucketCount | None:
+    if command["subtype"] not in ("AT_SetRelOptions", "AT_ResetRelOptions"):
+        return None
+    values = bucket_count_values(command["def"]["List"]["items"])
+    count = parse_bucket_count(values, tokens[0].start) if command["subtype"] == "AT_SetRelOptions" else 0
+    return changes.SetBucketCount(count) if values else None
 
 
 def _unsupported_action(tag: str, command: Node, tokens: Tokens) -> Exception:

@@ -4,6 +4,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
 from argosy.sql.parser.pg_query.schema import source
 from argosy.sql.parser.pg_query.schema.names import relation
+from argosy.sql.parser.pg_query.schema.parameters import bucket_count
 from argosy.sql.parser.pg_query.schema.tokens import Tokens, after, items, tokens_of
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.query.lowering import check_collation
@@ -51,6 +52,7 @@ def create_index(translator: Translator, node: Node) -> Tagged:
         "nulls_not_distinct" in node and "unique" in node,
         method,
         classes if any(classes) else (),
+        bucket_count(node, location),
     )
     return statement, "CREATE INDEX"
 

@@ -9,6 +9,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
 from argosy.sql.parser.pg_query.schema import source
 from argosy.sql.parser.pg_query.schema.names import columns, relation
+from argosy.sql.parser.pg_query.schema.parameters import bucket_count
 from argosy.sql.parser.pg_query.schema.sequences import sequence_options
 from argosy.sql.parser.pg_query.schema.tokens import Tokens, after, enclosed, items, starting_at, tokens_of, until
 from argosy.sql.parser.pg_query.translator import Translator
@@ -59,6 +60,7 @@ def create_table(translator: Translator, node: Node) -> Tagged:
     if "tableElts" not in node:
         raise unsupported("a table without columns", table.location)
     elements, likes = TableElements(translator), []
+    elements.bucket_count = bucket_count(node, table.location)
     lists = items(after(tokens_of(translator.text, table.location), "("))
     for element, tokens in zip(node["tableElts"], lists, strict=True):
         if (like := element.get("TableLikeClause")) is None:
@@ -91,7 +93,9 @@ def create_table_as(translator: Translator, node: Node) -> Tagged:
     _check_storage(into, table.location)
     names, query = columns(into.get("colNames", []), table.location), translator.query(node["query"])
     flags = node.get("if_not_exists", False), "skipData" not in into
-    statement = changes.CreateTableAs(table, names, query, *flags, ON_COMMIT[into["onCommit"]])
+    statement = changes.CreateTableAs(
+        table, names, query, *flags, ON_COMMIT[into["onCommit"]], bucket_count(into, table.location)
+    )
     return statement, "CREATE TABLE AS"
 
 
@@ -119,6 +123,7 @@ class TableElements:
         self.columns: list[ast.ColumnDef] = []
         self._key: Columns = ()
         self._key_name = ""
+        self.bucket_count = 0
         self._indexes: list[ast.IndexDef] = []
         self._checks: list[ast.CheckDef] = []
         self._references: list[ast.ForeignKeyDef] = []
@@ -132,7 +137,9 @@ class TableElements:
                 keys += [] if index.deferral else [names]
                 indexes.append(index)
         constraints = tuple(indexes), tuple(self._checks), tuple(self._references)
-        return ast.CreateTable(table, tuple(self.columns), self._key, False, *constraints, self._key_name)
+        return ast.CreateTable(
+            table, tuple(self.columns), self._key, False, *constraints, self._key_name, bucket_count=self.bucket_count
+        )
 
     def add(self, element: Node, tokens: Tokens) -> None:
         """Add a column or a table constraint, given with its tokens."""
@@ -152,12 +159,14 @@ class TableElements:
                 self._references.append(self._reference(node, own_columns, location))
             case "CONSTR_UNIQUE":
                 key, deferral = _key_columns(node, own_columns, location), _deferral(node, location)
-                self._indexes.append(ast.IndexDef(name, key, True, location, "nulls_not_distinct" in node, deferral))
+                index = ast.IndexDef(name, key, True, location, "nulls_not_distinct" in node, deferral)
+                self._indexes.append(replace(index, bucket_count=bucket_count(node, location)))
             case "CONSTR_PRIMARY":
                 if self._key:
                     raise SqlError("42P16", "multiple primary keys for a table are not allowed", location)
                 require_immediate(node, location)
                 self._key_name, self._key = name, _key_columns(node, own_columns, location)
+                self.bucket_count = bucket_count(node, location) or self.bucket_count
             case _:
                 raise unsupported("an exclusion constraint", location)
 

@@ -6,7 +6,7 @@ const HOTTEST_RANGES = 6;
 const EVENT_SYMBOLS = { problem: "✕", node: "●", leader: "★", hot: "▲", split: "÷", merge: "∪", move: "→" };
 const HOT_SPOT_TEXTS = {
   hot_key: ["Hot key", "A split would not help. Cache its value, or spread it over several keys."],
-  sequential: ["Sequential keys near", "A split would not help. Start the keys with a hash."],
+  sequential: ["Sequential keys near", "A split would not help. The command argosy status prints the remedy."],
 };
 
 export function showVerdict(state, health, explanation, problems) {

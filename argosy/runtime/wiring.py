@@ -31,9 +31,11 @@ from argosy.ranges.base.sizes import oversized_in_request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog, RunController
 from argosy.ranges.placement.controller.controller import OperatorController
 from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas, UpdateAddresses
+from argosy.ranges.placement.controller.timestamp_relay import TimestampRelay
 from argosy.ranges.placement.metadata.format import CatalogRow, bootstrap_rows
 from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS
-from argosy.ranges.placement.protocol.messages import ClusterSettings
+from argosy.ranges.placement.protocol.messages import ClusterSettings, NodeHeartbeatResponse, RelayTimestamps
+from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, RelayLimits
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import ClusterKnowledge, RangeState, RangeStateMachine
@@ -113,6 +115,7 @@ def build_store(
     watch_limits: WatchLimits | None = None,
     busy_seconds: Callable[[], float] = float,
     versions: VersionGate | None = None,
+    relay_limits: RelayLimits = DEFAULT_RELAY_LIMITS,
 ) -> Store:
     """Build a node's store over the given storage, and start its background tasks.
 
@@ -134,8 +137,7 @@ def build_store(
         if group_id != PD_GROUP_ID:
             return make_range(group_id, view, replica_state)
         catalog = ClusterCatalog(view, replica_state, _placement_leader_task(controller, tracker), identity.node)
-        catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
-        return _configure_catalog(catalog, router, retention, silent_seconds, cold_seconds)
+        return _configure_catalog(catalog, lambda: store, router, retention, silent_seconds, cold_seconds, relay_limits)
 
     services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}
     services |= HoldService(router, retention, wall_clock).services()
@@ -175,6 +177,7 @@ def _store_hooks(
         **services,
         **MonitoringEndpoint(store, sources).services(),
         **GatewayRelay(store, router.range_cache).services(),
+        RelayTimestamps: TimestampRelay(store, router).serve,
     }
     hooks = StoreHooks(
         make_machine, services, router.get_timestamps, partial(_local_timestamps, store, router), router.range_cache
@@ -209,8 +212,14 @@ def _start_tasks(
     """Start the background tasks that every node runs."""
     replicas = LocalReplicas(store, update_routes, silent_seconds)
     collector = sources.gc_collector
+    sources.router.is_reachable = lambda node: store.outbox.is_reachable(node, store.now)
+
+    def on_response(response: NodeHeartbeatResponse) -> None:
+        collector.on_safe_point(response.safe_point)
+        sources.router.timestamp_relay = response.timestamp_relay
+
     heartbeat_sender = HeartbeatSender(
-        replicas, sources.router.call_pd, sources.busy_seconds, store.hooks.versions, collector.on_safe_point
+        replicas, sources.router.call_pd, sources.busy_seconds, store.hooks.versions, on_response
     )
     for task in (heartbeat_sender.run(), store.scrubber.verify_forever(), store.scrubber.compare_forever()):
         store.start_task(task)
@@ -243,8 +252,16 @@ def _node_router(
 
 
 def _configure_catalog(
-    catalog: ClusterCatalog, router: Router, retention: Retention, silent_seconds: dict[int, float], cold_seconds: float
+    catalog: ClusterCatalog,
+    store: Callable[[], Store],
+    router: Router,
+    retention: Retention,
+    silent_seconds: dict[int, float],
+    cold_seconds: float,
+    relay_limits: RelayLimits,
 ) -> ClusterCatalog:
+    catalog.is_connected = lambda node: node in store().outbox.connection_by_node or node == store().identity.node
+    catalog.relay_limits = relay_limits
     catalog.inherited_silence = silent_seconds
     catalog.cluster_view.merge_idle_seconds = cold_seconds
     catalog.max_staleness_seconds = retention.max_staleness_seconds
@@ -274,7 +291,10 @@ def _local_timestamps(get_store: Callable[[], Store], router: Router, count: int
     """Allocate timestamps locally if this node holds the placement driver's lease, otherwise return None."""
     store = get_store()
     catalog = store.local_reader.leased_machine(PD_GROUP_ID)
-    timestamp = catalog.allocate_timestamps(count, store.now) if isinstance(catalog, ClusterCatalog) else None
+    if not isinstance(catalog, ClusterCatalog):
+        return None
+    router.min_start_ts = catalog.gc_bounds.min_start_ts  # A relay passes it on with these timestamps (rule GC4).
+    timestamp = catalog.allocate_timestamps(count, store.now)
     if timestamp is not None:
         router.observe_timestamp(timestamp)
     return timestamp

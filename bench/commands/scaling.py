@@ -19,7 +19,7 @@ from argosy.bench.commands.output import rows_of, run_and_print
 from argosy.cli.support.options import StrictFloatRange
 
 WORKLOAD_NAMES = ("put", "get", "transfer", "ycsb-A")
-SIMULATED_NODES_MAX = 512
+SIMULATED_NODES_MAX = 1024
 share_option = click.option(
     "--share",
     type=StrictFloatRange(0.02, 1),

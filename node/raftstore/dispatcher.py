@@ -1,6 +1,7 @@
 """Routing of decoded requests to services, to the admin handlers and to replicas."""
 
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from itertools import filterfalse
 from math import inf
 from typing import TYPE_CHECKING, Any, cast
@@ -29,11 +30,20 @@ if TYPE_CHECKING:
 CLOSED_CONNECTIONS_MAX = 4_096
 
 
+@dataclass(frozen=True, slots=True)
+class TimestampShare:
+    """Timestamps to fetch for another node. `deliver` gets the first one, or None if the oracle does not respond."""
+
+    count: int
+    deliver: Callable[[int | None], None]
+
+
 class Dispatcher(DispatchQueues):
     """The requests of one node that have not reached their replica yet.
 
     1. `awaiting_timestamp` is emptied once in each round of a step, with a single request to the timestamp oracle.
-       Every request thus gets a timestamp that was requested after it arrived (rules O3 and C2a).
+       Every request thus gets a timestamp that was requested after it arrived (rules O3 and C2a). On a relay, the same
+       request also covers `timestamp_shares`.
     2. Commands collect in `batched`, by group, while the log store is busy or the group's batch window is open
        (node/replica/proposal_batch.py). They then share one log record, entry, Append and timestamp request. A command
        that arrives while others of its group wait joins them. Batched commands have not been evaluated yet, so the wait
@@ -54,6 +64,7 @@ class Dispatcher(DispatchQueues):
         self.disk = DiskAdmission(store, self, store.outbox, store.liveness.table)
         self._services = {ProxyRequest: self._proxy, DiskReport: self.disk.on_report, **services}
         self._fetch_timestamps = fetch_timestamps
+        self.timestamp_shares: list[TimestampShare] = []
         self.deferred: list[Request] = []
         self._batched_count = 0
         self._last_sync_step = -1  # The step in which the log store last reported a sync.
@@ -276,14 +287,22 @@ class Dispatcher(DispatchQueues):
 
         If the oracle does not respond, the requests are dropped and their senders retry.
         """
-        if not self.awaiting_timestamp:
+        if not self.awaiting_timestamp and not self.timestamp_shares:
             return
         store = self._store
         waiting, self.awaiting_timestamp = self.awaiting_timestamp, []
+        shares, self.timestamp_shares = self.timestamp_shares, []
+        count = own_count = len(waiting)
+        for each in shares:
+            count += each.count
 
         def on_timestamps(first_ts: int | None, error: BaseException | None) -> None:
             if error is not None:
                 raise error
+            offset = own_count
+            for share in shares:
+                share.deliver(None if first_ts is None else first_ts + (offset << 16))
+                offset += share.count
             if first_ts is None:
                 return
             last_scheduled = None
@@ -300,8 +319,8 @@ class Dispatcher(DispatchQueues):
                     replica.handle_request(request)
 
         # The oracle's own node needs no coroutine and no request.
-        local_ts = store.hooks.try_timestamps(len(waiting))
+        local_ts = store.hooks.try_timestamps(count)
         if local_ts is None:
-            store.start_task(self._fetch_timestamps(len(waiting)), on_timestamps)
+            store.start_task(self._fetch_timestamps(count), on_timestamps)
         else:
             on_timestamps(local_ts, None)

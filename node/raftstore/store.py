@@ -253,6 +253,7 @@ class Store(StoreContext):
             self._ready_queue
             or self._inbox
             or dispatcher.awaiting_timestamp
+            or dispatcher.timestamp_shares
             or (self._resumptions and rounds < COROUTINE_ROUNDS_MAX)
         ):
             rounds += 1
@@ -265,7 +266,7 @@ class Store(StoreContext):
                 inbox, self._inbox = self._inbox, []
                 for request in inbox:
                     dispatcher.dispatch(request)
-            if dispatcher.awaiting_timestamp:
+            if dispatcher.awaiting_timestamp or dispatcher.timestamp_shares:
                 dispatcher.assign_timestamps()
             if self._ready_queue:
                 self._handle_readies()

@@ -21,7 +21,14 @@ from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.base.messages import EpochNotMatch, RangeNotReady
-from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
+from argosy.ranges.placement.protocol.config import RELAY_BYPASS_SECONDS, RELAY_TIMEOUT_SECONDS, RELAYED_TIMESTAMPS_MAX
+from argosy.ranges.placement.protocol.messages import (
+    GetRoutes,
+    GetTimestamps,
+    RelayTimestamps,
+    RoutesResponse,
+    TimestampsResponse,
+)
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX, Backoff, RetryState
 
@@ -102,6 +109,8 @@ class Router:
     - `local_node` is the node that is embedded in the router's process, or 0.
     - `nearest_node` returns the nearest of the given nodes, or 0 if it is not among them. The router's owner may set
       it.
+    - `timestamp_relay` is the node through which to fetch timestamps while `is_reachable` holds for it, or 0. Only
+      nodes set the two (rule O4).
     - After one timeout, a node is forgotten as the leader of all groups. It is tried last until it answers or
       `UNRESPONSIVE_SECONDS` have passed. Otherwise each of its ranges would cost another timeout.
     """
@@ -109,9 +118,11 @@ class Router:
     __slots__ = (
         "_backoff",
         "_latest_ts_at",
+        "_relay_bypassed_until",
         "_unresponsive_until",
         "background",
         "cluster",
+        "is_reachable",
         "latest_ts",
         "local_node",
         "min_start_ts",
@@ -119,6 +130,7 @@ class Router:
         "now",
         "range_cache",
         "rng",
+        "timestamp_relay",
     )
 
     def __init__(self, range_cache: RangeCache, rng: Callable[[], float], now: Callable[[], float]) -> None:
@@ -134,6 +146,9 @@ class Router:
         self._latest_ts_at = -inf  # when `latest_ts` last rose
         self._unresponsive_until: dict[int, float] = {}  # node -> time until which it is tried last
         self.nearest_node: Callable[[Sequence[int]], int] = _no_nearest
+        self.timestamp_relay = 0
+        self.is_reachable: Callable[[int], bool] = lambda node: True
+        self._relay_bypassed_until = -inf
 
     def observe_timestamp(self, timestamp: int) -> None:
         """Record a timestamp from a reply. Every timestamp that is allocated later is larger."""
@@ -373,8 +388,15 @@ class Router:
         (rule O3).
         """
         message, range_cache = GET_ONE_TIMESTAMP if count == 1 else GetTimestamps(count), self.range_cache
-        reply, node = None, range_cache.leaders.get(PD_GROUP_ID, 0)
-        if node:  # fast path for a known leader, because every transaction passes here
+        reply: Any = None
+        if self.timestamp_relay and self._should_use_relay(count, timeout):
+            reply = yield Send(self.timestamp_relay, PD_GROUP_ID, 0, RelayTimestamps(count), RELAY_TIMEOUT_SECONDS)
+            if type(reply) is not TimestampsResponse:
+                self._bypass_relay()
+                timeout -= RELAY_TIMEOUT_SECONDS
+                reply = None
+        node = range_cache.leaders.get(PD_GROUP_ID, 0)
+        if node and reply is None:  # fast path for a known leader, because every transaction passes here
             first_timeout = min(RPC_TIMEOUT_SECONDS, timeout)
             reply = yield Send(node, PD_GROUP_ID, 0, message, first_timeout)
             if type(reply) is not TimestampsResponse:
@@ -389,6 +411,18 @@ class Router:
         first: int = reply.first
         self.observe_timestamp(first)
         return first
+
+    def _should_use_relay(self, count: int, timeout: float) -> bool:
+        """Return whether the relay is usable, and its failure would leave time to ask the oracle."""
+        return (
+            count <= RELAYED_TIMESTAMPS_MAX
+            and timeout >= 2 * RELAY_TIMEOUT_SECONDS
+            and self.now() >= self._relay_bypassed_until
+            and self.is_reachable(self.timestamp_relay)
+        )
+
+    def _bypass_relay(self) -> None:
+        self._relay_bypassed_until = self.now() + RELAY_BYPASS_SECONDS
 
     def _call_with_retry(
         self, group_id: int, range_version: int, nodes: tuple[int, ...] | None, message: Any, timeout: float

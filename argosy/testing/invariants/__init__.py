@@ -5,6 +5,7 @@
     queue_bounds.py        every container in a node is bounded, and empties when the node is idle
     watch_replies.py       no version appears at or below a resolved timestamp, and closed watches are freed
     turns.py               queues on contended keys serve the oldest first, make progress and are bounded
+    relays.py              relayed timestamps are fresh and unique
     spread.py              replicas come to be spread over the zones, and leaders to be in the preferred one
     convergence.py         after the faults end, writes succeed, replicas catch up and garbage is collected
 

@@ -32,6 +32,7 @@ NODE_BOUNDS = {
     "ObservedStore._inbox": INBOX_REQUESTS_MAX,
     "Dispatcher.batched": INBOX_REQUESTS_MAX,
     "Dispatcher.awaiting_timestamp": 0,
+    "Dispatcher.timestamp_shares": 0,
     "Dispatcher.deferred": DEFERRED_QUERIES_MAX,
     "Outbox._awaiting_dial": 10 * WAITING_REQUESTS_MAX,
     **dict.fromkeys(("Outbox._raft", "Outbox._replies", "Outbox._requests", "Outbox._support"), 0),
@@ -82,6 +83,7 @@ RETAINED_WHEN_IDLE = {
         ),
         "the contents of node heartbeats",
     ),
+    "CatalogLeaderState.timestamp_relays": "a number for each node",
     "CatalogLeaderState._pauses": "the recent pauses of each node",
     "CatalogLeaderState._latest_heartbeat": "a number for each node",
     **dict.fromkeys(

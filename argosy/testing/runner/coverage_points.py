@@ -188,6 +188,10 @@ NODE_PROBES = (
 
 RANGE_PROBES = (
     CoverageProbe(
+        "ranges: timestamps relayed (O4)", "argosy.ranges.placement.controller.timestamp_relay:TimestampRelay._reply"
+    ),
+    CoverageProbe("ranges: failed relay bypassed (O4)", "argosy.ranges.routing.router:Router._bypass_relay"),
+    CoverageProbe(
         "ranges: RPC gets no response",
         "argosy.ranges.routing.router:Router._handle_routing_error",
         _retried_after(type(None)),

@@ -20,6 +20,7 @@ from argosy.node.raft.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.raftstore.store import Store
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.messages import SetLeaderPreferences
+from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, RelayLimits
 from argosy.runtime.wiring import bootstrap_data, build_store
 from argosy.testing.checkers.history import Violation
 from argosy.testing.faults.admin import AdminOperations
@@ -41,6 +42,7 @@ from argosy.testing.invariants.convergence import (
 from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker, ObservedStore
 from argosy.testing.invariants.preconditions import PreconditionChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
+from argosy.testing.invariants.relays import RelayChecker
 from argosy.testing.invariants.spread import check_spread
 from argosy.testing.invariants.turns import TurnChecker, check_turns_freed
 from argosy.testing.invariants.watch_replies import WatchReplyChecker, check_watches_freed, random_watch_limits
@@ -77,6 +79,8 @@ ELECTION_SECONDS = (0.25, 0.6)  # The minimum election timeout. The short one st
 # The factor by which nodes overstate how busy they are. With a large one, a small workload is balanced by load.
 SLOWNESS = (1.0, 1.0, 8.0, 16.0)
 LARGE_TXNS_PROBABILITY = 0.25  # fraction of runs in which most clients spill after a few keys
+RELAYS_PROBABILITY = 0.25  # fraction of runs in which even a few nodes fetch their timestamps through a relay
+EAGER_RELAY_LIMITS = RelayLimits(direct_nodes=0)
 BOOTSTRAP_TIMEOUT_SECONDS = 60.0  # for each step of the setup, such as a join
 FINISH_TIMEOUT_SECONDS = 90.0  # for clients to finish after the faults, and for the final read
 INITIAL_SPLITS_MAX = 3
@@ -134,6 +138,9 @@ class Simulation:
     - With `large`, all clients but one commit even a few writes as a large transaction. None leaves that to the seed.
     - With `zones`, nodes and clients get the layout's localities, and whole zones fail too.
     """
+
+    relay_limits = DEFAULT_RELAY_LIMITS  # `run` lowers them for some seeds.
+    relay_checker: RelayChecker | None = None  # Only `run` sets it.
 
     def __init__(
         self,
@@ -198,6 +205,8 @@ class Simulation:
 
     def run(self) -> "Simulation":
         """Run the simulation and all of its checks, and return `self`."""
+        if Random(f"relays of {self.world.seed}").random() < RELAYS_PROBABILITY:
+            self.relay_limits = EAGER_RELAY_LIMITS
         saved_thresholds = gc.get_threshold()
         gc.set_threshold(GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD)  # as on a real node
         try:
@@ -218,6 +227,7 @@ class Simulation:
         self.workload.disks_may_fill = any(each.name == "full disk" for each in self.nemesis.faults)
         self.workload.clocks_are_bounded = not self._wild_clocks
         self._precondition_checker = None if self._wild_clocks else PreconditionChecker(self.cluster)
+        self.relay_checker = RelayChecker()
         self._watch_checker = WatchReplyChecker(random_watch_limits(self.world.seed))
         self.bootstrap()
         self._check_queue_bounds()
@@ -385,6 +395,7 @@ class Simulation:
             watch_limits=None if self._watch_checker is None else self._watch_checker.limits,
             busy_seconds=lambda: (node.stepper.busy_seconds - busy_at_start) * self.slowness,
             versions=VersionGate(node.supported_versions, *node.saved_versions, node.save_versions),
+            relay_limits=self.relay_limits,
         )
         if self._watch_checker is not None:
             self._watch_checker.attach(store)
@@ -393,6 +404,8 @@ class Simulation:
         if self._precondition_checker is not None:
             self.cluster.safety.mvcc_model.attach(store)
             self._precondition_checker.attach(node, store)
+        if self.relay_checker is not None and not self._wild_clocks:
+            self.relay_checker.attach(store)
         return store
 
     def _enable_real_files(self, faults: list[Fault]) -> list[Fault]:

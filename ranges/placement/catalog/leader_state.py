@@ -48,6 +48,7 @@ class CatalogLeaderState:
         self.window = TimestampWindow(upper_bound)
         self.timestamp_samples = TimestampSamples()
         self.connectivity = Connectivity()
+        self.timestamp_relays: dict[int, int] = {}  # node -> its relay
         self.extending = False
         self.controller_started = False
         self.address_version = 1  # version of the address list

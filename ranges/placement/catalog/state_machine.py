@@ -42,7 +42,12 @@ from argosy.ranges.placement.metadata.unsafe_recovery import (
 from argosy.ranges.placement.protocol.access import GetAccessRules, SetAccessRules
 from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListNodes, ListRanges
 from argosy.ranges.placement.protocol.backup import GetTimeline, SetRestoreMarker, TimelineResponse
-from argosy.ranges.placement.protocol.config import EXTEND_TIMEOUT_SECONDS, POLL_SECONDS, WINDOW_TIMESTAMPS_MAX
+from argosy.ranges.placement.protocol.config import (
+    EXTEND_TIMEOUT_SECONDS,
+    POLL_SECONDS,
+    RELAYS_VERSION,
+    WINDOW_TIMESTAMPS_MAX,
+)
 from argosy.ranges.placement.protocol.decommission import GetDrainProgress, NodeRemoved, NodeSuperseded
 from argosy.ranges.placement.protocol.merge import BeginMerge, EndMerge
 from argosy.ranges.placement.protocol.messages import (
@@ -75,6 +80,7 @@ from argosy.ranges.placement.scheduler.health import (
     machine_drain_progress,
 )
 from argosy.ranges.placement.scheduler.range_info import RangeStats
+from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, assign_relays
 
 WINDOW_TOKEN = ("window",)  # parks timestamp requests until the window is extended
 NODES_CHANGED = (NotifyObserver(),)  # the effects of a command that writes node records
@@ -106,6 +112,7 @@ class ClusterCatalog:
         self.is_connected: Callable[[int], bool] = lambda node: True  # whether this node is connected to `node`
         self.leader_state: CatalogLeaderState | None = None
         self.inherited_silence: dict[int, float] = {}  # node -> seconds of silence, from the previous leader
+        self.relay_limits = DEFAULT_RELAY_LIMITS
         self.now = 0.0
         self.restore(machine_state)
 
@@ -237,6 +244,12 @@ class ClusterCatalog:
             group_id for groups in self.leader_state.inconsistent.values() for group_id in groups
         }
         return self.cluster_view
+
+    def update_relays(self) -> None:
+        """Choose the timestamp relays from the cluster view. Each node learns its own from its next heartbeat."""
+        assert self.leader_state is not None, "only the leader assigns relays"
+        if self.versions.version >= RELAYS_VERSION:
+            self.leader_state.timestamp_relays = assign_relays(self.cluster_view, self._node, self.relay_limits)
 
     def _quarantined_members(self, leader_state: CatalogLeaderState) -> dict[int, set[int]]:
         """Map each group to the nodes on which one of its current members is damaged."""
@@ -495,6 +508,9 @@ class ClusterCatalog:
             leader_state.record_replicas(heartbeat, self.is_removed)
             leader_state.record_damage(heartbeat, self.is_removed)
             leader_state.record_gateway_problems(heartbeat)
+        return self._answer_heartbeat(heartbeat, leader_state)
+
+    def _answer_heartbeat(self, heartbeat: NodeHeartbeat, leader_state: CatalogLeaderState) -> Answer:
         is_current = (
             heartbeat.pd_term == leader_state.term and heartbeat.address_version == leader_state.address_version
         )
@@ -504,11 +520,19 @@ class ClusterCatalog:
         drops += tuple(
             [DropReplica(*each) for each in heartbeat.quarantined if self.is_removed(each[0], heartbeat.node, each[1])]
         )
-        routes = leader_state.address_version, addresses, self._pd_addresses()
-        versions = self.versions.version, self.versions.target
         return Answer(
             NodeHeartbeatResponse(
-                leader_state.term, *routes, drops, suspects, *versions, True, self.gc_bounds.safe_point
+                pd_term=leader_state.term,
+                address_version=leader_state.address_version,
+                addresses=addresses,
+                pd_nodes=self._pd_addresses(),
+                drops=drops,
+                suspect_nodes=suspects,
+                cluster_version=self.versions.version,
+                target_version=self.versions.target,
+                accepts_gateway_problems=True,
+                safe_point=self.gc_bounds.safe_point,
+                timestamp_relay=leader_state.timestamp_relays.get(heartbeat.node, 0),
             )
         )
 

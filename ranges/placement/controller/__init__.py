@@ -8,5 +8,6 @@
 - `decommission`: drain and decommission requests, and the removal of empty nodes.
 - `consistency_check`: verification and comparison of a group's replicas.
 - `heartbeat_sender`: the heartbeat loop, which runs on every node.
+- `timestamp_relay`: the service by which a node fetches timestamps for others.
 - `load_meter`: a node's measurement of its own load.
 """

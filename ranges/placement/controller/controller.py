@@ -95,6 +95,7 @@ class OperatorController:
                 if not {merge.left, merge.right} & catalog.cluster_view.target_placements.keys():
                     yield Spawn(self._resolve_merge(context, merge))
             cluster_view = catalog.refresh_view()
+            catalog.update_relays()
             cluster_view.observe_load()
             for operator in schedule(cluster_view):
                 yield Spawn(self.execute(context, operator))

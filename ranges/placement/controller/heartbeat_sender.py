@@ -233,9 +233,9 @@ class HeartbeatSender:
         call_pd: CallPd,
         busy_seconds: Callable[[], float] = float,
         versions: VersionGate | None = None,
-        on_safe_point: Callable[[int], None] = lambda safe_point: None,
+        on_response: Callable[[NodeHeartbeatResponse], None] = lambda response: None,
     ) -> None:
-        self._on_safe_point = on_safe_point
+        self._on_response = on_response
         self._versions = versions or VersionGate()
         self._replicas = replicas
         self._call_pd = call_pd
@@ -282,7 +282,7 @@ class HeartbeatSender:
             if type(reply) is not NodeHeartbeatResponse:
                 return
             has_news = self._versions.learn(reply.cluster_version, reply.target_version)
-            self._on_safe_point(reply.safe_point)
+            self._on_response(reply)
             if not self._handle_response(reply, batch):
                 changes = self._collect_changes()  # a new leader needs a full report
                 continue

@@ -20,6 +20,15 @@ WINDOW_TIMESTAMPS = 1 << 20  # There is room for 2**28 windows of this size, and
 WINDOW_TIMESTAMPS_MAX = 1 << 24  # the largest extension by one command
 EXTEND_TIMEOUT_SECONDS = 2.0  # before the leader proposes the extension again
 
+# Timestamp relays
+RELAYS_VERSION = 12  # the cluster version that has them
+RELAY_WEIGHT = 4  # A relay asks the oracle about as often as this many other nodes.
+RELAY_HOLD_SECONDS = 0.002  # the longest time for which an unanswered batch delays the next one
+RELAY_TIMEOUT_SECONDS = 0.25  # A node waits this long for its relay,
+RELAY_BYPASS_SECONDS = 2.0  # and asks the oracle directly for this long after a failure.
+RELAYED_TIMESTAMPS_MAX = 1_024  # A larger request goes directly to the oracle.
+RELAY_PENDING_TIMESTAMPS_MAX = TIMESTAMPS_PER_REQUEST_MAX // 2  # The other half is left for the relay's own requests.
+
 # Heartbeats
 NODE_HEARTBEAT_SECONDS = 0.5
 NODE_HEARTBEAT_TIMEOUT_SECONDS = 2.0  # before the same changes are sent again

@@ -5,6 +5,7 @@ from typing import ClassVar
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.messages import DropReplica
+from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import FIRST_VERSION, OPERATIONS_VERSION, SUMMARIES_VERSION, VersionRange
 from argosy.ranges.base.descriptor import RangeDescriptor
@@ -14,6 +15,8 @@ from argosy.ranges.placement.protocol.config import (
     LEADER_PREFERENCES_MAX,
     RANGES_PER_LOOKUP_MAX,
     REASON_CHARACTERS_MAX,
+    RELAYED_TIMESTAMPS_MAX,
+    RELAYS_VERSION,
     TIMESTAMPS_PER_REQUEST_MAX,
 )
 from argosy.ranges.placement.protocol.requests import (
@@ -43,6 +46,17 @@ class GetTimestamps(PdQuery, Message, frozen=True, tag=Tag.GET_TIMESTAMPS):
     def check(self) -> None:
         """Raise ValueError if the count is out of range."""
         require_count(self.count, TIMESTAMPS_PER_REQUEST_MAX)
+
+
+class RelayTimestamps(ServiceRequest, Message, frozen=True, tag=Tag.RELAY_TIMESTAMPS):
+    """A node's request to its relay for `count` new timestamps. The reply is `TimestampsResponse` or `Busy`."""
+
+    count: int
+    since: ClassVar[int] = RELAYS_VERSION
+
+    def check(self) -> None:
+        """Raise ValueError if the count is out of range."""
+        require_count(self.count, RELAYED_TIMESTAMPS_MAX)
 
 
 class TimestampsResponse(Message, frozen=True, tag=Tag.TIMESTAMPS_RESPONSE):
@@ -208,7 +222,8 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     driver's nodes. `drops` lists the node's replicas that the catalog confirms as removed. `suspect_nodes` lists the
     silent nodes with the duration of their silence. `target_version` is the version to which `cluster_version` is
     rising, or else the same. A leader that does not set `accepts_gateway_problems` is of an earlier release, and
-    refuses a heartbeat that has any. The node may collect garbage up to `safe_point` (rule F5).
+    refuses a heartbeat that has any. The node may collect garbage up to `safe_point` (rule F5). It fetches its
+    timestamps through the node `timestamp_relay`, unless that is 0 (rule O4).
     """
 
     pd_term: int
@@ -221,6 +236,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     target_version: int = FIRST_VERSION
     accepts_gateway_problems: bool = False
     safe_point: int = 0
+    timestamp_relay: int = 0
 
 
 # -- catalog commands ------------------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@
 - `merge_candidates`: adjacent small ranges, ordered by idle time.
 - `projection`: the view during one scheduling round, with the operators chosen so far counted as done.
 - `decommission_plan`: a dry run of a drain or decommission.
+- `relays`: the choice of timestamp relays.
 - `health`: status reports and route lookups.
 - `survival`: the widest failure that the cluster survives.
 - `connectivity`: detection of broken links between running nodes.

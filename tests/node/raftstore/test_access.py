@@ -90,6 +90,7 @@ NODE_REQUESTS = {
     *(
         "JoinCluster",
         "NodeHeartbeat",
+        "RelayTimestamps",
         "PutNode",
         "SetNodeState",
         "ExtendWindow",

@@ -80,11 +80,13 @@ RETAINED_WHEN_IDLE = {
             "CatalogLeaderState._last_heard",
             "CatalogLeaderState.is_warming",
             "CatalogLeaderState._replicas_by_group",
+            "CatalogLeaderState._nodes_with_replicas",
         ),
         "the contents of node heartbeats",
     ),
     "CatalogLeaderState.timestamp_relays": "a number for each node",
     "CatalogLeaderState._pauses": "the recent pauses of each node",
+    "CatalogLeaderState._possible_suspects": "nodes whose heartbeats are late",
     "CatalogLeaderState._latest_heartbeat": "a number for each node",
     **dict.fromkeys(
         ("CatalogLeaderState._silent_since", "ClusterCatalog.inherited_silence"), "nodes that send no heartbeats"

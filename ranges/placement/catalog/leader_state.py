@@ -57,10 +57,14 @@ class CatalogLeaderState:
         self._inherited_silence = dict(silent_seconds)  # consumed by the first step
         self._silent_since: dict[int, float] = {}  # start of the inherited silence of nodes not yet heard from
         self._last_heard: dict[int, float] = {}
+        # The only nodes that can be suspect before `_next_scan_at`, so that a heartbeat need not examine all.
+        self._possible_suspects: list[int] = []
+        self._next_scan_at = float("-inf")
         self._pauses: dict[int, PauseMeter] = {}  # node -> the time by which its heartbeats were late
         self._latest_heartbeat: dict[int, tuple[int, int]] = {}  # node -> (incarnation, sequence number)
         self.write_stall_reasons: dict[int, str] = {}  # node -> reason for rejecting writes
         self._replicas_by_group: dict[int, tuple[tuple[int, int], ...]] = {}  # group id -> (node, replica id) pairs
+        self._nodes_with_replicas: set[int] = set()  # all nodes that may occur in `_replicas_by_group`
         self._interner = Interner[tuple[tuple[int, int], ...]]()
         self._pending_drops: dict[int, dict[int, int]] = {}
         self.quarantined: dict[int, tuple[tuple[int, int], ...]] = {}  # node -> (group id, replica id) pairs
@@ -83,9 +87,11 @@ class CatalogLeaderState:
         else:
             self.write_stall_reasons.pop(node, None)
 
-    def on_node_changed(self, row: NodeRecord) -> None:
-        """Bump the address list version after a node record changed, and discard the state of a removed node."""
-        self.address_version += 1
+    def on_node_changed(self, row: NodeRecord, previous: NodeRecord | None) -> None:
+        """Bump the version of the address list if a new node record changes it, and forget a removed node."""
+        if previous is None or previous.address != row.address or "removed" in (previous.state, row.state):
+            self.address_version += 1
+        self._next_scan_at = float("-inf")
         self._pauses.pop(row.node, None)  # The node may have restarted, which is not a pause.
         if row.state == "removed":
             for table in (
@@ -111,6 +117,7 @@ class CatalogLeaderState:
         """
         if now - self._last_step_at > LEADER_STALL_SECONDS:
             self._listening_since = now
+            self._next_scan_at = now
             self._silent_since = {node: now - seconds for node, seconds in self._inherited_silence.items()}
             self._inherited_silence = {}
         self._last_step_at = now
@@ -146,7 +153,13 @@ class CatalogLeaderState:
 
     def suspect_nodes(self, rows: Iterable[NodeRecord], now: float) -> tuple[tuple[int, int], ...]:
         """Return (node, milliseconds of silence) for each suspect node, for the next leader to inherit."""
-        silences = [(row.node, self.silent_seconds(row.node, now)) for row in rows]
+        if now >= self._next_scan_at:
+            margin = SUSPECT_SECONDS / 2
+            self._next_scan_at = now + margin
+            self._possible_suspects = [
+                row.node for row in rows if row.state != "removed" and self.silent_seconds(row.node, now) >= margin
+            ]
+        silences = [(node, self.silent_seconds(node, now)) for node in self._possible_suspects]
         return tuple(
             (node, int(silent_seconds * 1000)) for node, silent_seconds in silences if silent_seconds > SUSPECT_SECONDS
         )
@@ -214,6 +227,7 @@ class CatalogLeaderState:
         holders = [pair for pair in self._replicas_by_group.get(group_id, ()) if pair[0] != node]
         if replica_id:
             holders.append((node, replica_id))
+            self._nodes_with_replicas.add(node)
         if holders:
             self._replicas_by_group[group_id] = self._interner.intern(tuple(sorted(holders)))
         else:
@@ -221,6 +235,9 @@ class CatalogLeaderState:
 
     def _clear_node(self, node: int) -> None:
         """Forget all replicas that the node has reported."""
+        if node not in self._nodes_with_replicas:  # After an election, this saves a scan of all groups for each node.
+            return
+        self._nodes_with_replicas.remove(node)
         for group_id in [group_id for group_id, holders in self._replicas_by_group.items() if node in dict(holders)]:
             self._set_replica(group_id, node, 0)
 

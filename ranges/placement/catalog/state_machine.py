@@ -396,10 +396,11 @@ class ClusterCatalog:
                 self.leader_state.find_removed_replicas(group_id, self.is_removed)
 
     def _put_node(self, row: NodeRecord) -> None:
+        previous = self.nodes.get(row.node)
         self.nodes[row.node] = row
         self._storage.put_node(row)
         if self.leader_state is not None:
-            self.leader_state.on_node_changed(row)
+            self.leader_state.on_node_changed(row, previous)
 
     def _update_placement(self, entry: RangeEntry) -> None:
         replicas = entry.descriptor.replicas
@@ -514,9 +515,11 @@ class ClusterCatalog:
         is_current = (
             heartbeat.pd_term == leader_state.term and heartbeat.address_version == leader_state.address_version
         )
-        active_rows = [row for row in self.nodes.values() if row.state != "removed"]
-        addresses = () if is_current else tuple(sorted((row.node, row.address) for row in active_rows))
-        drops, suspects = leader_state.pending_drops(heartbeat.node), leader_state.suspect_nodes(active_rows, self.now)
+        rows = self.nodes.values()
+        addresses = (
+            () if is_current else tuple(sorted((row.node, row.address) for row in rows if row.state != "removed"))
+        )
+        drops = leader_state.pending_drops(heartbeat.node)
         drops += tuple(
             [DropReplica(*each) for each in heartbeat.quarantined if self.is_removed(each[0], heartbeat.node, each[1])]
         )
@@ -527,7 +530,7 @@ class ClusterCatalog:
                 addresses=addresses,
                 pd_nodes=self._pd_addresses(),
                 drops=drops,
-                suspect_nodes=suspects,
+                suspect_nodes=leader_state.suspect_nodes(rows, self.now),
                 cluster_version=self.versions.version,
                 target_version=self.versions.target,
                 accepts_gateway_problems=True,

@@ -267,7 +267,7 @@ class HeartbeatSender:
             count = count_fitting(
                 list(map(_longest_bound, islice(changes.values(), RANGES_PER_HEARTBEAT_MAX))), RANGES_PER_HEARTBEAT_MAX
             )
-            batch = dict(list(changes.items())[:count])
+            batch = dict(islice(changes.items(), count))
             try:
                 reply = yield from self._call_pd(self._build_heartbeat(batch), NODE_HEARTBEAT_TIMEOUT_SECONDS)
             except ClusterTooOld:  # A node of the previous release does not know `gateway_problems`.

@@ -221,9 +221,10 @@ def cluster_status(
 def _count_unhealthy_groups(cluster_view: ClusterView, alive: set[int]) -> tuple[int, int, int]:
     """Return the numbers of under-replicated, unavailable and leaderless groups."""
     under_replicated = unavailable = leaderless = 0
+    node_count = cluster_view.node_count
     for placement, members in actual_placements(cluster_view):
         live = sum(node in alive for node in placement.voters)
-        desired = desired_voter_count(cluster_view.settings.replicas, cluster_view.node_count, len(placement.voters))
+        desired = desired_voter_count(cluster_view.settings.replicas, node_count, len(placement.voters))
         under_replicated += len(members) if live < desired else 0
         unavailable += len(members) if placement.spare_voters(alive) < 0 else 0
         leaderless += _count_leaderless(placement, members, alive)

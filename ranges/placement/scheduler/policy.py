@@ -367,9 +367,11 @@ def _relay_leaders(projection: ProjectedView, tolerance: int) -> Iterator[Operat
     nodes = sorted(projection.steady, key=lambda node: (-counts[node], node))
     if not nodes or counts[nodes[0]] - counts[nodes[-1]] <= tolerance:
         return
+    sources = [node for node in nodes if counts[node] - counts[nodes[-1]] > tolerance]
+    targets = [node for node in reversed(nodes) if counts[nodes[0]] - counts[node] > tolerance]
     pairs = (
         (source, target)
-        for source, target in product(nodes, reversed(nodes))
+        for source, target in product(sources, targets)
         if counts[source] - counts[target] > tolerance and projection.may_hand_over(source, target)
     )
     for source, target in islice(pairs, PAIRS_COMPARED_MAX):
@@ -398,11 +400,13 @@ def _leader_transfer_pairs(projection: ProjectedView, tolerance: int) -> list[tu
     """Return the (leader, other voter) node pairs whose leader counts exceed the tolerance, widest gap first."""
     counts = projection.leaders
     min_count = min([counts[node] for node in projection.steady], default=0)
-    leaders = [node for node in projection.steady if counts[node] - min_count > tolerance]
+    leaders = {node for node in projection.steady if counts[node] - min_count > tolerance}
+    if not leaders:
+        return []
+    steady = set(projection.steady)
     choices = [
         (counts[node] - counts[leader], leader, node)
-        for leader in leaders
-        for node in projection.steady
-        if counts[leader] - counts[node] > tolerance and (leader, node) in projection.index.by_leader
+        for leader, node in projection.index.by_leader
+        if leader in leaders and node in steady and counts[leader] - counts[node] > tolerance
     ]
     return [(leader, node) for _, leader, node in sorted(choices) if projection.may_hand_over(leader, node)]

@@ -5,10 +5,10 @@ fraction is measured, and says whether a node is short of capacity. It does not 
 handles them in larger batches.
 """
 
+from bisect import bisect_left, insort
 from collections import Counter, OrderedDict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import exp, inf
-from statistics import median
 from typing import NamedTuple
 
 from argosy.ranges.base.messages import HotSpot
@@ -62,6 +62,14 @@ class _Verdict(NamedTuple):
     sampled_at: float
     work: int
     hot_spot: HotSpot | None
+
+
+def _median_without(values: list[int], excluded: int) -> float:
+    """Return the median of at least two sorted values, leaving out one occurrence of `excluded`."""
+    gap = bisect_left(values, excluded)
+    count = len(values) - 1
+    middle = ((count - 1) // 2, count // 2)
+    return sum([values[index if index < gap else index + 1] for index in middle]) / 2
 
 
 class LoadView:
@@ -220,10 +228,14 @@ class LoadView:
         Such a node has a slower machine, or work that is not counted, such as follower reads.
         """
         work = {node: self.work(node) for node in nodes}
-        for node in nodes:
-            if self.busy(node) < BUSY_PERCENT or not work[node]:
+        by_work = sorted(nodes, key=work.__getitem__, reverse=True)
+        peers: list[int] = []  # The sorted busy percentages of a prefix of `by_work`, which includes `node`.
+        for node in by_work:
+            busy = self.busy(node)
+            if busy < BUSY_PERCENT or not work[node]:
                 continue
-            peers = [self.busy(other) for other in nodes if other != node and work[other] >= work[node] * 0.9]
-            ratio = min(HANDICAP_MAX, self.busy(node) / max(1, median(peers))) if peers else 1.0
+            while len(peers) < len(by_work) and work[by_work[len(peers)]] >= work[node] * 0.9:
+                insort(peers, self.busy(by_work[len(peers)]))
+            ratio = min(HANDICAP_MAX, busy / max(1, _median_without(peers, busy))) if len(peers) > 1 else 1.0
             if ratio >= max(HANDICAP_MIN, self.handicap(node)):
                 self._handicaps[node] = min(ratio, self.handicap(node) * HANDICAP_GROWTH)

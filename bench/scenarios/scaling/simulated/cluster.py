@@ -34,7 +34,9 @@ from argosy.ranges.placement.protocol.admin import (
     ListRanges,
     MoveLeader,
 )
-from argosy.ranges.placement.protocol.messages import ClusterSettings, GetTimestamps
+from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
+from argosy.ranges.placement.protocol.messages import ClusterSettings, GetTimestamps, RelayTimestamps
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.state.state_machine import RangeState
 from argosy.runtime.wiring import bootstrap_data, build_store
 from argosy.testing.faults.membership import MembershipAdmin
@@ -84,6 +86,7 @@ class MeteredNode(SimNode):
 
     def _count_placement_requests(self, frame: Frame) -> None:
         kinds = {type(decode(body)) for _, group_id, _, body in frame.payload if group_id == PD_GROUP_ID}
+        kinds.discard(RelayTimestamps)  # A relay serves these, not the placement driver.
         if kinds:
             self.work["timestamp_frames" if GetTimestamps in kinds else "other_placement_frames"] += 1
 
@@ -190,15 +193,21 @@ class MeteredCluster:
         """Join the nodes, and wait until each range's first holder leads it and the placement driver is replicated."""
         router = self._admin.client.router
         membership = MembershipAdmin(self._cluster, self._admin.spawn, router, allow_eager=False)
-        self._hold_replicas()
+        cluster_view = self._cluster_view()
+        # The scheduler does not even out the replica counts of nodes that it believes slow.
+        cluster_view._slow_nodes.update({each.node: inf for each in self._nodes})
+        # This range has a majority long before the last node joins, so the scheduler would replace that replica.
+        wrapping_group = len(self._holders)
+        cluster_view.begin_operator(wrapping_group, None)
         for node in self._nodes[1:]:
             yield from membership.join(node)
+        cluster_view.end_operator(wrapping_group, done=False)
+        cluster_view.release(wrapping_group)
         while True:
             yield Sleep(POLL_SECONDS)
-            listing = yield from router.call_pd(ListRanges(MIN_KEY, len(self._nodes)), REQUEST_SECONDS)
-            if listing is None or len(listing.ranges) < len(self._nodes):
+            leaders = yield from self._list_leaders()
+            if len(leaders) < len(self._nodes):
                 continue
-            leaders = {each.descriptor.group_id: each.leader for each in listing.ranges}
             wanted = {group_id: self._holders_of(group_id)[0].node for group_id in leaders}
             misplaced = [MoveLeader(group_id, node) for group_id, node in wanted.items() if leaders[group_id] != node]
             if misplaced:
@@ -206,13 +215,24 @@ class MeteredCluster:
             elif getattr((yield from router.call_pd(GetClusterStatus(), REQUEST_SECONDS)), "fault_tolerance", 0):
                 return
 
-    def _hold_replicas(self) -> None:
-        """Stop the scheduler from evening out the replica counts. It leaves out the nodes that it believes slow."""
+    def _list_leaders(self) -> Coro[dict[int, int]]:
+        """Return the leader of each range in the catalog, or of only some if a request times out."""
+        leaders: dict[int, int] = {}
+        key: bytes | None = MIN_KEY
+        while key is not None:
+            page = yield from self._admin.client.router.call_pd(ListRanges(key, RANGES_PER_LOOKUP_MAX), REQUEST_SECONDS)
+            if page is None:
+                break
+            leaders.update({each.descriptor.group_id: each.leader for each in page.ranges})
+            key = page.resume_key
+        return leaders
+
+    def _cluster_view(self) -> ClusterView:
         first = self._nodes[0]
         assert first.store is not None, "the first node must be running"
         catalog = first.store.replicas.by_group[PD_GROUP_ID].machine
         assert isinstance(catalog, ClusterCatalog), "the first node must hold the catalog"
-        catalog.cluster_view._slow_nodes.update({each.node: inf for each in self._nodes})
+        return catalog.cluster_view
 
     def _put_forever(self, database: KvDatabase, keys: list[bytes]) -> Coro[None]:
         while True:

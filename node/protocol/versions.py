@@ -21,7 +21,7 @@ NORMALIZED_KEYS_VERSION: Final = 10  # the one that has normalized keys for json
 SUMMARIES_VERSION: Final = 10  # the one in which ranges store their summaries, and each node collects its garbage
 WARMING_VERSION: Final = 10  # the one whose heartbeats say that a node is still verifying its rows
 PLANS_VERSION: Final = 12  # the one that has the statistics of tables, and GIN indexes with entries
-SHARDED_KEYS_VERSION: Final = 12  # the one that has hash-sharded primary keys and indexes
+SHARDED_KEYS_VERSION: Final = 13  # the one that has hash-sharded primary keys and indexes
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments
@@ -43,7 +43,7 @@ class VersionRange(NamedTuple):
 
 # Each range must include the highest version of the previous release.
 WIRE_VERSIONS: Final = VersionRange(1, 2)
-CLUSTER_VERSIONS: Final = VersionRange(1, 12)
+CLUSTER_VERSIONS: Final = VersionRange(1, 13)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

@@ -1,4 +1,4 @@
-"""The additional data in archives of format 13 and later: statistics, GIN indexes with entries, and sharded keys."""
+"""The additional data in archives of format 13 and later: the statistics of a table, and a GIN index with entries."""
 
 import argosy
 from argosy.sql.integrity.check import SqlCheck
@@ -12,11 +12,6 @@ CREATE INDEX ON tickets USING gin (tags);
 CREATE INDEX ON tickets USING gin (extra);
 INSERT INTO tickets SELECT n, 'done', ARRAY['tag' || n], jsonb_build_object('n', n) FROM generate_series(1, 40) n;
 """
-SHARDED_SCHEMA = """
-CREATE TABLE events (id serial PRIMARY KEY WITH (bucket_count = 16), name text UNIQUE WITH (bucket_count = 3), n int);
-CREATE INDEX ON events (n) WITH (bucket_count = 256);
-INSERT INTO events (name, n) SELECT repeat('x', 15 * n), n / 2 FROM generate_series(1, 40) n;
-"""
 
 
 def write(db: argosy.Database) -> None:
@@ -25,7 +20,6 @@ def write(db: argosy.Database) -> None:
     with connect(db, "tracker") as pg:
         pg(SCHEMA)
         pg("ANALYZE")
-        pg(SHARDED_SCHEMA)
 
 
 def verify(db: argosy.Database) -> None:
@@ -36,8 +30,6 @@ def verify(db: argosy.Database) -> None:
         assert pg("SELECT count(*) FROM pg_index WHERE indcheckxmin") == [(0,)]
         assert pg("SELECT id FROM tickets WHERE tags @> '{tag7}'") == [(7,)]
         assert pg("""SELECT id FROM tickets WHERE extra @> '{"n": 8}'""") == [(8,)]
-        assert pg("SELECT id FROM events ORDER BY id DESC LIMIT 3") == [(40,), (39,), (38,)]
-        assert pg("SELECT n FROM events WHERE name = repeat('x', 600)") == [(20,)]
         check = SqlCheck(pg.engine.workspace)  # A query may prefer to scan so small a table.
         pg.wait(pg.engine.database.run(check.check_database))
-        assert (check.report.indexes, check.report.damaged, check.report.unchecked) == (5, [], [])
+        assert (check.report.indexes, check.report.damaged, check.report.unchecked) == (3, [], [])

@@ -6,7 +6,7 @@ from pathlib import Path
 import argosy
 from argosy import dbapi
 from tests.argosy.backup.test_expiring_keys import ttls_in_hours
-from tests.compat import dataset8, dataset9, dataset10, dataset11, dataset12, dataset13
+from tests.compat import dataset8, dataset9, dataset10, dataset11, dataset12, dataset13, dataset14
 
 FIXTURE = Path(__file__).with_name("backup1")
 PASSPHRASE = "the passphrase of backup3"
@@ -48,6 +48,7 @@ def test_etcd_keys_postgres_objects_and_long_keys_survive_a_restore(tmp_path):
         dataset11.write(db)
         dataset12.write(db)
         dataset13.write(db)
+        dataset14.write(db)
         db.backup(tmp_path / "backup", throttle=False)
     argosy.restore(tmp_path / "backup", tmp_path / "restored")
     with argosy.open(tmp_path / "restored") as db:
@@ -58,3 +59,4 @@ def test_etcd_keys_postgres_objects_and_long_keys_survive_a_restore(tmp_path):
         dataset11.verify(db)
         dataset12.verify(db)
         dataset13.verify(db)
+        dataset14.verify(db)

@@ -6,7 +6,18 @@ import pytest
 
 import argosy
 from argosy.node.storage.disk.data_dir import FORMAT_VERSION
-from tests.compat import archives, dataset, dataset7, dataset8, dataset9, dataset10, dataset11, dataset12, dataset13
+from tests.compat import (
+    archives,
+    dataset,
+    dataset7,
+    dataset8,
+    dataset9,
+    dataset10,
+    dataset11,
+    dataset12,
+    dataset13,
+    dataset14,
+)
 from tests.compat.cluster import NODES, Cluster
 
 every_format = pytest.mark.parametrize("version", archives.recorded_formats())
@@ -23,6 +34,8 @@ def test_every_format_since_the_first_release_has_archives() -> None:
 def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
     folder = archives.extract(version, f"embedded-{ending}", tmp_path)
     with argosy.open(folder) as db:
+        if version >= dataset14.FIRST_FORMAT:
+            dataset14.verify(db)
         if version >= dataset13.FIRST_FORMAT:
             dataset13.verify(db)
         if version >= dataset12.FIRST_FORMAT:
@@ -58,6 +71,8 @@ def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
         assert (rules["merge_bytes"], rules["balance_load"]) == (0, is_recent)
         assert cluster.retry("auth", "status")["users"] == (dataset7.USERS if is_recent else [])
         with argosy.connect(cluster.address) as db:
+            if version >= dataset14.FIRST_FORMAT:
+                dataset14.verify(db)
             if version >= dataset13.FIRST_FORMAT:
                 dataset13.verify(db)
             if version >= dataset12.FIRST_FORMAT:

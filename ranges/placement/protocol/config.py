@@ -21,7 +21,7 @@ WINDOW_TIMESTAMPS_MAX = 1 << 24  # the largest extension by one command
 EXTEND_TIMEOUT_SECONDS = 2.0  # before the leader proposes the extension again
 
 # Timestamp relays
-RELAYS_VERSION = 12  # the cluster version that has them
+RELAYS_VERSION = 13  # the cluster version that has them
 RELAY_WEIGHT = 4  # A relay asks the oracle about as often as this many other nodes.
 RELAY_HOLD_SECONDS = 0.002  # the longest time for which an unanswered batch delays the next one
 RELAY_TIMEOUT_SECONDS = 0.25  # A node waits this long for its relay,

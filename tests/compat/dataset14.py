@@ -1,0 +1,28 @@
+"""The additional data in archives of format 14 and later: hash-sharded keys."""
+
+import argosy
+from argosy.sql.integrity.check import SqlCheck
+from tests.compat.dataset8 import connect
+
+FIRST_FORMAT = 14
+SCHEMA = """
+CREATE TABLE events (id serial PRIMARY KEY WITH (bucket_count = 16), name text UNIQUE WITH (bucket_count = 3), n int);
+CREATE INDEX ON events (n) WITH (bucket_count = 256);
+INSERT INTO events (name, n) SELECT repeat('x', 15 * n), n / 2 FROM generate_series(1, 40) n;
+"""
+
+
+def write(db: argosy.Database) -> None:
+    with connect(db, "argosy") as pg:
+        pg("CREATE DATABASE journal")
+    with connect(db, "journal") as pg:
+        pg(SCHEMA)
+
+
+def verify(db: argosy.Database) -> None:
+    with connect(db, "journal") as pg:
+        assert pg("SELECT id FROM events ORDER BY id DESC LIMIT 3") == [(40,), (39,), (38,)]
+        assert pg("SELECT n FROM events WHERE name = repeat('x', 600)") == [(20,)]
+        check = SqlCheck(pg.engine.workspace)
+        pg.wait(pg.engine.database.run(check.check_database))
+        assert (check.report.indexes, check.report.damaged, check.report.unchecked) == (2, [], [])

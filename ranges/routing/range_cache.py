@@ -29,15 +29,27 @@ class RangeCache:
     - The descriptors never overlap. For keys claimed by two, the larger epoch wins, and a newer descriptor evicts the
       older ones that it overlaps entirely.
     - `starts` is ascending, and `starts[i]` is the start of `descriptors[i]`.
+    - `_groups_by_leader` is the inverse of `leaders`, which only the methods of this class may change.
     """
 
-    __slots__ = ("_addresses", "_pd_nodes", "descriptors", "leaders", "localities", "starts")
+    __slots__ = (
+        "_addresses",
+        "_groups_by_leader",
+        "_pd_nodes",
+        "descriptors",
+        "leaders",
+        "localities",
+        "localities_digest",
+        "starts",
+    )
 
     def __init__(self) -> None:
         self.starts: list[bytes] = []
         self.descriptors: list[RangeDescriptor] = []
         self.leaders: dict[int, int] = {}
+        self._groups_by_leader: dict[int, set[int]] = {}
         self.localities: dict[int, Locality] = {}
+        self.localities_digest = b""  # of the last list of localities
         self._addresses: dict[int, str] = {}
         self._pd_nodes: tuple[int, ...] = ()
 
@@ -114,15 +126,23 @@ class RangeCache:
 
     def set_leader(self, group_id: int, node: int) -> None:
         """Record the group's leader, or forget it if `node` is 0."""
+        previous = self.leaders.pop(group_id, 0)
+        if previous:
+            self._groups_by_leader[previous].discard(group_id)
         if node:
+            self._groups_by_leader.setdefault(node, set()).add(group_id)
             self.leaders[group_id] = node
-        else:
-            self.leaders.pop(group_id, None)
 
     def evict_leader(self, node: int) -> None:
         """Forget the leader of every group that this node was leading."""
-        for group_id in [group_id for group_id, leader in self.leaders.items() if leader == node]:
-            del self.leaders[group_id]
+        for group_id in list(self._groups_by_leader.get(node, ())):
+            self.set_leader(group_id, 0)
+
+    def update_localities(self, localities: tuple[tuple[int, Locality], ...], digest: bytes) -> None:
+        """Add the localities of a response. An empty list is ignored, because it usually means that none changed."""
+        if localities:
+            self.localities.update(localities)
+            self.localities_digest = digest
 
     def address(self, node: int) -> str | None:
         """Return the address of a node, if it is known."""

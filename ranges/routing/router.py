@@ -170,8 +170,8 @@ class Router:
     def _record_success(self, group_id: int, node: int) -> None:
         self._unresponsive_until.pop(node, None)
         self._backoff.end_outage(group_id)
-        if node != LOCAL_NODE:
-            self.range_cache.leaders[group_id] = node
+        if node != LOCAL_NODE and self.range_cache.leaders.get(group_id) != node:
+            self.range_cache.set_leader(group_id, node)
 
     def _record_timeout(self, group_id: int, node: int) -> None:
         self._unresponsive_until[node] = self.now() + UNRESPONSIVE_SECONDS
@@ -312,7 +312,8 @@ class Router:
 
     def locate(self, key: bytes, timeout: float) -> Coro[RangeDescriptor | None]:
         """Look up the key's range at the placement driver and cache the result. Returns None on timeout."""
-        reply = yield from self.call_pd(GetRoutes(key, LOOKUP_PREFETCH_RANGES), timeout)
+        request = GetRoutes(key, LOOKUP_PREFETCH_RANGES, self.range_cache.localities_digest)
+        reply = yield from self.call_pd(request, timeout)
         if type(reply) is not RoutesResponse:
             return None
         self._update_routes(reply)
@@ -321,7 +322,8 @@ class Router:
     def refresh_pd_nodes(self) -> Coro[None]:
         """Ask once for the placement driver's current members. A timeout leaves the cached leader unchanged."""
         node = self.range_cache.leaders.get(PD_GROUP_ID, LOCAL_NODE)
-        reply = yield Send(node, PD_GROUP_ID, 0, GetRoutes(MIN_KEY, 1), PD_REFRESH_TIMEOUT_SECONDS)
+        request = GetRoutes(MIN_KEY, 1, self.range_cache.localities_digest)
+        reply = yield Send(node, PD_GROUP_ID, 0, request, PD_REFRESH_TIMEOUT_SECONDS)
         if type(reply) is RoutesResponse:
             self._update_routes(reply)
         elif reply is not None:
@@ -330,7 +332,7 @@ class Router:
     def _update_routes(self, reply: RoutesResponse) -> None:
         range_cache = self.range_cache
         range_cache.update_addresses(reply.addresses)
-        range_cache.localities.update(reply.localities)
+        range_cache.update_localities(reply.localities, reply.localities_digest)
         range_cache.update_pd_nodes(reply.pd_nodes)
         range_cache.update(reply.descriptors)
         for descriptor, node in zip(reply.descriptors, reply.leaders, strict=False):

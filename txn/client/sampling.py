@@ -141,7 +141,8 @@ class SpanSampler:
         start, end = self._span
         spans: list[Span] = []
         while start < end:
-            request = GetRoutes(start, RANGES_PER_LOOKUP_MAX if spans else self._effort.ranges)
+            count = RANGES_PER_LOOKUP_MAX if spans else self._effort.ranges
+            request = GetRoutes(start, count, self._database.router.range_cache.localities_digest)
             reply = yield from self._database.router.call_pd(request, self._database.timeout)
             if type(reply) is not RoutesResponse or not reply.descriptors:
                 raise Unavailable(f"timed out looking up a range in the placement driver; {QUORUM_HINT}")

@@ -44,6 +44,7 @@ from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListNodes, 
 from argosy.ranges.placement.protocol.backup import GetTimeline, SetRestoreMarker, TimelineResponse
 from argosy.ranges.placement.protocol.config import (
     EXTEND_TIMEOUT_SECONDS,
+    LOCALITIES_DIGEST_VERSION,
     POLL_SECONDS,
     RELAYS_VERSION,
     WINDOW_TIMESTAMPS_MAX,
@@ -458,7 +459,12 @@ class ClusterCatalog:
         return Answer(TimelineResponse(self.leader_state.timestamp_samples.idle_periods(self.now)))
 
     def _get_routes(self, message: GetRoutes) -> Answer:
-        return Answer(lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses()))
+        routes = lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses())
+        topology = self.cluster_view.topology
+        if not topology.localities or message.localities_digest == topology.localities_digest:
+            return Answer(routes)
+        digest = topology.localities_digest if self.versions.version >= LOCALITIES_DIGEST_VERSION else b""
+        return Answer(routes.replace(localities=topology.localities, localities_digest=digest))
 
     def _list_nodes(self, _: ListNodes) -> Answer:
         return Answer(list_nodes(self.refresh_view(), self.nodes))

@@ -29,6 +29,9 @@ RELAY_BYPASS_SECONDS = 2.0  # and asks the oracle directly for this long after a
 RELAYED_TIMESTAMPS_MAX = 1_024  # A larger request goes directly to the oracle.
 RELAY_PENDING_TIMESTAMPS_MAX = TIMESTAMPS_PER_REQUEST_MAX // 2  # The other half is left for the relay's own requests.
 
+# Routes
+LOCALITIES_DIGEST_VERSION = 13  # the cluster version from which responses omit the localities that the caller has
+
 # Heartbeats
 NODE_HEARTBEAT_SECONDS = 0.5
 NODE_HEARTBEAT_TIMEOUT_SECONDS = 2.0  # before the same changes are sent again

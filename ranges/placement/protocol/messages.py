@@ -70,10 +70,14 @@ class TimestampsResponse(Message, frozen=True, tag=Tag.TIMESTAMPS_RESPONSE):
 
 
 class GetRoutes(PdQuery, Message, frozen=True, tag=Tag.GET_ROUTES):
-    """A query for up to `count` descriptors in key order, starting with the range that contains `key`."""
+    """A query for up to `count` descriptors in key order, starting with the range that contains `key`.
+
+    `localities_digest` repeats that of the last response that listed localities.
+    """
 
     key: bytes
     count: int
+    localities_digest: bytes = b""
     permission: ClassVar[Permission] = "user"
 
     def check(self) -> None:
@@ -85,7 +89,8 @@ class RoutesResponse(Message, frozen=True, tag=Tag.ROUTES_RESPONSE):
     """Descriptors in key order, the addresses of their nodes, and each range's last known leader (0 if unknown).
 
     `pd_nodes` lists the placement driver's nodes and addresses, so that the caller knows where to ask next time.
-    `localities` lists all nodes that have one, so that the caller can find the nearest replica.
+    `localities` lists all nodes that have one, so that the caller can find the nearest replica. It is empty if the
+    request had the digest of that list. `localities_digest` stays empty while some node may refuse it in a request.
     """
 
     descriptors: tuple[RangeDescriptor, ...]
@@ -93,6 +98,7 @@ class RoutesResponse(Message, frozen=True, tag=Tag.ROUTES_RESPONSE):
     leaders: tuple[int, ...] = ()
     pd_nodes: tuple[tuple[int, str], ...] = ()
     localities: tuple[tuple[int, Locality], ...] = ()
+    localities_digest: bytes = b""
 
 
 # -- nodes ---------------------------------------------------------------------------------------------------------

@@ -243,12 +243,12 @@ def lookup_routes(
     message: GetRoutes,
     pd_nodes: tuple[tuple[int, str], ...],
 ) -> RoutesResponse:
-    """Return the descriptors from a key on, with their leaders, their nodes' addresses and all localities."""
+    """Return the descriptors from a key on, with their leaders and their nodes' addresses."""
     descriptors = tuple(entry.descriptor for entry in islice(range_index.iter_from(message.key), message.count))
     nodes = sorted({replica.node for descriptor in descriptors for replica in descriptor.replicas})
     addresses = tuple((node, rows[node].address) for node in nodes if node in rows)
     leaders = tuple(cluster_view.stats(each.group_id).leader for each in descriptors)
-    return RoutesResponse(descriptors, addresses, leaders, pd_nodes, cluster_view.topology.localities)
+    return RoutesResponse(descriptors, addresses, leaders, pd_nodes)
 
 
 def format_node_state(node: NodeStatus) -> str:

@@ -9,6 +9,7 @@ crowding, and a set that does not have the least can always be improved by repla
 """
 
 from collections.abc import Mapping, Sequence
+from hashlib import blake2b
 from itertools import combinations
 from typing import NamedTuple
 
@@ -42,6 +43,7 @@ class Topology:
         self.sites = sites
         self.preferences = preferences
         self.localities = tuple((node, locality) for node, (locality, _) in sorted(sites.items()) if any(locality))
+        self.localities_digest = blake2b(repr(self.localities).encode(), digest_size=8).digest()
         self._ranks = {
             node: next((rank for rank, each in enumerate(preferences) if each.contains(locality)), len(preferences))
             for node, locality in self.localities

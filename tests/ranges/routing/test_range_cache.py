@@ -8,6 +8,7 @@ from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.routing.range_cache import RangeCache, key_before
 from tests.ranges.support.router_harness import make_range
+from tests.work import lines_of
 
 
 def make_cache(*descriptors: RangeDescriptor) -> RangeCache:
@@ -123,3 +124,16 @@ def test_cached_descriptors_never_overlap_and_the_newer_one_wins(updates):
 @pytest.mark.parametrize("stem", [b"\x10", b"\x10" + b"k" * (KEY_BYTES_MAX - 1)])
 def test_key_before_is_not_below_the_longest_split_key(stem):
     assert (stem + b"a").ljust(KEY_BYTES_MAX + 1, b"\xff") <= key_before(stem + b"b") < stem + b"b"
+
+
+def test_evicting_a_leader_visits_only_the_groups_that_it_still_leads():
+    def cost(groups):
+        cache = RangeCache()
+        for node, first in ((1, 0), (2, 3)):
+            for group_id in range(first, groups):
+                cache.set_leader(group_id, node)
+        lines = lines_of(lambda: cache.evict_leader(1))
+        assert cache.leaders == dict.fromkeys(range(3, groups), 2)
+        return lines
+
+    assert cost(1_000) == cost(10)

@@ -7,6 +7,7 @@ import pytest
 
 from argosy.node.base.codec import decode
 from argosy.node.protocol.events import REQUESTS
+from argosy.node.protocol.versions import VERSION_MAX
 from argosy.ranges.base.locality import Locality
 from argosy.testing.invariants.spread import groups
 from argosy.testing.runner.simulation import SimClient
@@ -73,6 +74,27 @@ def test_nearest_reads_stay_in_the_zone_of_the_client_and_return_to_it():
     assert "c" not in zones_asked(zoned, client)
     zoned.cluster.nodes[4].restart()
     assert zones_asked(zoned, client) == {"c": 5}
+
+
+@pytest.mark.parametrize("is_finalized", [True, False])
+def test_route_responses_carry_localities_only_after_a_change(monkeypatch, is_finalized):
+    if not is_finalized:
+        monkeypatch.setattr("argosy.ranges.placement.catalog.state_machine.LOCALITIES_DIGEST_VERSION", VERSION_MAX)
+    layout = ZoneLayout(parse_sites("east/a east/b west/c"), ())
+    zoned = ZonedCluster(1, layout, ranges=1)
+    client = add_client(zoned, layout.site(1), 1)
+    cache = client.client.range_cache
+
+    def received():
+        cache.localities.clear()
+        run(client, client.client.router.locate(b"\x10", 5.0))
+        run(client, client.client.router.refresh_pd_nodes())
+        return len(cache.localities)
+
+    assert [received(), received()] == [3, 0 if is_finalized else 3]
+    zoned.cluster.request_new_node()
+    zoned.world.run(5.0)
+    assert [received(), received()] == [4, 0 if is_finalized else 4]
 
 
 def operations(router):

@@ -6,7 +6,7 @@ import click
 
 from argosy.cli.support import notation, output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
-from argosy.cli.support.hot_spots import describe_hot_spots
+from argosy.cli.support.hot_spots import describe_hot_spots, hot_spots_json
 from argosy.cli.support.json_output import range_json, settings_json
 from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, POSTGRES_DEFAULTS_HELP, StrictFloatRange, cluster_options
 from argosy.node.base.terminal import escape_control_chars
@@ -155,18 +155,20 @@ def move_command(session: AdminSession, range_: int, node: int, source: int | No
 def print_ranges(session: AdminSession, with_garbage: bool = False) -> None:
     """Print every range."""
     ranges = list_ranges(session.request)
+    hot_spots = [each.hot_spot for each in ranges if each.hot_spot is not None]
     if session.as_json or with_garbage:
         all_figures = _figures(session, ranges)
         rows = zip(ranges, all_figures, strict=True)
         if session.as_json:
-            output.print_json([range_json(status) | figures._asdict() for status, figures in rows])
+            reports = hot_spots_json(session, hot_spots)
+            output.print_json([range_json(status, reports) | figures._asdict() for status, figures in rows])
         else:
             output.console().print(output.make_table("", GARBAGE_COLUMNS, [_garbage_cells(*each) for each in rows]))
             if RangeFigures() in all_figures:
                 click.echo("A range has no figures while its leader does not answer, or until an upgrade is finalized.")
         return
     output.console().print(output.make_table("", RANGE_COLUMNS, [range_cells(each) for each in ranges]))
-    for line in describe_hot_spots(session, [each.hot_spot for each in ranges if each.hot_spot is not None]):
+    for line in describe_hot_spots(session, hot_spots):
         click.echo(line)
 
 

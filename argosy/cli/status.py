@@ -9,7 +9,7 @@ import click
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.holds import describe_holds, fetch_holds, holds_json
-from argosy.cli.support.hot_spots import describe_hot_spots
+from argosy.cli.support.hot_spots import describe_hot_spots, hot_spots_json
 from argosy.cli.support.json_output import node_json, status_json
 from argosy.cli.support.options import cluster_options
 from argosy.cli.support.upgrade_status import describe_upgrade, upgrade_json
@@ -52,7 +52,7 @@ def print_status(session: AdminSession) -> bool:
     holds = fetch_holds(session, status)
     if session.as_json:
         output.print_json(
-            status_json(status)
+            status_json(status, hot_spots_json(session, status.hot_spots))
             | {"certificates": [] if certificates is None else certificates.to_json(), "upgrade": upgrade_json(status)}
             | {"holds": holds_json(holds)}
         )

@@ -23,10 +23,20 @@ class KeyOwner(NamedTuple):
     source: Index
 
     @property
+    def table_name(self) -> str:
+        """The table's name as a statement spells it."""
+        return quote_unless_plain(self.table.name)
+
+    @property
+    def index_name(self) -> str | None:
+        """The index's name as a statement spells it, or None for a row."""
+        return None if self.source.is_primary else quote_unless_plain(self.source.name)
+
+    @property
     def description(self) -> str:
         """A phrase that names the table or index, and its database."""
-        index = "" if self.source.is_primary else f"index {quote_unless_plain(self.source.name)} of "
-        return f"{index}table {quote_unless_plain(self.table.name)} of database {self.database}"
+        index = "" if self.source.is_primary else f"index {self.index_name} of "
+        return f"{index}table {self.table_name} of database {self.database}"
 
     def sharding_statement(self) -> str | None:
         """Return the statement, in either dialect, that gives the index more buckets, or None if there is none."""

@@ -17,14 +17,35 @@ CATALOG_TIMEOUT_SECONDS = 3.0
 
 def describe_hot_spots(session: AdminSession, hot_spots: Sequence[HotSpot]) -> Iterator[str]:
     """Yield a line for each hot spot, with its pattern, its table or index if it has one, and the remedy."""
-    sql_keys = [each.key for each in hot_spots if each.key.startswith(SQL_SPACE)]
-    owners = _fetch_owners(session, sql_keys) if sql_keys else {}
+    owners = _fetch_owners(session, hot_spots)
     for each in hot_spots:
         yield escape_control_chars(_describe(each, owners.get(each.key)))
 
 
-def _fetch_owners(session: AdminSession, keys: Sequence[bytes]) -> "dict[bytes, KeyOwner]":
+def hot_spots_json(session: AdminSession, hot_spots: Sequence[HotSpot]) -> dict[int, dict[str, int | str | None]]:
+    """Return the JSON object of each hot spot by its range. The keys of the objects are a public interface."""
+    owners = _fetch_owners(session, hot_spots)
+    return {each.group_id: _to_json(each, owners.get(each.key)) for each in hot_spots}
+
+
+def _to_json(hot_spot: HotSpot, owner: "KeyOwner | None") -> dict[str, int | str | None]:
+    return {
+        "range": hot_spot.group_id,
+        "pattern": hot_spot.pattern,
+        "key": format_range_key(hot_spot.key),
+        "key_hex": hot_spot.key.hex(),
+        "database": None if owner is None else owner.database,
+        "table": None if owner is None else owner.table_name,
+        "index": None if owner is None else owner.index_name,
+        "statement": None if owner is None or hot_spot.pattern == HOT_KEY else owner.sharding_statement(),
+    }
+
+
+def _fetch_owners(session: AdminSession, hot_spots: Sequence[HotSpot]) -> "dict[bytes, KeyOwner]":
     """Return no owners if the catalog cannot be read, because that must not hide the report."""
+    keys = [each.key for each in hot_spots if each.key.startswith(SQL_SPACE)]
+    if not keys:
+        return {}
     from argosy.sql.storage.key_owners import find_owners
     from argosy.txn.client.database import KvDatabase
 

@@ -3,17 +3,17 @@
 The keys are a public interface. They are spelled out here so that renaming a message field cannot change them.
 """
 
+from collections.abc import Mapping
 from typing import Any
 
 from argosy.ranges.base.keys import format_range_key
 from argosy.ranges.base.locality import Locality
-from argosy.ranges.base.messages import HotSpot
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus, RangeStatus
 from argosy.ranges.placement.protocol.decommission import NodePlanResponse
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 
 
-def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
+def status_json(status: ClusterStatusResponse, hot_spots: Mapping[int, object]) -> dict[str, Any]:
     """Return the output of `argosy status`, apart from the certificates."""
     return {
         "healthy": status.healthy,
@@ -39,19 +39,9 @@ def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
         "replaced": [{"range": group_id, "node": node} for group_id, node in status.replaced],
         "inconsistent": status.inconsistent,
         "broken_links": [{"nodes": list(pair)} for pair in status.broken_links],
-        "hot_spots": [hot_spot_json(each) for each in status.hot_spots],
+        "hot_spots": list(hot_spots.values()),
         "failing_gateways": [{"node": node, "problem": problem} for node, problem in status.gateway_problems],
         "restoring": bool(status.restore_marker),
-    }
-
-
-def hot_spot_json(hot_spot: HotSpot) -> dict[str, Any]:
-    """Return a hot spot as `argosy status` and `argosy ranges` show it."""
-    return {
-        "range": hot_spot.group_id,
-        "pattern": hot_spot.pattern,
-        "key": format_range_key(hot_spot.key),
-        "key_hex": hot_spot.key.hex(),
     }
 
 
@@ -86,7 +76,7 @@ def node_json(status: NodeStatus) -> dict[str, Any]:
     }
 
 
-def range_json(status: RangeStatus) -> dict[str, Any]:
+def range_json(status: RangeStatus, hot_spots: Mapping[int, object]) -> dict[str, Any]:
     """Return one element of the output of `argosy ranges`."""
     descriptor = status.descriptor
     return {
@@ -104,7 +94,7 @@ def range_json(status: RangeStatus) -> dict[str, Any]:
         "size": status.size,
         "load": status.load,
         "work": status.work,
-        "hot_spot": None if status.hot_spot is None else hot_spot_json(status.hot_spot),
+        "hot_spot": hot_spots.get(descriptor.group_id),
     }
 
 

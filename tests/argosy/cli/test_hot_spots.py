@@ -62,6 +62,10 @@ def test_the_report_names_the_table_or_index_and_prints_a_statement_that_shards_
             harness.catalog.cluster_view.load.record_no_split_key(1, HotSpot(1, SEQUENTIAL_KEYS, key))
             report, _, statement = run(command).partition("spread them with: ")
             assert f' in {name} s."Log" of database argosy' in report
+            (reported,) = json.loads(run("status", "--json"))["hot_spots"]
+            assert json.loads(run("ranges", "--json"))[0]["hot_spot"] == reported
+            expected = ["argosy", 's."Log"', "by_time" if position else None, statement.strip()]
+            assert [reported[each] for each in ("database", "table", "index", "statement")] == expected
             sql(statement)
         (table,) = sql.wait(database.run(all_tables))
         assert [each.bucket_count for each in table.unique_indexes] == [16, 16]

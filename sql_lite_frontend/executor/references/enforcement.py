@@ -18,6 +18,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import ForeignKey, Schema
 from argosy.sql.storage.catalog_searches import table_with_id
 from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.revalidation import ALL_KEYS
 from argosy.txn.client.transaction import KvTransaction, ScanPage
@@ -54,7 +55,7 @@ def check_or_defer(checks: Iterable[Check], state: TransactionState) -> Coro[Non
 
 
 def refuse_children(
-    link: Link, values: Collection[Value], transaction: KvTransaction, from_parent: bool, is_part: bool = False
+    link: Link, values: Collection[Value], transaction: SqlTransaction, from_parent: bool, is_part: bool = False
 ) -> Coro[None]:
     """Raise 23503 if a child has one of `values`. READ COMMITTED first waits for a transaction that is deleting it."""
     child = link.child

@@ -13,7 +13,7 @@ from itertools import compress
 from operator import itemgetter
 from typing import Any
 
-from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.coroutine import Coro
 from argosy.node.base.spans import Span
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.definition import Converter
@@ -30,7 +30,7 @@ from argosy.sql.storage.index_entries import entry_layout, format_key, is_key_to
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key, stored_spans
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
-from argosy.sql.storage.transaction import get_values
+from argosy.sql.storage.transaction import SqlTransaction, get_values
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.contention.modes import KEY_SHARE
@@ -287,7 +287,7 @@ class Link:
         return _primary_key_decoder(self.child, self.child_index)
 
     def read_children(
-        self, values: Collection[Value], transaction: KvTransaction, sink: RowSink, is_part: bool = False
+        self, values: Collection[Value], transaction: SqlTransaction, sink: RowSink, is_part: bool = False
     ) -> Coro[None]:
         """Pass the children that have one of `values` to `sink`, in batches. Without an index, this reads all rows.
 
@@ -316,10 +316,10 @@ class Link:
             yield from select(pairs)
 
 
-def _scan_each(spans: list[Span], transaction: KvTransaction) -> Coro[tuple[KeyValues, list[Span]]]:
+def _scan_each(spans: list[Span], transaction: SqlTransaction) -> Coro[tuple[KeyValues, list[Span]]]:
     """Read one page of each of the first spans. Returns the pairs, and the spans that remain."""
     batch, spans = spans[:LOOKUP_SPANS], spans[LOOKUP_SPANS:]
-    pages = yield from Gather(tuple(transaction.scan_page(start, end) for start, end in batch))
+    pages = yield from transaction.scan_pages(batch, limit=None, reverse=False)
     spans += [(page.resume_key, end) for page, (_, end) in zip(pages, batch, strict=True) if page.resume_key]
     return [pair for page in pages for pair in page.rows], spans
 

@@ -8,7 +8,7 @@ write the same values conflict. Only the values that have a duplicate are looked
 from collections.abc import Collection
 from typing import NamedTuple
 
-from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LOOKUP_SPANS
 from argosy.sql.executor.locks import is_escalated, lock_keys, locks_writes, reading_after_locks
@@ -17,7 +17,7 @@ from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_searches import table_with_id
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key
 from argosy.sql.storage.long_keys import head_of, stored_key, stored_spans
-from argosy.txn.client.transaction import KvTransaction
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.contention.modes import NO_KEY_UPDATE
 
 
@@ -43,26 +43,41 @@ def unique_violation(table: Table, index: Index, value: bytes) -> SqlError:
 
 
 def find_duplicates(
-    table: Table, index: Index, values: Collection[bytes], transaction: KvTransaction
+    table: Table, index: Index, values: Collection[bytes], transaction: SqlTransaction
 ) -> Coro[dict[bytes, bytes]]:
     """Map each of the encoded `values` that several rows have to one of their index entries."""
-    encoder, distinct, found = IndexEncoder(table, index), list(dict.fromkeys(values)), dict[bytes, bytes]()
-
-    def look_up(value: bytes) -> Coro[None]:
-        prefix = encoder.prefix + value
-        is_long = head_of(prefix) is not None
-        scans = (transaction.scan(*each, None if is_long else 2) for each in stored_spans(prefix, encoder.buckets))
-        entries = [entry for part in (yield from Gather(tuple(scans))) for entry in part]
-        if is_long:  # The group of a long key also holds other values.
-            pairs = zip(entries, encoder.full_keys(entries), strict=True)
-            entries = [entry for entry, key in pairs if key.startswith(prefix)]
-        if len(entries) > 1:
-            found[value] = entries[0][1]
-
+    encoder = IndexEncoder(table, index)
+    found: dict[bytes, bytes] = {}
+    distinct = list(dict.fromkeys(values))
     width = max(1, LOOKUP_SPANS // (index.bucket_count or 1))
     for start in range(0, len(distinct), width):
-        yield from Gather(tuple(map(look_up, distinct[start : start + width])))
-    return {each: found[each] for each in distinct if each in found}
+        batch = distinct[start : start + width]
+        entries = yield from _first_entries(encoder, [encoder.prefix + each for each in batch], transaction)
+        found.update({value: each[0] for value, each in zip(batch, entries, strict=True) if len(each) > 1})
+    return found
+
+
+def _first_entries(
+    encoder: IndexEncoder, prefixes: list[bytes], transaction: SqlTransaction
+) -> Coro[list[list[bytes]]]:
+    """Return the values of the entries with each prefix. The search for a prefix ends once it has found two."""
+    entries: dict[bytes, list[bytes]] = {each: [] for each in prefixes}
+    has_long_keys = any(map(head_of, prefixes))  # The group of a long key also holds other values.
+    unread = [(prefix, span) for prefix in prefixes for span in stored_spans(prefix, encoder.buckets)]
+    while unread:
+        pages = yield from transaction.scan_pages(
+            [span for _, span in unread], None if has_long_keys else 2, reverse=False
+        )
+        remaining = []
+        for (prefix, (_, end)), page in zip(unread, pages, strict=True):
+            rows = page.rows
+            if has_long_keys:
+                rows = [row for row, key in zip(rows, encoder.full_keys(rows), strict=True) if key.startswith(prefix)]
+            entries[prefix] += [value for _, value in rows]
+            if page.resume_key is not None and len(entries[prefix]) < 2:
+                remaining.append((prefix, (page.resume_key, end)))
+        unread = remaining
+    return list(entries.values())
 
 
 def check_written(table: Table, index: Index, values: list[bytes], state: TransactionState) -> Coro[None]:

@@ -24,6 +24,7 @@ from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import bind_default
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.row_decoder import KeyValues
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
 
 # A cascade down a tree reads the same table once per level. Without an index, it builds one in memory after this many.
@@ -40,7 +41,7 @@ class ChildFinder:
         self._scans = 0
         self._keys: dict[Value, list[bytes]] | None = None
 
-    def read(self, values: Collection[Value], transaction: KvTransaction, sink: RowSink, is_part: bool) -> Coro[None]:
+    def read(self, values: Collection[Value], transaction: SqlTransaction, sink: RowSink, is_part: bool) -> Coro[None]:
         """Pass on the children like `Link.read_children`."""
         self._scans += 1
         if self.link.child_index is None and self._scans == SCANS_BEFORE_HASHING + 1:

@@ -35,3 +35,12 @@ def test_reads_are_merged_if_the_cluster_can(pg, monkeypatch):
     monkeypatch.setattr(spans, "PLANS_VERSION", 1_000)
     assert list(map(pg, REQUESTS)) == unpublished
     assert not any("ScanSpans" in requests(text) for text in REQUESTS)
+
+
+def test_constraints_read_all_buckets_with_one_request(pg):
+    pg("CREATE TABLE p (k int PRIMARY KEY); INSERT INTO p VALUES (1), (2), (3), (4)")
+    pg("CREATE TABLE c (id int PRIMARY KEY, k int UNIQUE WITH (bucket_count = 32) DEFERRABLE REFERENCES p)")
+    for text in ("INSERT INTO c VALUES (1, 1), (2, 2)", "DELETE FROM p WHERE k IN (3, 4)"):
+        sends = []
+        pg.wait(intercept(simple_query(pg.session, text), lambda send, sends=sends: sends.append(send) or send))
+        assert [len(each.message.spans) for each in sends if type(each.message) is spans.ScanSpans] == [64]

@@ -13,6 +13,7 @@ from argosy.sql.parser.schema.indexes import parse_create_index, read_expression
 from argosy.sql.parser.schema.namespaces import NamespaceChange, parse_create_schema, parse_drop_schema
 from argosy.sql.parser.stored import parse_postgres_query, postgres_source
 from argosy.sql.parser.tokens import TokenReader
+from argosy.sql.parser.utility.table_definition import read_bucket_count
 
 SCHEMA_KEYWORDS = ("CREATE", "DROP", "ALTER", "TRUNCATE", "REINDEX", "COMMENT")
 Parsed = changes.SchemaChange | TypeChange | NamespaceChange
@@ -92,13 +93,14 @@ def _create_table_as(reader: TokenReader, convert: ConvertQuery) -> changes.Crea
     if_not_exists = reader.accept("IF", "NOT", "EXISTS")
     name = reader.table_name()
     columns = reader.bracketed(reader.column) if reader.at("(") else ()
+    bucket_count = read_bucket_count(reader) if reader.accept("WITH") else 0
     reader.expect("AS")
     remaining = len(reader.tokens) - reader.index
     ending = [reader.peek(each) for each in range(max(remaining - 3, 0), remaining)]
     suffix = 3 if ending == ["WITH", "NO", "DATA"] else 2 if ending[-2:] == ["WITH", "DATA"] else 0
     query = _query(reader, convert, len(reader.tokens) - suffix)
     with_data = reader.accept_any("WITH DATA", "WITH NO DATA") != "WITH NO DATA"
-    return changes.CreateTableAs(name, columns, query, if_not_exists, with_data)
+    return changes.CreateTableAs(name, columns, query, if_not_exists, with_data, bucket_count=bucket_count)
 
 
 def _query(reader: TokenReader, convert: ConvertQuery, end: int | None) -> ast.Query:

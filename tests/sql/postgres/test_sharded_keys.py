@@ -61,7 +61,8 @@ def test_definitions_survive_reflection(sql, run, pg):
         run(f"DROP TABLE {table}")
         for _, each in statements:
             run(each)
-    pg("CREATE TABLE c (LIKE late INCLUDING ALL); CREATE TABLE d WITH (bucket_count = 7) AS SELECT 1 AS a")
+    pg("CREATE TABLE c (LIKE late INCLUDING ALL)")
+    sql("CREATE TABLE d WITH (bucket_count = 7) AS SELECT 1 AS a")
     assert counts(pg) == expected | {"c": 5, "c_pkey": 5, "c_b_key": 6, "d": 7}
 
 

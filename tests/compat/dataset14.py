@@ -14,13 +14,13 @@ INSERT INTO events (name, n) SELECT repeat('x', 15 * n), n / 2 FROM generate_ser
 
 def write(db: argosy.Database) -> None:
     with connect(db, "argosy") as pg:
-        pg("CREATE DATABASE journal")
-    with connect(db, "journal") as pg:
+        pg("CREATE DATABASE sharded")
+    with connect(db, "sharded") as pg:
         pg(SCHEMA)
 
 
 def verify(db: argosy.Database) -> None:
-    with connect(db, "journal") as pg:
+    with connect(db, "sharded") as pg:
         assert pg("SELECT id FROM events ORDER BY id DESC LIMIT 3") == [(40,), (39,), (38,)]
         assert pg("SELECT n FROM events WHERE name = repeat('x', 600)") == [(20,)]
         check = SqlCheck(pg.engine.workspace)

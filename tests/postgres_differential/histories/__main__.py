@@ -11,12 +11,14 @@ from itertools import count
 
 import click
 import psycopg
+import pytest
 
 from tests.postgres_differential.__main__ import FAILED_SEEDS_MAX, start_postgres
 from tests.postgres_differential.histories.comparison import compare, shrink
 from tests.postgres_differential.histories.generator import generate
 from tests.postgres_differential.histories.reference import SETTINGS, Postgres
 from tests.postgres_differential.histories.subjects import running_node
+from tests.sql.support.distortion import DISTORTIONS, distort_plans
 
 
 @click.command()
@@ -24,7 +26,8 @@ from tests.postgres_differential.histories.subjects import running_node
 @click.option("--count", "seeds", type=click.IntRange(1), help="Run this many histories. The default is 100.")
 @click.option("--seconds", type=click.FloatRange(0), help="Run fresh seeds, or those from --seed, for this long.")
 @click.option("--keep-going", is_flag=True, help="Report the last step of every failure, without shrinking.")
-def main(seed, seeds, seconds, keep_going):
+@click.option("--plans", type=click.Choice(DISTORTIONS), help="Force these plans, or shard all keys.")
+def main(seed, seeds, seconds, keep_going, plans):
     """Run random write histories on Argosy and on PostgreSQL, and compare the answers and tables after each step."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if seconds is None:
@@ -33,6 +36,8 @@ def main(seed, seeds, seconds, keep_going):
     counts = Counter()
     failed = []
     with ExitStack() as cleanup:
+        if plans:
+            distort_plans(cleanup.enter_context(pytest.MonkeyPatch.context()), plans)
         server = start_postgres(cleanup, SETTINGS)
         postgres = Postgres(cleanup.enter_context(psycopg.connect(server.url, autocommit=True)))
         node = cleanup.enter_context(running_node())
@@ -43,7 +48,8 @@ def main(seed, seeds, seconds, keep_going):
             counts["histories"] += 1
             if failure:
                 failed.append(each)
-                click.echo(f"\n-- Seed {each} failed. Repeat it with: python -m {__package__} --seed {each}")
+                options = f"--seed {each}" + (f" --plans '{plans}'" if plans else "")
+                click.echo(f"\n-- Seed {each} failed. Repeat it with: python -m {__package__} {options}")
                 if keep_going:
                     click.echo(replace(failure, script=[failure.steps[-1].text]))
                 else:

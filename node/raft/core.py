@@ -428,7 +428,7 @@ def accept_message(raft: "Raft", source: int, message: RaftMessage) -> bool:
     check.
     """
     kind = type(message)
-    if kind in _LEADER_MESSAGES and _awaits_split(raft):
+    if kind in _LEADER_MESSAGES and _awaits_split(raft, message):
         return False
     if kind is VoteRequest or kind is VoteReply or kind is TimeoutNow:
         if not _accept_election_message(raft, source, message):
@@ -471,12 +471,15 @@ def _accept_election_message(raft: "Raft", source: int, message: RaftMessage) ->
     return False
 
 
-def _awaits_split(raft: "Raft") -> bool:
+def _awaits_split(raft: "Raft", message: m.RaftMessage) -> bool:
     """Return whether this replica is uninitialized and should still ignore leaders.
 
     An uninitialized replica is usually the right side of a split that this node is about to apply. If it answered at
-    once, the leader would send it a needless snapshot, so it waits until its first timer expires.
+    once, the leader would send it a needless snapshot, so it waits until its first timer expires. That is not the case
+    if the leader probes from an entry of its own term, because it has then added this member since its election.
     """
+    if type(message) is m.Append and message.prev.term == message.term:
+        return False
     uninitialized = not raft.configuration.voters and not raft.leader
     return uninitialized and raft.settings.uninitialized_waits and raft.now < raft.deadline < inf
 

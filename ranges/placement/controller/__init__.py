@@ -1,6 +1,7 @@
 """The coroutines of the placement driver, which act on the cluster by sending requests.
 
 - `controller`: the scheduling loop and the execution of operators.
+- `pacing`: the pauses between scheduling rounds and between polls.
 - `leader_context`: sending of requests on behalf of one leadership term.
 - `admin`: validation of admin requests to split, merge and move ranges.
 - `repeats`: recognition of admin requests that a client has sent again.

@@ -30,6 +30,7 @@ from argosy.ranges.placement.controller.consistency_check import check_group
 from argosy.ranges.placement.controller.decommission import Decommissioner
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.controller.merge import resolve_merge, run_merge
+from argosy.ranges.placement.controller.pacing import poll_pauses, wait_for_next_round
 from argosy.ranges.placement.controller.repeats import RepeatedRequests
 from argosy.ranges.placement.metadata.format import PendingMerge
 from argosy.ranges.placement.metadata.range_index import min_next_replica_id
@@ -41,7 +42,6 @@ from argosy.ranges.placement.protocol.config import (
     FAILURE_COOLDOWN_SECONDS,
     LOAD_SPLIT_KEY_ATTEMPTS,
     POLL_SECONDS,
-    SCHEDULE_INTERVAL_SECONDS,
     SPLIT_KEY_ATTEMPTS,
     SPLIT_KEY_PAUSE_SECONDS,
 )
@@ -97,10 +97,11 @@ class OperatorController:
             cluster_view = catalog.refresh_view()
             catalog.update_relays()
             cluster_view.observe_load()
-            for operator in schedule(cluster_view):
+            operators = schedule(cluster_view)
+            for operator in operators:
                 yield Spawn(self.execute(context, operator))
             yield from self._decommissioner.remove_empty_nodes(context)
-            yield Sleep(SCHEDULE_INTERVAL_SECONDS)
+            yield from wait_for_next_round(cluster_view, operators)
 
     @property
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
@@ -253,7 +254,7 @@ class OperatorController:
         ):
             return False
         started_at, timeout = context.catalog.now, context.catalog.cluster_view.catch_up_timeout(group_id, added)
-        while True:
+        for pause in poll_pauses():
             progress = yield from context.call_leader(group_id, GetProgress())
             if not context.is_current or not _has_voters(context, group_id, placement.voters):
                 return False
@@ -264,7 +265,7 @@ class OperatorController:
                 group_id, added, context.catalog.now - started_at, timeout
             ):
                 break
-            yield Sleep(POLL_SECONDS)
+            yield Sleep(pause)
         if _has_voters(context, group_id, placement.voters):
             yield from self._change_members(context, group_id, placement.voters, placement.voters, ())
         return False
@@ -322,8 +323,8 @@ class OperatorController:
         placement = context.placement(group_id)
         if placement is None or type((yield from context.call_leader(group_id, TransferLeader(node)))) is not Done:
             return False
-        for _ in range(COMMAND_ATTEMPTS):
-            yield Sleep(POLL_SECONDS)
+        for pause in poll_pauses(COMMAND_ATTEMPTS * POLL_SECONDS):
+            yield Sleep(pause)
             progress = yield from context.call_leader(group_id, GetProgress())
             if type(progress) is ProgressResponse and _leader_node(progress, (*placement.voters, node)) == node:
                 return True

@@ -46,9 +46,8 @@ BROKEN_LINK_SECONDS = 1.5
 
 # Scheduler
 SCHEDULE_INTERVAL_SECONDS = 1.0
-# The total cost of concurrent operators. Replacing a node with 1,000 small ranges took over four minutes with 8
-# concurrent moves (and an export process for each snapshot), and takes one minute with 32.
-OPERATOR_BUDGET = 32
+OPERATOR_BUDGET = 32  # the total cost of concurrent operators
+BACKLOG_OPERATORS = OPERATOR_BUDGET // 2  # A round that starts this many has probably left others waiting.
 LIGHT_RANGE_BYTES = 256 << 10  # a range up to this size costs 1, because its snapshot is sent at once
 HEAVY_RANGE_COST = 4  # the cost of any other range
 SUSPECT_SECONDS = 3.0  # nothing is moved to a node that has been silent for this long
@@ -114,6 +113,7 @@ SLOW_NODE_EXPIRY_SECONDS = 300.0  # for this long a slow node is chosen last, an
 CATCH_UP_ENTRIES = 64  # a learner this close to the end of the log is promoted
 LEARNER_SUSPECT_SECONDS = 5.0  # a learner is abandoned if its node is silent for longer
 POLL_SECONDS = 0.25
+FIRST_POLL_SECONDS = POLL_SECONDS / 8
 COMMAND_ATTEMPTS = 8  # POLL_SECONDS apart
 FREEZE_TIMEOUT_SECONDS = 4.0  # a merge is aborted if its freeze is not durable everywhere by then
 FREEZE_POLL_SECONDS = 0.1

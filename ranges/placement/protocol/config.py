@@ -73,6 +73,7 @@ WARM_WORK_FRACTION = 0.01  # and this fraction of the work that its node leads.
 PD_REQUEST_WORK = 1.0  # the work of one query to the placement driver
 BUSY_PERCENT = 60  # a node that is busy for less of its time is never relieved
 OVERLOAD_FACTOR = 1.15  # a busy node is overloaded above this pressure
+TOO_HOT_FACTOR = 1.5  # a range with this much work is split rather than moved a second time
 OVERLOAD_SECONDS = 4.0  # shorter bursts are ignored
 RELIEVED_FACTOR = 1.05  # a round stops relieving a node at this pressure
 LOAD_MARGIN_FRACTION = 0.1  # the receiver of a move must end up this far below the former pressure on the source

@@ -29,6 +29,7 @@ def test_only_a_large_round_on_idle_nodes_is_followed_early(monkeypatch, busy_pe
         monkeypatch.setattr(controller, "schedule", recorded)
         c.restart(3)
         c.run_for(20)
+        monkeypatch.undo()
     large = [at for at, count in rounds if count >= BACKLOG_OPERATORS]
     early = [at for (at, _), (following, _) in pairwise(rounds) if following - at < 0.99 * SCHEDULE_INTERVAL_SECONDS]
     assert large

@@ -15,6 +15,7 @@ from argosy.ranges.placement.protocol.config import (
     RELIEVED_FACTOR,
     REPLICA_MOVE_DISCOUNT,
     SPARE_PERCENT_MIN,
+    TOO_HOT_FACTOR,
 )
 from argosy.ranges.placement.scheduler.load.view import RangeLoad
 from argosy.ranges.placement.scheduler.operators import Operator
@@ -32,11 +33,19 @@ def balance_load(projection: ProjectedView) -> Iterator[Operator]:
     while sources:
         source = max(sources, key=pressure.__getitem__)
         candidates = _movable_ranges(projection, source)
-        move = _plan_move(projection, source, candidates)
+        too_hot = [(group_id, load) for group_id, load in candidates if _needs_split(projection, group_id)]
+        split = _plan_split(projection, source, too_hot)
+        move = None if split else _plan_move(projection, source, candidates)
         if move is None or pressure[source] <= projection.pressure.mean * RELIEVED_FACTOR:
             sources.remove(source)
-        if (operator := move or _plan_split(projection, source, candidates)) is not None:
+        if (operator := split or move or _plan_split(projection, source, candidates)) is not None:
             yield operator
+
+
+def _needs_split(projection: ProjectedView, group_id: int) -> bool:
+    """Return whether a range has moved and is far too hot for any node, so that more moves only postpone its split."""
+    view = projection.cluster_view.load
+    return view.has_moved(group_id) and view.ranges[group_id].work > projection.pressure.mean * TOO_HOT_FACTOR
 
 
 def _movable_ranges(projection: ProjectedView, source: int) -> list[tuple[int, RangeLoad]]:
@@ -79,14 +88,15 @@ def _plan_split(projection: ProjectedView, source: int, candidates: list[tuple[i
     A range with the work of several nodes is split into that many parts at once.
     """
     view, pressure = projection.cluster_view.load, projection.pressure
-    if pressure.by_node[source] <= pressure.mean * OVERLOAD_FACTOR:
+    if not candidates or pressure.by_node[source] <= pressure.mean * OVERLOAD_FACTOR:
         return None
     spare_nodes = _spare_nodes(projection, source)
     for group_id, load in candidates:
         shares, targets = load.shares(), _without_returns(projection, group_id, spare_nodes)
         if shares[source] * view.handicap(source) < pressure.mean * LOAD_SPLIT_MIN_FRACTION:
             break
-        if not projection.may_copy(load.placement) or any(_useful_moves(projection, source, load, targets)):
+        fits = not _needs_split(projection, group_id) and any(_useful_moves(projection, source, load, targets))
+        if fits or not projection.may_copy(load.placement):
             continue  # The range may be able to move later.
         if not view.may_sample(group_id):
             continue

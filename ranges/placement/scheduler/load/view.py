@@ -114,6 +114,10 @@ class LoadView:
         """Return the percentage of its time that the node last reported as busy."""
         return self.busy_percent.get(node, 0)
 
+    def has_moved(self, group_id: int) -> bool:
+        """Return whether the range has been moved by load since it last came to rest."""
+        return group_id in self._holds
+
     def is_held(self, group_id: int) -> bool:
         """Return whether the range was moved by load too recently to move again (rule B4)."""
         hold = self._holds.get(group_id)

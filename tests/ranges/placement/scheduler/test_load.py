@@ -140,6 +140,17 @@ def test_leader_moves_before_anything_is_split_or_copied() -> None:
     assert model.run(30) == [MoveByLoad(2, (1, 2, 3), 3)]
 
 
+def test_range_that_would_overload_any_node_is_split_instead_of_moving_again() -> None:
+    model = LoadModel(6)
+    model.add_loaded(2000, 1, 2, 3)
+    model.oracle_work = 300
+    model.add_range(PD_GROUP_ID, 1, 2, 3, leader=1)
+    model.run(1)
+    model.cluster_view.load.record_move(1)
+    operators = [each for each in model.run(60) if each.group_id == 1]
+    assert type(operators[0]) is SplitByLoad
+
+
 def test_busy_leader_sends_one_snapshot_at_a_time() -> None:
     model = LoadModel(6)
     for _ in range(6):

@@ -60,6 +60,22 @@ def failover(trials: int, as_json: bool) -> None:
     run_and_print(as_json, lambda progress: run(trials, progress))
 
 
+@click.command("many-ranges", short_help="Time a kill, a restart and a join with many ranges.")
+@click.option("--ranges", default=10_000, type=click.IntRange(10, 100_000), help="Create this many ranges.")
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Send puts to all ranges for this long.")
+@json_option
+def many_ranges(ranges: int, seconds: float, as_json: bool) -> None:
+    """Take three nodes with many ranges through a load, a kill, a restart and the join of a fourth node.
+
+    The output has the seconds of each step. `kill` lasts until every range has answered a read, which takes the time of
+    `read` without a failure. Every range is then written, and `restart` lasts until the node has nine tenths of its
+    share of the leaders again. `join` lasts until the new node has as much of its share of the replicas.
+    """
+    from argosy.bench.scenarios.resilience.many_ranges import run
+
+    run_and_print(as_json, lambda progress: run(ranges, seconds, progress))
+
+
 @click.command(short_help="Check consistency on real nodes, optionally with a crash.")
 @click.option("--workload", default="bank", type=click.Choice(sorted(WORKLOADS)), help="Run this workload.")
 @nodes_option

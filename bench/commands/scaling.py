@@ -19,6 +19,7 @@ from argosy.bench.commands.output import rows_of, run_and_print
 from argosy.cli.support.options import StrictFloatRange
 
 WORKLOAD_NAMES = ("put", "get", "transfer", "ycsb-A")
+SQL_WORKLOAD_NAMES = ("insert", "tpcc", "tpcc-auto")
 SIMULATED_NODES_MAX = 1024
 share_option = click.option(
     "--share",
@@ -35,8 +36,8 @@ share_option = click.option(
     "--workload",
     "workloads",
     multiple=True,
-    type=click.Choice([*WORKLOAD_NAMES, "tpcc"]),
-    help="Run only this workload. May be repeated. tpcc runs only on request, by default on 3, 6 and 9 nodes.",
+    type=click.Choice([*WORKLOAD_NAMES, *SQL_WORKLOAD_NAMES]),
+    help="Run only this workload. May be repeated. The last three run only on request, by default on 3, 6 and 9 nodes.",
 )
 @share_option
 @click.option("--peer", type=click.Choice(["etcd"]), help="Also measure etcd under the same cap, and print the ratios.")
@@ -61,6 +62,9 @@ share_option = click.option(
 @click.option(
     "--runs", default=3, type=click.IntRange(1), help="Report the mean of this many runs. The sizes take turns."
 )
+@click.option(
+    "--settle", default=60.0, type=SECONDS_TYPE, help="Give insert and tpcc-auto this many seconds to balance."
+)
 @seed_option
 @json_option
 def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str | None, **options: Any) -> None:
@@ -70,7 +74,9 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
     This needs no root. `share_used` is what each node really used. `limit` names the bottleneck, and `limited_by_load`
     is true if the load or this machine could not keep up. For the plot, run `argosy bench suite --only scaling`.
 
-    The workload tpcc is that of `argosy bench tpcc`. It is derived from TPC-C, and gives no official result.
+    The workload tpcc is that of `argosy bench tpcc`. It is derived from TPC-C, and gives no official result. Its
+    ranges are placed by hand, and those of tpcc-auto by the cluster. The workload insert adds rows to a table with a
+    serial key and a time index, both hash-sharded, and also leaves the placement to the cluster.
 
     With --connect, the workloads run on an existing cluster, without a cap. They saturate it, so other clients will be
     slower meanwhile. The benchmark splits and writes only under a random prefix, changes no settings, and deletes its
@@ -86,9 +92,10 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
         reject_ignored_options(("tls_dir",), "without --connect")
         reject_ignored_options(() if peer else ("etcd_sizes",), "without --peer")
     else:
-        reject_ignored_options(("sizes", "share", "peer", "etcd_sizes"), "with --connect")
-        if "tpcc" in options["workloads"]:
-            raise click.UsageError("--workload tpcc cannot be used with --connect")
+        reject_ignored_options(("sizes", "share", "peer", "etcd_sizes", "settle"), "with --connect")
+        for name in SQL_WORKLOAD_NAMES:
+            if name in options["workloads"]:
+                raise click.UsageError(f"--workload {name} cannot be used with --connect")
     from argosy.bench.harness.admin import ExistingCluster
     from argosy.bench.results.console import print_notice
     from argosy.bench.scenarios.scaling import existing, throughput
@@ -97,12 +104,40 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
     options["workloads"] = tuple(dict.fromkeys(options["workloads"] or WORKLOAD_NAMES))
     options["etcd_sizes"] = options["etcd_sizes"] if peer else ()
     if click.get_current_context().get_parameter_source("sizes") is ParameterSource.COMMANDLINE:
-        options["tpcc_sizes"] = options["sizes"]
+        options["sql_sizes"] = options["sizes"]
     params = ScalingParams(**options)
     if connect is None:
         run_and_print(as_json, lambda progress: rows_of(throughput.run(params, progress)))
     else:
         run_and_print(as_json, partial(existing.run, ExistingCluster(connect, tls_dir), params, print_notice))
+
+
+@click.command(short_help="Compare the data plane with the control plane.")
+@click.option(
+    "--nodes",
+    "sizes",
+    default="3,6,9",
+    callback=partial(parse_cluster_sizes, least=3),
+    help="Count the requests at these cluster sizes.",
+)
+@share_option
+@click.option(
+    "--seconds", default=4.0, type=SECONDS_TYPE, help="Make each run and each phase of the outages this long."
+)
+@seed_option
+@json_option
+def planes(sizes: tuple[int, ...], share: float | None, seconds: float, seed: int, as_json: bool) -> None:
+    """Count the requests to the ranges and to the placement driver by cluster size, and then kill the latter.
+
+    The counts come from the nodes' metrics, under the puts and transfers of `argosy bench scaling`. On six nodes, the
+    placement driver then loses its leader, and later its quorum, while all replicas of the data keep running. The
+    output has the longest pause of each kind of operation. For the plot, run `argosy bench suite --only planes`.
+    """
+    from argosy.bench.scenarios.planes.run import run
+    from argosy.bench.scenarios.scaling.measurement import ScalingParams
+
+    params = ScalingParams(sizes=sizes, share=share or 0.0, seconds=seconds, seed=seed)
+    run_and_print(as_json, lambda progress: rows_of(run(params, progress)))
 
 
 @click.command(short_help="Measure throughput while 3 nodes grow to 6.")

@@ -5,12 +5,14 @@ from typing import Any
 
 from argosy.bench.results.errors import BenchFailed
 from argosy.cli.support.admin_client import AdminSession, list_ranges
-from argosy.node.base.coroutine import Coro, Gather, Sleep
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
 from argosy.node.base.errors import ArgosyError
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, ListNodes, NodeStatus, RangeStatus
 from argosy.runtime import remote
+from argosy.runtime.monitoring.messages import GetNodeMetrics, NodeMetricsResponse
 from argosy.txn.client.database import KvDatabase
 
 SPLIT_SECONDS_MAX = 90.0
@@ -44,6 +46,22 @@ class ClusterAdmin:
                 driver.run(operation(connection.core))
         except ArgosyError as error:
             raise BenchFailed(str(error)) from error
+
+    def metrics(self) -> list[NodeMetricsResponse]:
+        """Return the counters and gauges of every node. Raises BenchFailed if one does not answer."""
+        addresses = {each.node: each.address for each in self.nodes()}
+        replies = []
+
+        def ask(database: KvDatabase) -> Coro[None]:
+            database.router.range_cache.update_addresses(addresses.items())
+            for node in addresses:
+                reply = yield Send(node, PD_GROUP_ID, 0, GetNodeMetrics(with_gauges=True), REQUEST_TIMEOUT_SECONDS)
+                if not isinstance(reply, NodeMetricsResponse):
+                    raise BenchFailed(f"node {node} did not report its metrics (reply: {reply})")
+                replies.append(reply)
+
+        self.run(ask)
+        return replies
 
     def nodes(self) -> tuple[NodeStatus, ...]:
         """Return the status of every node, as the placement driver sees it."""

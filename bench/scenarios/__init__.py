@@ -16,5 +16,6 @@
 - `idle`: the CPU and memory cost of idle ranges.
 - `local`: the benchmarks that need no multi-node cluster.
 - `scaling`: throughput and cost by cluster size.
+- `planes`: the requests to the ranges and to the placement driver, and outages of the latter.
 - `resilience`: behavior under faults, cluster changes and overload.
 """

@@ -8,5 +8,6 @@ the checks that cost the client little.
 - `ycsb`: the workloads A to F of the Yahoo! Cloud Serving Benchmark.
 - `transfers`: bank transfers between ranges, with a constant total balance.
 - `tpcc`: the schema, transactions and checks of a workload that is derived from TPC-C.
+- `events`: a table with a serial key and a time index.
 - `spread`: the workloads of the scaling benchmark, which several processes can run at once.
 """

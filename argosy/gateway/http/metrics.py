@@ -40,6 +40,7 @@ COUNTERS: Final = {
     "elections": "Raft elections that this node has won, including leadership transfers.",
     "snapshots_restored": "Copies of ranges that this node has received.",
     "busy_seconds": "Time in which the node's event loop was not waiting for work.",
+    "placement_requests": "Requests for the placement driver that this node has answered.",
     "overload_rejections": "Frames of requests that admission control has rejected, in whole or in part.",
     "gc_passes": "Garbage collection passes that this node has completed.",
     "gc_failed_passes": "Garbage collection passes that this node could not complete.",

@@ -92,6 +92,7 @@ class Collector:
         store = self._store
         values: dict[str, float] = {
             "busy_seconds": self._sources.busy_seconds(),
+            "placement_requests": self._requests.placement_requests(),
             "overload_rejections": store.outbox.rejections,
             "memtable_load_ratio": store.state.load(),
             "writes_stalled": float(bool(store.write_stall_reason())),

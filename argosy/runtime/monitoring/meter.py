@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.tags import Tag
+from argosy.ranges.placement.protocol.requests import PdRequest, PdService
 from argosy.runtime.monitoring.messages import BUCKET_SECONDS, Buckets
 
 SAMPLE_STRIDE: Final = 17  # A prime, so that the samples do not keep to one position in batches of equal size.
@@ -112,6 +113,11 @@ class RequestMeter:
             for reply_class, count in meter.replies.items():
                 counts[meter.kind, _OUTCOMES.get(_tag(reply_class), "ok")] += count
         return tuple((kind, outcome, count) for (kind, outcome), count in counts.items())
+
+    def placement_requests(self) -> int:
+        """Return the number of replies to requests for the placement driver."""
+        meters = (meter for each, meter in self._classes.items() if issubclass(each, PdRequest | PdService))
+        return sum(sum(meter.replies.values()) for meter in meters)
 
     def aborts(self) -> dict[str, int]:
         """Return the number of commits that were aborted, by cause."""

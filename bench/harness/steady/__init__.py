@@ -8,5 +8,5 @@ when latencies are long.
 - `processes`: the start, control and end of the processes.
 - `worker`: one such process.
 - `sources`: the clients that a worker can use.
-- `tpcc`: the clients of TPC-C.
+- `libpq`: the clients on PostgreSQL's protocol.
 """

@@ -1,17 +1,19 @@
-"""TPC-C's clients, on PostgreSQL's protocol.
+"""The clients of TPC-C and of the inserts, on PostgreSQL's protocol.
 
 They use libpq through psycopg's low-level interface. Its cursors would cost more CPU than PostgreSQL needs for a
 statement, and the load shares the machine with the servers.
 """
 
 import selectors
-from collections.abc import Generator
+from collections.abc import Callable, Generator
+from functools import partial
 from random import Random
 
 from psycopg import pq
 
 from argosy.bench.harness.closed_loop import ClosedLoop
 from argosy.bench.results.errors import BenchFailed
+from argosy.bench.workloads import events
 from argosy.bench.workloads.tpcc.rules import DISTRICTS, Size
 from argosy.bench.workloads.tpcc.transactions import STATEMENTS, Call, Mix, Rows, Transaction
 
@@ -24,8 +26,53 @@ class _Conflict(Exception):
     """The server has aborted a transaction, and it can be retried."""
 
 
-class TpccClients(ClosedLoop):
-    """Clients with one connection each. The warehouses are divided evenly among the servers at `urls`, in order.
+class SqlClients(ClosedLoop):
+    """Clients with one connection each, which send prepared statements."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._clients: dict[pq.abc.PGconn, Callable[[], Client]] = {}
+
+    def run(self) -> None:
+        """Run transactions until `stopped` is set and those in progress have ended."""
+        with selectors.DefaultSelector() as selector:
+            for connection, start in self._clients.items():
+                client = start()
+                if call := next(client, None):
+                    _send(connection, call)
+                    selector.register(connection.socket, selectors.EVENT_READ, (connection, client, []))
+            while selector.get_map():
+                if not (events := selector.select(STALL_SECONDS_MAX)):
+                    raise BenchFailed(f"no statement was answered for {STALL_SECONDS_MAX:.0f} s")
+                for key, _ in events:
+                    try:
+                        _receive(*key.data)
+                    except StopIteration:
+                        selector.unregister(key.fd)
+
+
+class InsertClients(SqlClients):
+    """Clients that insert single events, spread evenly over `urls`. `counts` has the "inserts" and the "retries"."""
+
+    def __init__(self, urls: list[str], numbers: range) -> None:
+        super().__init__()
+        for number in numbers:
+            connection = _connect(urls[number % len(urls)], {"insert": events.INSERT})
+            self._clients[connection] = self._client
+
+    def _client(self) -> Client:
+        for _ in self.steps():
+            while True:
+                try:
+                    yield ("insert", events.BODY)
+                    break
+                except _Conflict:
+                    self.counts["retries"] += 1
+            self.counts["inserts"] += 1
+
+
+class TpccClients(SqlClients):
+    """TPC-C's clients. The warehouses are divided evenly among the servers at `urls`, in order.
 
     `counts` has the commits by transaction, the "rollbacks" that the workload asks for, and the "retries".
     """
@@ -33,29 +80,11 @@ class TpccClients(ClosedLoop):
     def __init__(self, urls: list[str], numbers: range, size: Size, isolation: str, seed: int) -> None:
         super().__init__()
         self._mix = Mix(size, Random(seed))
-        self._homes: dict[pq.abc.PGconn, tuple[int, int]] = {}
         control = {"begin": f"BEGIN ISOLATION LEVEL {isolation}", "commit": "COMMIT", "rollback": "ROLLBACK"}
         for number in numbers:
             turn, index = divmod(number, size.warehouses)
             connection = _connect(urls[index * len(urls) // size.warehouses], STATEMENTS | control)
-            self._homes[connection] = index + 1, turn % DISTRICTS + 1
-
-    def run(self) -> None:
-        """Run transactions until `stopped` is set and those in progress have ended."""
-        with selectors.DefaultSelector() as selector:
-            for connection, home in self._homes.items():
-                client = self._client(*home)
-                if call := next(client, None):
-                    _send(connection, call)
-                    selector.register(connection.socket, selectors.EVENT_READ, (connection, client, []))
-            while selector.get_map():
-                if not (events := selector.select(STALL_SECONDS_MAX)):
-                    raise BenchFailed(f"no statement of TPC-C was answered for {STALL_SECONDS_MAX:.0f} s")
-                for key, _ in events:
-                    try:
-                        _receive(*key.data)
-                    except StopIteration:
-                        selector.unregister(key.fd)
+            self._clients[connection] = partial(self._client, warehouse=index + 1, district=turn % DISTRICTS + 1)
 
     def _client(self, warehouse: int, district: int) -> Client:
         for _ in self.steps():
@@ -113,5 +142,5 @@ def _receive(connection: pq.abc.PGconn, client: Client, results: list[pq.abc.PGr
         elif result.error_field(pq.DiagnosticField.SQLSTATE) in RETRYABLE:
             _send(connection, client.throw(_Conflict()))
         else:
-            raise BenchFailed(f"a statement of TPC-C failed: {result.get_error_message()}")
+            raise BenchFailed(f"a statement failed: {result.get_error_message()}")
         return

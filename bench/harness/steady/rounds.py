@@ -29,6 +29,17 @@ class Trial:
     samples: list[LoadSample] = field(default_factory=list)
     counts: Counter[str] = field(default_factory=Counter)
 
+    def settle(self, share: float, processes: int, seconds: float, progress: ProgressFn) -> None:
+        """Run the load under the cap without measuring it, so that the cluster can split and move its ranges."""
+        with steady_load(replace(self.spec, seed=self.spec.seed - 1), processes) as load:
+            load.sample(min(seconds, WARMUP_SECONDS), until_success=True)
+            with CpuCap(share, self.servers):
+                while seconds > 0:
+                    sample = load.sample(min(seconds, WARMUP_SECONDS))
+                    progress(f"{self.label}, balancing for {seconds:.0f} s more at {sample.per_second:,.0f}/s")
+                    seconds -= sample.seconds
+            self.counts += load.stop()
+
     def run(self, share: float, processes: int) -> None:
         """Start the load, let it warm up, take a sample, and stop it. With a `share`, each server is capped."""
         spec = self.prepare(replace(self.spec, seed=self.spec.seed + len(self.samples)))

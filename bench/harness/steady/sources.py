@@ -1,4 +1,4 @@
-"""The clients of a load process: Argosy's library, the wire protocol generator, gRPC for etcd, and libpq for TPC-C."""
+"""The clients of a load process: Argosy's library, the wire protocol generator, gRPC for etcd, and libpq for SQL."""
 
 import asyncio
 from collections.abc import Callable
@@ -27,7 +27,7 @@ class LoadSpec:
     """A load of `inflight` concurrent steps. `client` is a key of `SOURCES`.
 
     Only "wire" uses `routes`, `created_ts` and `keys`. It opens one connection for each route, and uses `keys` keys
-    there. Only "tpcc" uses the fields after those. Its `addresses` are URLs, and its clients are numbered from
+    there. Only "libpq" uses the fields after those. Its `addresses` are URLs, and its clients are numbered from
     `first_client`.
     """
 
@@ -119,10 +119,12 @@ async def etcd_put(connection: GrpcConnection, key: bytes, value: bytes) -> None
     await connection.call(ETCD_PUT, encode_fields((1, key), (2, value)))
 
 
-def _tpcc_source(spec: LoadSpec) -> ClosedLoop:
-    from argosy.bench.harness.steady.tpcc import TpccClients  # The other loads do not need psycopg.
+def _libpq_source(spec: LoadSpec) -> ClosedLoop:
+    from argosy.bench.harness.steady.libpq import InsertClients, TpccClients  # Other loads do not need psycopg.
 
     numbers = range(spec.first_client, spec.first_client + spec.inflight)
+    if spec.workload == "insert":
+        return InsertClients(spec.addresses.split(","), numbers)
     return TpccClients(spec.addresses.split(","), numbers, Size(spec.warehouses, spec.scale), spec.isolation, spec.seed)
 
 
@@ -130,5 +132,5 @@ SOURCES: dict[str, Callable[[LoadSpec], ClosedLoop]] = {
     "library": LibrarySource,
     "wire": WireSource,
     "etcd": EtcdSource,
-    "tpcc": _tpcc_source,
+    "libpq": _libpq_source,
 }

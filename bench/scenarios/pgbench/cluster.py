@@ -6,6 +6,7 @@ from argosy.bench.harness.cluster import CLUSTER_SETTINGS, GatewayCluster, wait_
 from argosy.bench.harness.postgres import USER, connect
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.scenarios.pgbench.programs import Clients
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 
 
 class PostgresCluster(GatewayCluster):
@@ -25,10 +26,10 @@ class PostgresCluster(GatewayCluster):
         """The URL of the default database on each gateway."""
         return [f"postgresql://{USER}@{endpoint}/postgres" for endpoint in self.endpoints]
 
-    def start_serving(self, count: int) -> None:
+    def start_serving(self, count: int, settings: ClusterSettings = CLUSTER_SETTINGS) -> None:
         """Start the cluster or grow it to `count` nodes, and wait until psycopg can use every gateway."""
         if not self.processes:
-            self.start(1, CLUSTER_SETTINGS)
+            self.start(1, settings)
         while len(self.processes) < count:
             self.add_node()
         self.wait_healthy(count)

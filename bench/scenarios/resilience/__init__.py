@@ -3,5 +3,6 @@
 - `overload`: goodput at multiples of the sustainable load.
 - `events`: latency during a split, a replica move, a crash and a join.
 - `failover`: the write outage after a leader is killed.
+- `many_ranges`: the time for a kill, a restart and a join with many ranges.
 - `check`: consistency checks on real nodes.
 """

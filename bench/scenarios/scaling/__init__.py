@@ -1,8 +1,9 @@
 """Benchmarks of throughput and cost by cluster size.
 
 - `throughput`: throughput by cluster size, with a fixed CPU share per node, beside etcd.
-- `existing`: the same workloads on a cluster that is already running.
-- `measurement`: the parameters and result rows of those two.
+- `sql`: its SQL workloads.
+- `existing`: its other workloads on a cluster that is already running.
+- `measurement`: the parameters and result rows of those three.
 - `placement`: an even placement of replicas and leaders.
 - `elasticity`: throughput over time while nodes join.
 - `skew`: a load that starts on one range, against the same load spread by hand.

@@ -31,7 +31,7 @@ class ScalingParams:
     """Parameters of the scaling benchmark. `ranges` and `inflight` are per node. A `share` of 0 is the default one."""
 
     sizes: tuple[int, ...] = (1, 3, 5, 7, 9)
-    tpcc_sizes: tuple[int, ...] = (3, 6, 9)
+    sql_sizes: tuple[int, ...] = (3, 6, 9)
     etcd_sizes: tuple[int, ...] = (3, 5, 7)
     workloads: tuple[str, ...] = tuple(SPREAD_WORKLOADS)
     etcd_workloads: tuple[str, ...] = ("put", "get")
@@ -42,6 +42,7 @@ class ScalingParams:
     seconds: float = 3.0
     runs: int = 3
     seed: int = 1
+    settle: float = 60.0  # The seconds of load in which a cluster that places its own ranges is not yet measured.
 
     def total_inflight(self, workload: str, nodes: int) -> int:
         """Return the number of concurrent steps for a cluster of `nodes` nodes."""

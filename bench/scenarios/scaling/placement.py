@@ -1,7 +1,7 @@
 """Gives every node of a cluster the same number of replicas and of leaders.
 
-The scheduler counts the placement driver's group as a range and tolerates a difference of one. With two ranges per
-node, one node can then lead three, and would set the throughput of the whole cluster.
+The scheduler tolerates small differences. With two ranges per node, one node can then lead three, and would
+set the throughput of the whole cluster.
 """
 
 import time

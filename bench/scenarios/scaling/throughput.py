@@ -24,9 +24,9 @@ from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.scenarios.kv import with_routes
+from argosy.bench.scenarios.scaling import sql
 from argosy.bench.scenarios.scaling.measurement import ScalingParams, load_rows, result_row, verify_rows
 from argosy.bench.scenarios.scaling.placement import spread_evenly
-from argosy.bench.scenarios.tpcc.database import TpccShape, argosy_database, outcomes
 from argosy.bench.workloads.spread import Gets
 from argosy.txn.client.transaction import Row
 
@@ -36,31 +36,31 @@ BASE_NODES = 3  # Sizes are compared with the smallest cluster that replicates.
 ETCD_ENVIRONMENT = {"GOMAXPROCS": "1"}
 ETCD_INFLIGHT_DIVISORS = (1, 4)  # Too many requests in flight slow a capped etcd down.
 ETCD_LOADERS = 256
-TPCC_SECONDS_FACTOR = 4  # A capped node completes only a few of these transactions per second.
 
 
 def run(params: ScalingParams, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
     """Yield, for each workload, a row for each size, then those of etcd, then the ratios."""
     params = replace(params, share=params.share or default_share())
-    workloads = [each for each in params.workloads if each != "tpcc"]
+    workloads = [each for each in params.workloads if each not in sql.WORKLOADS]
+    sql_workloads = [each for each in params.workloads if each in sql.WORKLOADS]
     etcd_sizes = params.etcd_sizes if set(params.etcd_workloads) & set(workloads) else ()
     if etcd_sizes:
         etcd.require_etcd(with_h2load=False)
-    if "tpcc" in params.workloads and (reason := unmet_requirement(with_server=False)):
+    if sql_workloads and (reason := unmet_requirement(with_server=False)):
         raise BenchFailed(reason)
     with ExitStack() as stack:
-        ours = [stack.enter_context(_cluster(params, nodes, progress)) for nodes in params.sizes if workloads]
+        ours = [stack.enter_context(split_cluster(params, nodes, progress)) for nodes in params.sizes if workloads]
         theirs = [stack.enter_context(_etcd_cluster(params, members, progress)) for members in etcd_sizes]
         for workload in workloads:
             rows = _measure(params, workload, ours, theirs if workload in params.etcd_workloads else [], progress)
             yield rows + ratio_rows(rows)
-    if "tpcc" in params.workloads:
-        rows = _measure_tpcc(params, progress)
+    for rows in sql.run(params, progress):
         yield rows + ratio_rows(rows)
 
 
 @contextmanager
-def _cluster(params: ScalingParams, nodes: int, progress: ProgressFn) -> Iterator[ProcessCluster]:
+def split_cluster(params: ScalingParams, nodes: int, progress: ProgressFn) -> Iterator[ProcessCluster]:
+    """Yield a healthy cluster with the ranges of the key layout."""
     layout = params.layout(nodes)
     progress(f"scaling: starting {nodes} nodes with {layout.ranges} ranges")
     with ProcessCluster() as cluster:
@@ -138,25 +138,6 @@ def _better_row(rows: Sequence[ResultRow]) -> ResultRow:
     return best | {"per_second_by_inflight": rates}
 
 
-def _measure_tpcc(params: ScalingParams, progress: ProgressFn) -> list[ResultRow]:
-    """Measure TPC-C at READ COMMITTED. A node's gateway is its child process, so it counts against the node's share."""
-    rows = []
-    with ExitStack() as stack:
-        databases = [
-            stack.enter_context(argosy_database(TpccShape(), nodes, params.seed, progress))
-            for nodes in params.tpcc_sizes
-        ]
-        trials = [each.trial("read committed", TPCC_SECONDS_FACTOR * params.seconds, params.seed) for each in databases]
-        alternate(trials, params.runs, progress, params.share, params.processes)
-        for database, trial in zip(databases, trials, strict=True):
-            database.verify(progress)
-            row = _row(params, trial)
-            del row["shape"]["ranges"], row["shape"]["inflight"]
-            row["shape"] |= database.shape_of(trial)
-            rows.append(row | outcomes(trial, row["per_second"]))
-    return rows
-
-
 async def _load_etcd(address: str, rows: Iterable[Row]) -> None:
     connection, remaining = await connect_grpc(address), iter(rows)
 
@@ -171,7 +152,7 @@ async def _load_etcd(address: str, rows: Iterable[Row]) -> None:
 
 
 def ratio_rows(rows: Sequence[ResultRow]) -> list[ResultRow]:
-    """Return, for each workload, the largest size against three nodes, and Argosy against etcd at each common size."""
+    """Return, for each workload, the largest size against three nodes, and the ratios to a baseline at each size."""
     ratios = []
     for operation in dict.fromkeys(row["operation"] for row in rows):
         ours, theirs = (
@@ -182,6 +163,10 @@ def ratio_rows(rows: Sequence[ResultRow]) -> list[ResultRow]:
         if large != small:
             ratios.append(_ratio(f"{large}/{small} nodes", ours[large], ours[small]))
         ratios += [_ratio(f"argosy/etcd, {size} nodes", ours[size], theirs[size]) for size in ours if size in theirs]
+    by_hand = {row["shape"]["nodes"]: row for row in rows if row["operation"] == "scaling-tpcc"}
+    for row in rows:
+        if row["operation"] == "scaling-tpcc-auto" and (size := row["shape"]["nodes"]) in by_hand:
+            ratios.append(_ratio(f"automatic/by hand, {size} nodes", row, by_hand[size]))
     return ratios
 
 

@@ -70,7 +70,7 @@ class TpccDatabase:
         """Return a load on this database. `verify` expects its commits."""
         clients, size = self.shape.clients * self.nodes, self.size
         spec = LoadSpec(
-            "tpcc", "tpcc", ",".join(self.urls), clients, 0,
+            "libpq", "tpcc", ",".join(self.urls), clients, 0,
             seed=seed, warehouses=size.warehouses, scale=size.scale, isolation=isolation,
         )  # fmt: skip
         self.trials.append(Trial(f"tpcc: {self.name} at {isolation}", self.servers, spec, seconds))

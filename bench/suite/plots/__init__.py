@@ -9,12 +9,13 @@ from collections.abc import Callable, Sequence
 from matplotlib.figure import Figure
 
 from argosy.bench.results.statistics import ResultRow
-from argosy.bench.suite.plots import comparison, scaling, timeline
+from argosy.bench.suite.plots import comparison, planes, scaling, timeline
 
 PLOTS: dict[str, Callable[[Sequence[ResultRow]], Figure]] = {
     "beside": comparison.plot_comparison,
     "ycsb": comparison.plot_ycsb,
     "scaling": scaling.plot_throughput,
+    "planes": planes.plot_planes,
     "simulated": scaling.plot_simulated,
     "elasticity": timeline.plot_elasticity,
     "scale": scaling.plot_scale,

@@ -14,6 +14,8 @@ WORKLOAD_TITLES = {
     "transfer": "Transfers per second",
     "ycsb-A": "YCSB A operations per second",
     "tpcc": "Transactions per second\n(derived from TPC-C; not an official result)",
+    "tpcc-auto": "The same transactions,\nplaced by the cluster",
+    "insert": "Inserts with a serial key per second,\nplaced by the cluster",
 }
 PANELS_PER_ROW = 3
 ROW_HEIGHT = 3.3  # inches

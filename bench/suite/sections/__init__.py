@@ -30,6 +30,7 @@ SECTION_MODULES = {
     "overload": "resilience",
     "takeover": "resilience",
     "elasticity": "scaling",
+    "planes": "scaling",
     "simulated": "scaling",
     "scale": "scaling",
     "skew": "stress",

@@ -6,7 +6,8 @@ from functools import partial
 
 from argosy.bench.harness.postgres import unmet_requirement
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.scenarios.scaling import elasticity, request_cost, throughput
+from argosy.bench.scenarios.planes import run as planes
+from argosy.bench.scenarios.scaling import elasticity, request_cost, sql, throughput
 from argosy.bench.scenarios.scaling.measurement import ScalingParams
 from argosy.bench.scenarios.scaling.simulated import run as simulated
 from argosy.bench.suite.section import (
@@ -23,13 +24,13 @@ from argosy.bench.suite.section import (
 
 SIZES = (1, 3, 6, 9)  # The idle clusters use some CPU too, so more sizes would saturate a machine with two cores.
 SHORT_SCALING = ScalingParams(SIZES, workloads=("put", "get"), etcd_workloads=("put",), seconds=1.0)
-FULL_SCALING = ScalingParams(SIZES, workloads=(*ScalingParams().workloads, "tpcc"), runs=5)
+FULL_SCALING = ScalingParams(SIZES, workloads=(*ScalingParams().workloads, *sql.WORKLOADS), runs=5)
 
 
 def _run_scaling(params: ScalingParams, seed: int, progress: ProgressFn) -> RowBatches:
     params = replace(params, seed=seed, etcd_sizes=params.etcd_sizes if available_baseline() else ())
     if unmet_requirement(with_server=False):
-        params = replace(params, workloads=tuple(each for each in params.workloads if each != "tpcc"))
+        params = replace(params, workloads=tuple(each for each in params.workloads if each not in sql.WORKLOADS))
     with closing(throughput.run(params, progress)) as batches:
         yield from batches
 
@@ -38,8 +39,13 @@ def _run_elasticity(seed: int, progress: ProgressFn) -> RowBatches:
     yield elasticity.run(elasticity.ElasticityParams(seed=seed), progress)
 
 
+def _run_planes(seed: int, progress: ProgressFn) -> RowBatches:
+    yield from planes.run(ScalingParams(sizes=SIZES[1:], seconds=4.0, seed=seed), progress)
+
+
 def _run_simulated(seed: int, progress: ProgressFn) -> RowBatches:
-    yield from single_row_batches(simulated.run(simulated.SimulatedParams(seed=seed), progress))
+    params = simulated.SimulatedParams(sizes=(16, 64, 256, 1024), seed=seed)
+    yield from single_row_batches(simulated.run(params, progress))
 
 
 def _run_scale(seed: int, progress: ProgressFn) -> RowBatches:
@@ -59,7 +65,8 @@ SECTIONS = (
             "evenly. Puts and gets use one connection per range, and the other workloads the client library. "
             "The sizes take turns in several rounds. A line joins the means, each dot is one run, and the band spans "
             "the slowest and the fastest. A short run measures only puts and gets; make bench-full adds transfers "
-            "between two ranges, YCSB A, and a workload that is derived from TPC-C and gives no official result.",
+            "between two ranges, YCSB A, inserts with a serial key, and a workload that is derived from TPC-C and "
+            "gives no official result. For the inserts and for tpcc-auto, the cluster places the ranges by itself.",
             "etcd has the same cap, keys and values. Its requests go to all members, and the better of two "
             "concurrencies counts. It is one Raft group, so every member stores every write: seven members keep seven "
             "copies and survive three failures, while Argosy keeps three copies and a range survives one. The section "
@@ -105,15 +112,42 @@ SECTIONS = (
         full_only=True,
     ),
     Section(
+        "planes",
+        "The data plane and the control plane",
+        (
+            "The nodes count the requests that they answer, under the loads and the CPU cap of the first section. The "
+            "data plane is the ranges. The control plane is the placement driver, which issues timestamps in batches, "
+            "receives heartbeats and looks up routes.",
+            "On six nodes, the placement driver then loses its leader, and later its quorum, while all replicas of the "
+            "data keep running. One client repeats each kind of operation, and each mark in the plot is a success.",
+        ),
+        {
+            "operation": "row",
+            "nodes": "nodes",
+            "data_per_second": "requests per second: ranges",
+            "timestamps_per_second": "timestamps",
+            "control_per_second": "heartbeats and routes",
+            "probe": "operation",
+            "leader_pause_seconds": "longest pause, s: leader lost",
+            "quorum_pause_seconds": "quorum lost",
+            "failed": "failed",
+        },
+        180.0,
+        _run_planes,
+        "planes",
+        full_only=True,
+    ),
+    Section(
         "simulated",
-        "Simulated: 16 to 256 nodes",
+        "Simulated: 16 to 1,024 nodes",
         (
             "These figures are simulated, not measured. The real node code runs in the simulator, with one core, one "
             "range and one client with 32 puts in flight per node. A step of a node lasts as long as its frames and "
             "bytes cost. The costs are calibrated on three real nodes, in the first row of the table.",
             "Every batch of puts needs a timestamp from the placement driver's leader. The last row gives the size at "
-            "which those requests would fill its core, if each node asked as often as in the smallest cluster. From "
-            "128 nodes on, that node starts without ranges, as balancing by load would leave it after some seconds. "
+            "which those requests would fill its core, if each node asked as often as in the smallest cluster. Above "
+            "128 nodes, relays combine the requests. From that size on, the leader's node starts without ranges, as "
+            "balancing by load would leave it after some seconds. "
             "The model ignores network bandwidth, garbage collection and the scheduler's CPU time.",
         ),
         {
@@ -130,7 +164,7 @@ SECTIONS = (
             "placement_driver_share": "its share of all work",
             "limit_nodes": "nodes at the limit",
         },
-        60.0,
+        180.0,
         _run_simulated,
         "simulated",
         full_only=True,

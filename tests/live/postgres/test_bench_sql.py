@@ -88,6 +88,14 @@ def test_tpcc_runs_under_the_cap():
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("workload", ["insert", "tpcc-auto"])
+def test_workload_runs_on_ranges_that_the_cluster_places(workload):
+    (row,) = bench("scaling", "--workload", workload, "--nodes", "1", "--seconds", "0.5", "--settle", "1")
+    assert row["operation"] == f"scaling-{workload}"
+    assert row["per_second"] > 0
+
+
+@pytest.mark.long
 @needs_postgres
 def test_pgbench_does_not_retry_at_read_committed():
     rows = bench("pgbench", "--read-committed", "--scale", "1", "--seconds", "1")

@@ -5,7 +5,8 @@ from random import Random
 
 import pytest
 
-from argosy.bench.commands.scaling import WORKLOAD_NAMES
+from argosy.bench.commands.scaling import SQL_WORKLOAD_NAMES, WORKLOAD_NAMES
+from argosy.bench.scenarios.scaling import sql
 from argosy.bench.scenarios.scaling.elasticity import is_settled
 from argosy.bench.scenarios.scaling.measurement import LIMITS, find_limit
 from argosy.bench.scenarios.scaling.placement import RangePlace, evening_moves
@@ -48,6 +49,12 @@ def test_ratios_compare_the_largest_size_with_three_nodes_and_equal_sizes_with_e
 
 def test_command_offers_every_workload():
     assert tuple(SPREAD_WORKLOADS) == WORKLOAD_NAMES
+    assert tuple(sql.WORKLOADS) == SQL_WORKLOAD_NAMES
+
+
+def test_placement_by_the_cluster_is_compared_with_placement_by_hand():
+    rows = [measured_row("libpq", "tpcc", 6, [20.0]), measured_row("libpq", "tpcc-auto", 6, [15.0])]
+    assert [(row["ratio"], row["per_second"]) for row in ratio_rows(rows)] == [("automatic/by hand, 6 nodes", 0.75)]
 
 
 @pytest.mark.parametrize("seed", range(30))

@@ -141,7 +141,7 @@ def _write(
     cluster_id, base_id = database.router.cluster.hex(), None if base is None else base.id
     manifest = Manifest(
         *identity, cluster_id, base_id, after, read_ts, time, settings, rules.enabled, stored_users(rules),
-        tuple(files), timeline, version, leases, status.leader_preferences, staging.salt,
+        tuple(files), timeline, version, leases, status.leader_preferences, staging.salt, rules.revoked_keys,
     )  # fmt: skip
     yield partial(staging.commit, manifest)
     return manifest

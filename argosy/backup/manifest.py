@@ -12,7 +12,7 @@ from argosy.backup.encryption import Cipher
 from argosy.node.base.errors import ArgosyError, Malformed, public
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.locality import Locality
-from argosy.ranges.placement.protocol.access import AccessRules, Grant, User
+from argosy.ranges.placement.protocol.access import AccessRules, Grant, SqlRole, User
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings, SetLeaderPreferences
 
 FORMAT_VERSION: Final = 2
@@ -73,19 +73,23 @@ class StoredGrant(msgspec.Struct, frozen=True):
     prefix: bytes
 
 
-class StoredUser(msgspec.Struct, frozen=True):
+class StoredUser(msgspec.Struct, frozen=True, omit_defaults=True):
     """A user, with the SCRAM verifier of its password or an empty string."""
 
     name: str
     verifier: str
     grants: tuple[StoredGrant, ...]
+    sql: SqlRole | None = None
 
 
 def stored_users(rules: AccessRules) -> tuple[StoredUser, ...]:
     """Return the users of a cluster in the form of a manifest."""
     return tuple(
         StoredUser(
-            user.name, user.verifier, tuple(StoredGrant(each.role, each.scope, each.prefix) for each in user.grants)
+            user.name,
+            user.verifier,
+            tuple(StoredGrant(each.role, each.scope, each.prefix) for each in user.grants),
+            user.sql,
         )
         for user in rules.users
     )
@@ -114,6 +118,7 @@ class Manifest(msgspec.Struct, frozen=True):
     leases: DataFile | None = None
     leader_preferences: tuple[Locality, ...] = ()
     salt: bytes = b""
+    revoked_keys: tuple[str, ...] = ()
 
     @property
     def size(self) -> int:
@@ -144,8 +149,11 @@ class Manifest(msgspec.Struct, frozen=True):
                 number += 1
                 grants = tuple(Grant(each.role, each.scope, each.prefix) for each in user.grants)
                 users[user.name] = User(user.name, number, grants, user.verifier)
+            if user.sql is not None:  # The restored owners and grants refer to its id.
+                users[user.name] = users[user.name].replace(sql=user.sql)
         ordered = tuple(users[name] for name in sorted(users))
-        rules = AccessRules(rules.version + 1, rules.enabled or self.access_control, ordered, number)
+        revoked = tuple(sorted({*rules.revoked_keys, *self.revoked_keys}))
+        rules = AccessRules(rules.version + 1, rules.enabled or self.access_control, ordered, number, revoked).marked()
         rules.check()
         return rules
 

@@ -194,7 +194,7 @@ class Restore:
         target, marker, rows = self._target, self._source_id() + os.urandom(8), 0
         expected, rules = (yield self.check_cluster(database)), (yield self._access_rules(database))
         yield call_pd(database, SetRestoreMarker(expected, marker, self._floor))
-        if rules.users:  # The users come first, so that the rows are never less protected than in the backup.
+        if rules.users or rules.revoked_keys:  # These come first, so the rows are always as protected as they were.
             yield call_pd(database, SetAccessRules(rules))
         if not self._options.keep_settings:
             yield call_pd(database, SetSettings(target.chain[-1].cluster_settings()))

@@ -1,6 +1,8 @@
 """The command `argosy auth`, which manages users and their roles, and turns access control on and off."""
 
+import glob
 import os
+import re
 import sys
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -15,7 +17,7 @@ from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.options import cluster_options
 from argosy.node.base.permissions import USER_NAME_RULE, is_user_name
 from argosy.node.drivers.blocking import BlockingDriver
-from argosy.ranges.placement.protocol.access import AccessRules, Grant, User
+from argosy.ranges.placement.protocol.access import KEY_ID, AccessRules, Grant, User
 from argosy.ranges.placement.protocol.admin import ListNodes, NodeStatus
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime import remote
@@ -91,7 +93,8 @@ def status(session: AdminSession) -> None:
         _require_answer(connection, driver)
         rules = driver.run(editing.read_rules(connection.core.router, remote.ADMIN_TIMEOUT_SECONDS))
     if session.as_json:
-        output.print_json({"enabled": rules.enabled, "users": [_user_json(user) for user in rules.users]})
+        revoked = {"revoked_keys": list(rules.revoked_keys)} if rules.revoked_keys else {}
+        output.print_json({"enabled": rules.enabled, "users": [_user_json(user) for user in rules.users], **revoked})
         return
     click.echo(f"access control is {'enabled' if rules.enabled else 'disabled'}")
     rows = [
@@ -100,6 +103,8 @@ def status(session: AdminSession) -> None:
     ]
     if rows:
         output.console().print(output.make_table("", ("user", "roles", "password"), rows))
+    for key_id in rules.revoked_keys:
+        click.echo(f"the certificates with the key id {key_id} are revoked")
 
 
 @auth_command.command(short_help="Make the nodes enforce the roles.")
@@ -156,6 +161,35 @@ def grant(session: AdminSession, name: str, grants: tuple[Grant, ...]) -> None:
 def revoke(session: AdminSession, name: str, grants: tuple[Grant, ...]) -> None:
     """Take a role from the user NAME. Give it with the same --prefix or --sql as when it was granted."""
     _change(session, partial(editing.revoke_roles, name, grants), f"revoked {', '.join(map(str, grants))} from {name}")
+
+
+@auth_command.command("revoke-cert", short_help="Refuse a client certificate.")
+@click.argument("certificate")
+@click.option("--undo", is_flag=True, help="Accept the certificate again.")
+@cluster_options
+def revoke_certificate(session: AdminSession, certificate: str, undo: bool) -> None:
+    """Refuse every client certificate that has the key of CERTIFICATE, also on open connections.
+
+    CERTIFICATE is a file, a directory with client.crt, or a key id from `argosy cert show`.
+    """
+    key_id = certificate if re.fullmatch(KEY_ID, certificate) else _key_id(Path(certificate))
+    own = Path(session.tls_dir or "", "client.crt")
+    if not undo and session.tls_dir is not None and own.exists() and _key_id(own) == key_id:
+        raise click.ClickException("this command is using that certificate; connect with another one to revoke it")
+    done = f"{'reinstated' if undo else 'revoked'} the certificates with the key id {key_id}"
+    _change(session, partial(editing.set_revoked, key_id, not undo), done)
+
+
+def _key_id(path: Path) -> str:
+    from argosy.node.transport.certificates import read_certificates
+
+    file = path / "client.crt" if path.is_dir() else path
+    if not file.is_file():
+        raise click.UsageError(f"{file} does not exist; give a client certificate, or a key id from `argosy cert show`")
+    certificate = read_certificates(file.parent, glob.escape(file.name))[0]
+    if not certificate.user:
+        raise click.UsageError(f"{file} is not a client certificate, and only those can be revoked")
+    return certificate.key_id
 
 
 @auth_command.group("user")

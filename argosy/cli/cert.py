@@ -130,6 +130,8 @@ def show(folder: str, as_json: bool) -> None:
         titles = titles if any(each.user for each in certificates) else titles[:-1]
         console().print(make_table("", titles, [tuple(row.values())[: len(titles)] for row in rows]))
         for each in certificates:
+            if each.user:
+                click.echo(escape_control_chars(f"{each.file} has the key id {each.key_id}"))
             if each.hosts:
                 click.echo(escape_control_chars(f"{each.file} is valid for {', '.join(each.hosts)}"))
     warnings = expiry_warnings(certificates)

@@ -90,6 +90,7 @@ ERRORS_BY_SQLSTATE: dict[str, type[Error]] = {
 ERRORS_BY_SQLSTATE_CLASS: dict[str, type[Error]] = {
     "08": Unavailable,
     "0A": NotSupportedError,
+    "0L": ProgrammingError,
     "0Z": OperationalError,
     "21": ProgrammingError,
     "22": DataError,

@@ -232,10 +232,11 @@ def _start_authority(store: Store, router: Router) -> Authority:
     """Start following the access rules. Only a node with a client that has a user imports their code."""
     from argosy.txn.access.authority import NodeAuthority
     from argosy.txn.access.follower import RulesFollower
+    from argosy.txn.access.grants_follower import GrantsFollower
 
     follower = RulesFollower(router)
     store.start_task(follower.run())
-    return NodeAuthority(follower, store.access.audit)
+    return NodeAuthority(follower, GrantsFollower(router, store.start_task), store.access.audit)
 
 
 def _node_router(

@@ -1,14 +1,27 @@
 """The messages of access control, and the interfaces through which a higher layer supplies the roles."""
 
-from typing import Any, Protocol
+from typing import Any, ClassVar, Final, NamedTuple, Protocol
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import PermissionDenied
 from argosy.node.base.permissions import is_user_name
+from argosy.node.protocol.messages import Busy
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Caller
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import PRIVILEGES_VERSION
+
+# The result of a check that newer grants could change.
+UNDECIDED: Final = Busy("this node is reading the newest grants")
+
+
+class Sender(NamedTuple):
+    """The origin of a request. `key_id` identifies the key of its client certificate, if it has one."""
+
+    user: str
+    key_id: str = ""
+    is_sql_gateway: bool = False
 
 
 class LeaseIdDenied(PermissionDenied):
@@ -48,6 +61,12 @@ class ActAs(ServiceRequest, Message, frozen=True, tag=Tag.ACT_AS):
             raise ValueError("a request acts for an invalid user name")
 
 
+class ActInSql(ActAs, Message, frozen=True, tag=Tag.ACT_IN_SQL):
+    """A request for a statement whose privileges a node's SQL gateway has checked (rule AC3)."""
+
+    since: ClassVar[int] = PRIVILEGES_VERSION
+
+
 class Authority(Protocol):
     """A node's copy of the users and their roles."""
 
@@ -59,8 +78,12 @@ class Authority(Protocol):
         """Wait briefly for the copy to become current, and return whether it has."""
         ...
 
-    def caller(self, user: str) -> Caller | None:
-        """Return the checks for a user's requests, or None if access control is off."""
+    def refresh_grants(self) -> Coro[bool]:
+        """Wait briefly for all grants that were committed before this call, and return whether they have arrived."""
+        ...
+
+    def caller(self, sender: Sender, is_refreshed: bool = False) -> Caller | None:
+        """Return the checks for a sender, or None if there are none. Unless `is_refreshed`, they may be UNDECIDED."""
         ...
 
     def check_lockout(self, user: str, message: Any) -> Denied | None:

@@ -78,6 +78,7 @@ class Connected:
     hello: Hello
     user: str = ""
     wire_version: int = WIRE_VERSIONS.highest
+    key_id: str = ""  # the id of the key in a client's certificate
 
 
 @dataclass(frozen=True, slots=True)

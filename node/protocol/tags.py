@@ -381,6 +381,10 @@ class Tag:
     CLEAR_SPAN: Final = 750
     PUSH_WRITERS: Final = 751
 
+    # node/protocol/access.py and ranges/placement/protocol/access.py
+    ACT_IN_SQL: Final = 840
+    SQL_ROLE: Final = 841
+
     # txn/requests/locked_commit.py
     LOCKED_COMMIT: Final = 590
 

@@ -20,6 +20,7 @@ ROUTINES_VERSION: Final = 9  # the one that has schemas, temporary tables, funct
 NORMALIZED_KEYS_VERSION: Final = 10  # the one that has normalized keys for jsonb, and the collations of columns
 SUMMARIES_VERSION: Final = 10  # the one in which ranges store their summaries, and each node collects its garbage
 WARMING_VERSION: Final = 10  # the one whose heartbeats say that a node is still verifying its rows
+PRIVILEGES_VERSION: Final = 13  # the one that has SQL roles, owners and grants, and revoked certificates
 PLANS_VERSION: Final = 12  # the one that has the statistics of tables, and GIN indexes with entries
 SHARDED_KEYS_VERSION: Final = 13  # the one that has hash-sharded primary keys and indexes
 VERSION_MAX: Final = 65_535

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, cast
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import Malformed
 from argosy.node.base.permissions import DIRECTORY_OWNER, NODE_CERTIFICATE
-from argosy.node.protocol.access import ActAs, Authority, Denied
-from argosy.node.protocol.messages import NotLeader, Refused
+from argosy.node.protocol.access import UNDECIDED, ActAs, ActInSql, Authority, Denied, Sender
+from argosy.node.protocol.messages import Busy, NotLeader, Refused
 from argosy.node.protocol.state_machine import Caller, Request
 from argosy.node.protocol.versions import decode_request
 from argosy.node.raftstore.audit import AuditedCaller, AuditLog
@@ -37,26 +37,34 @@ class AccessControl:
         self._store = store
         self._create_authority = create_authority
         self._authority: Authority | None = None
-        self.user_by_connection: dict[int, str] = {}
+        self.user_by_connection: dict[int, Sender] = {}
         self.audit = AuditLog(store.start_task)
 
-    def authorize(self, user: str, requests: list[Request]) -> list[Request]:
+    def authorize(self, sender: Sender, requests: list[Request], is_refreshed: bool = False) -> list[Request]:
         """Return the requests that may be dispatched now. The others are answered, or wait for the current roles."""
-        authority = None if user in (NODE_CERTIFICATE, DIRECTORY_OWNER) else self._authority or self._load_authority()
+        needs_no_role = sender.user in (NODE_CERTIFICATE, DIRECTORY_OWNER)
+        authority = None if needs_no_role else self._authority or self._load_authority()
         caller = None
         if authority is not None:
             if not authority.is_current():
-                self._store.start_task(self._authorize_later(authority, user, requests))
+                self._store.start_task(self._authorize_later(authority, sender, requests, needs_grants=False))
                 return []
-            caller = authority.caller(user)
+            caller = authority.caller(sender, is_refreshed)
         permitted = []
-        for request in requests:
-            refusal = self._check(request, user, authority, caller)
+        for position, request in enumerate(requests):
+            refusal = self._check(request, sender, authority, caller)
             if refusal is None:
                 permitted.append(request)
+            elif refusal is UNDECIDED and authority is not None:  # The later requests must not overtake this one.
+                self._store.start_task(self._authorize_later(authority, sender, requests[position:], needs_grants=True))
+                break
             else:
                 self._store.reply(request, refusal)
         return permitted
+
+    def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
+        """Return the handlers of the requests on behalf of users."""
+        return {ActAs: self.act_as, ActInSql: self.act_as}
 
     def act_as(self, request: Request) -> Coro[Any]:
         """Serve `ActAs`. The inner request takes its place, and gets the reply."""
@@ -66,7 +74,8 @@ class AccessControl:
             request.message, request.body = decode_request(message.body), message.body
         except Malformed as error:
             return Refused(str(error))
-        self._store.handle_requests(self.authorize(message.user, [request]))
+        sender = Sender(message.user, is_sql_gateway=type(message) is ActInSql)
+        self._store.handle_requests(self.authorize(sender, [request]))
         return None
 
     def _load_authority(self) -> Authority | None:
@@ -74,20 +83,24 @@ class AccessControl:
             self._authority = self._create_authority()
         return self._authority
 
-    def _authorize_later(self, authority: Authority, user: str, requests: list[Request]) -> Coro[None]:
-        """Wait for the current roles. Without them, send the client to another node."""
+    def _authorize_later(
+        self, authority: Authority, sender: Sender, requests: list[Request], needs_grants: bool
+    ) -> Coro[None]:
+        """Wait for the current roles or grants. Without them, send the client to another node."""
         store = self._store
-        if (yield from authority.wait_until_current()):
-            store.handle_requests(self.authorize(user, requests))
+        if (yield from (authority.refresh_grants() if needs_grants else authority.wait_until_current())):
+            store.handle_requests(self.authorize(sender, requests, needs_grants))
             return
-        self.audit.refused(user, "this node cannot get the current users and roles from the placement driver")
+        missing = "grants from the SQL catalog" if needs_grants else "users and roles from the placement driver"
+        self.audit.refused(sender.user, f"this node cannot get the current {missing}")
         for request in requests:
             store.reply(request, NotLeader(request.group_id, 0))
 
     def _check(
-        self, request: Request, user: str, authority: Authority | None, caller: Caller | None
-    ) -> Refused | Denied | None:
+        self, request: Request, sender: Sender, authority: Authority | None, caller: Caller | None
+    ) -> Refused | Denied | Busy | None:
         """Return the refusal of a request, or else attach the caller that will see its reply."""
+        user = sender.user
         message: Any = request.message
         if type(message) is ProxyRequest:
             try:
@@ -102,9 +115,9 @@ class AccessControl:
             )
             self.audit.refused(user, reason)
             return Refused(reason)
-        denied: Denied | None = None if caller is None else caller.check(message)
+        denied: Denied | Busy | None = None if caller is None else caller.check(message)
         if permission == "admin":
-            if denied is None and authority is not None:
+            if denied is None and authority is not None and not sender.is_sql_gateway:
                 denied = authority.check_lockout(user, message)
             caller = AuditedCaller(self.audit, user, message)
         if denied is None:

@@ -19,7 +19,7 @@ from argosy.node.base.config import (
     NodeSettings,
 )
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
-from argosy.node.protocol.access import ActAs
+from argosy.node.protocol.access import Sender
 from argosy.node.protocol.events import (
     Connected,
     DigestComputed,
@@ -116,7 +116,7 @@ class Store(StoreContext):
         self.scrubber = Scrubber(self)
         self.page_waits = PageWaits(self)
         self.access = AccessControl(self, hooks.create_authority)
-        services = {ActAs: self.access.act_as, **self.scrubber.services(), **hooks.services}
+        services = {**self.access.services(), **self.scrubber.services(), **hooks.services}
         self.dispatcher = Dispatcher(self, services, hooks.fetch_timestamps)
         self._ready_queue: dict[Replica, None] = {}
         # The replicas that handled a `Ready` or an acknowledgement in the last step.
@@ -355,7 +355,7 @@ class Store(StoreContext):
             self.outbox.on_connected(event.hello.node, event.conn_id)
             self.hooks.routes.update_pd_nodes(event.hello.routes)
         elif event.user:
-            self.access.user_by_connection[event.conn_id] = event.user
+            self.access.user_by_connection[event.conn_id] = Sender(event.user, event.key_id)
 
     def _on_disconnected(self, event: Disconnected) -> None:
         node = self.outbox.on_disconnected(event.conn_id, event.node, self.now, event.rejected)

@@ -8,6 +8,7 @@ import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from hashlib import sha256
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -43,6 +44,8 @@ class CertificateInfo:
     expires_at: float = 0.0
     hosts: tuple[str, ...] = ()
 
+    key_id: str = ""  # A renewed certificate has the same key, and therefore the same id.
+
 
 def read_certificates(directory: str | Path, pattern: str = "*.crt") -> list[CertificateInfo]:
     """Describe the certificates in a directory, by file name. Raises `NodeError` if none exist or one is unreadable."""
@@ -74,7 +77,13 @@ def _describe(file: str, certificate: x509.Certificate) -> CertificateInfo:
     purpose, names = _purpose(certificate), certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     user = str(names[0].value) if purpose == "a client" and names else ""
     date, hosts = f"{expires:%Y-%m-%d}", _hosts(certificate)
-    return CertificateInfo(file, purpose, date, days_until(expires), fingerprint, user, expires.timestamp(), hosts)
+    key = certificate.public_key().public_bytes(
+        serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
+    )
+    key_id = sha256(key).hexdigest()[:32]
+    return CertificateInfo(
+        file, purpose, date, days_until(expires), fingerprint, user, expires.timestamp(), hosts, key_id
+    )
 
 
 def _hosts(certificate: x509.Certificate) -> tuple[str, ...]:

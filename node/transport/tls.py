@@ -220,6 +220,13 @@ class TlsPipe:
         names = [value for part in certificate.get("subject", ()) for kind, value in part if kind == "commonName"]
         return str(names[0]) if len(names) == 1 and is_user_name(names[0]) else NAMELESS
 
+    def peer_key_id(self) -> str:
+        """Return the id of the key in the peer's certificate, or an empty string if it has presented none."""
+        from argosy.node.transport.certificates import parse_peer_certificate
+
+        der = self.peer_certificate()
+        return "" if der is None else parse_peer_certificate(der).key_id
+
     def peer_is_node(self) -> bool:
         """Return whether the peer presented a node certificate."""
         der = self.peer_certificate()

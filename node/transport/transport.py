@@ -407,7 +407,8 @@ class Transport:
         if FrameKind.FRAGMENT in conn.decoder.kinds:
             conn.large = LargeMessageQueue()
         user = conn.client_user() if remote.role == PeerRole.CLIENT else ""
-        self._events.append(Connected(conn.conn_id, remote, user, negotiate(local, remote)))
+        key_id = conn.tls.peer_key_id() if user and conn.tls is not None else ""
+        self._events.append(Connected(conn.conn_id, remote, user, negotiate(local, remote), key_id))
 
     # -- receiving -------------------------------------------------------------------------------------------------
 

@@ -14,6 +14,7 @@ SQLSTATE_NAMES = {
     "08006": "connection failure",
     "08P01": "protocol violation",
     "0A000": "feature not supported",
+    "0LP01": "invalid grant operation",
     "0Z002": "no active exception handler",
     "21000": "cardinality violation",
     "22000": "data exception",

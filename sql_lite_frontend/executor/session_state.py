@@ -4,6 +4,7 @@ from collections.abc import Callable, Hashable, Mapping
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
@@ -98,6 +99,7 @@ class SessionState:
         self.last_row_id = 0
         self.calls: ConnectionCalls | None = None
         self.backend: Any = None  # the `Backend` of a PostgreSQL session, for its system tables and functions
+        self.rules = AccessRules()  # the newest that its own statements have read or written
         self.temporary_schema = ""  # It has a name from the session's first temporary object on.
         self.code: CodeRunner | None = None  # The session sets it.
         self.on_commit: dict[int, str] = {}  # the clauses of temporary tables, by table id
@@ -154,6 +156,10 @@ class SessionState:
         elif state is not None:
             state.set_local(name, value or PUBLIC)
         return value or ""
+
+    def checked_default(self, name: str, value: str | None) -> str | None:
+        """Return the value that ALTER ROLE stores for a setting. Raises SqlError."""
+        raise SqlError("0A000", "ALTER ROLE … SET is supported only on a PostgreSQL connection")
 
     def change_settings(self, values: Mapping[str, str]) -> None:
         """Replace the values that hold outside a transaction."""

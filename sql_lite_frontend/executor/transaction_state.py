@@ -7,6 +7,7 @@ from sys import maxsize
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
@@ -56,6 +57,7 @@ class PendingWork:
     needs_cleanup: bool = False
     dropped_storage: tuple[bytes, ...] = ()  # the prefixes of tables and indexes
     backfill: Any = None
+    role_edits: tuple[Callable[[AccessRules], AccessRules], ...] = ()  # The placement driver stores them afterwards.
     new_storage: frozenset[int] = frozenset()
     conversions: Mapping[tuple[int, int], int] = field(default_factory=dict)
 

@@ -4,6 +4,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.enums_and_extensions import TypeChange
 from argosy.sql.parser.schema.namespaces import NamespaceChange
+from argosy.sql.parser.schema.privileges import PrivilegeChange, RoleChange, WithOwner
 from argosy.sql.parser.schema.routines import RoutineChange
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.parser.utility.block_ast import Program
@@ -12,6 +13,7 @@ Planned = ast.Query | ast.Write | ast.WithWrites
 Definition = (
     ast.CreateTable | changes.CreateTableLike | changes.SchemaChange | TypeChange | ast.CreateSequence
     | ast.AlterSequence | ast.DropSequence | NamespaceChange | changes.NoChange | RoutineChange
+    | RoleChange | PrivilegeChange | WithOwner
 )  # fmt: skip
 Control = ast.TransactionStmt | ast.SubtransactionStmt | ast.SetConstraints | ast.SettingStmt | ast.LockTables
 Inspection = ast.Explain | ast.Show | ast.ForeignKeyCheck

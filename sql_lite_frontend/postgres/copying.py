@@ -18,6 +18,7 @@ from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options
 from argosy.sql.executor.locks import announce_write, keep_open
+from argosy.sql.executor.privileges import require_on_table
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.events import TableEvents
@@ -34,6 +35,7 @@ from argosy.sql.session.planned import execute_batches
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session
 from argosy.sql.storage.catalog import Column, Table
+from argosy.txn.access.privileges import INSERT
 
 SLICE_BYTES = 16 << 10  # data that is decoded without a pause
 INSERT_ROWS, INSERT_BYTES = 1_000, 4 << 20  # Decoded rows are inserted once they reach either size.
@@ -208,6 +210,7 @@ class CopyIn:
             if kind := (yield from schema.kind_of(state.transaction, name.name)):
                 raise SqlError("42809", f'cannot copy to {kind} "{name.name}"')
             raise SqlError("42P01", f'relation "{name.name}" does not exist')
+        yield from require_on_table(table, INSERT, schema, state)
         yield from announce_write(state, table, contested=(), is_early=True)
         keep_open(state.transaction, table)
         columns = _copied_columns(self._statement, table)

@@ -36,6 +36,14 @@ class PostgresEngine(SqlEngine):
             self.database.keyspace, self.schemas = keyspace_of(database_id), SchemaCache(can_be_dropped=True)
         self._scripts = StatementCache()
         self.templates = Templates()
+        self.checks_privileges = False  # whether its sessions have a `role_id`
+        self._rules_version = 0
+
+    def note_rules(self, version: int) -> None:
+        """Drop the plans that were checked under an earlier version of the users (rule AC5)."""
+        if self.checks_privileges and version != self._rules_version:
+            self._rules_version = version
+            self.schemas.forget()
 
     @cached_property
     def feed(self) -> Feed:

@@ -273,6 +273,11 @@ class PostgresSession:
         yield from self.state.release_temporary_schema()
 
     @property
+    def engine(self) -> PostgresEngine:
+        """The engine that the session shares with the others of its user and database."""
+        return self._engine
+
+    @property
     def committing(self) -> bool:
         """Whether the present statement has begun a commit that has not failed."""
         return self._transactions.cancellation.is_committing

@@ -147,6 +147,15 @@ class PostgresState(SessionState):
         self.assign(name, value, local, state)
         return value
 
+    def checked_default(self, name: str, value: str | None) -> str | None:
+        """Return the value that ALTER ROLE stores for a setting. Raises SqlError."""
+        if name in ("role", "session_authorization") or name.startswith("transaction_"):
+            raise SqlError("0A000", f"ALTER ROLE cannot set {name}", hint="set it in the session instead")
+        require_settable(name)
+        if name in ADMIN_ONLY and not self._is_admin:
+            raise SqlError("42501", f'permission denied to set parameter "{name}"')
+        return None if value is None else standard_value(name, value, self.user, has_levels=True)
+
     def assign(self, name: str, value: str, local: bool, state: TransactionState | None) -> None:
         """Give a setting a checked value. A `local` one has no effect outside a transaction."""
         local = local or name in _TRANSACTION_MODES

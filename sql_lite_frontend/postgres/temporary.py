@@ -26,6 +26,7 @@ from argosy.sql.session.loading import schema_context
 from argosy.sql.session.session import Session
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.namespaces.statements import drop_namespace
+from argosy.sql.statements.privileges.tracking import keeping_records
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.removal import drop
 from argosy.sql.statements.schema.storage import empty_table
@@ -54,7 +55,8 @@ def _change(engine: PostgresEngine, body: Callable[[SchemaContext], Coro[None]])
 
     def run(state: TransactionState) -> Coro[None]:
         yield from state.current_schema()
-        yield from body(schema_context(state, engine))
+        context = schema_context(state, engine)
+        yield from keeping_records(context, body(context))
 
     return Session(engine).change_schema(run)
 

@@ -6,20 +6,23 @@ from functools import partial
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.executor.privileges import require_on_table
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.session.resources import EngineResources
+from argosy.sql.statements.privileges.tracking import keeping_records
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.storage import empty_table
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
-from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.key_encoding import VERSION_BYTES, prefix_end
 from argosy.sql.storage.unpublished.fence import wait_at_fence
 from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.storage import UnpublishedStorage
+from argosy.txn.access.privileges import DELETE, INSERT
 from argosy.txn.client.revalidation import ALL_KEYS
-from argosy.txn.protocol.errors import OPERATION_ERRORS
+from argosy.txn.protocol.errors import OPERATION_ERRORS, PermissionDenied
 
 T = TypeVar("T")
 Body = Callable[[TransactionState], Coro[T]]
@@ -89,6 +92,7 @@ def prepare_load(name: str, engine: EngineResources, state: TransactionState) ->
         return False
     if loading is not None and loading.is_unpublished(table.prefix):
         return True
+    yield from require_on_table(table, INSERT, schema, state)
     state.catalog.open(table)
     # The scan is in the read set, so a row that another client inserts meanwhile fails the commit and is not lost.
     if (yield from state.transaction.scan(table.prefix, prefix_end(table.prefix), 1)):
@@ -96,7 +100,15 @@ def prepare_load(name: str, engine: EngineResources, state: TransactionState) ->
     context = schema_context(state, engine)
     if state.is_read_committed:
         context.will_read_all(table)
-    yield from state.atomically(empty_table(context, table))
+    return (yield from _try_new_storage(context, table))
+
+
+def _try_new_storage(context: SchemaContext, table: Table) -> Coro[bool]:
+    """Empty a table by replacing its storage. Returns False if the nodes do not let this client change the catalog."""
+    try:
+        yield from context.state.atomically(keeping_records(context, empty_table(context, table)))
+    except PermissionDenied:
+        return False
     return True
 
 
@@ -110,6 +122,7 @@ def delete_all_rows(name: ast.TableName, state: TransactionState, engine: Engine
         return None
     if state.enforces_foreign_keys and (yield from schema.referencing(transaction, table.name)):
         return None
+    yield from require_on_table(table, DELETE, schema, state)
     yield from respect_fence(schema, table.name, engine)
     state.catalog.open(table).removals += 1
     count = yield from transaction.count(table.prefix, prefix_end(table.prefix))
@@ -117,5 +130,4 @@ def delete_all_rows(name: ast.TableName, state: TransactionState, engine: Engine
         return None
     context = schema_context(state, engine)
     context.will_read_all(table)
-    yield from state.atomically(empty_table(context, table))
-    return count
+    return count if (yield from _try_new_storage(context, table)) else None

@@ -24,6 +24,7 @@ from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.locks import lock_and_read, reading_at
 from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan
+from argosy.sql.executor.privileges import check_statement
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.command import Command
@@ -31,9 +32,11 @@ from argosy.sql.executor.writes.events import EventQueue, TableEvents
 from argosy.sql.optimizer.estimates.knowledge import with_environment
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, OtherVersion, ParameterSpec
+from argosy.sql.parser.statement import Statement
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import UnboundCallError
+from argosy.sql.planner.context import Tables
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.stored.enums import resolve_types
@@ -330,11 +333,7 @@ def prepare_statement(
     names = yield from compute(partial(table_names, statement), is_long)
     for name in names:
         path.require_accessible(name)
-    tables = yield from load_named_tables(names, schema, state.transaction)
-    if None in tables.values():
-        statement = yield from with_stored_names(statement, schema, state.transaction)
-        statement = expand_views(statement, (yield from load_views(statement, schema, state.transaction)))
-        tables = yield from load_tables(statement, schema, state.transaction)
+    statement, tables = yield from _with_tables(statement, names, schema, state)
     values = None if params is None else partial(with_environment, params, environment=state.environment)
 
     def plan() -> PreparedPlan:
@@ -359,6 +358,20 @@ def prepare_statement(
     except RecursionError:
         raise SqlError("54001", "statement has too many joins in nested queries", hint="split it up") from None
     return replace(prepared, names_user_type=True) if has_types else prepared
+
+
+def _with_tables(
+    statement: Statement, names: list[str], schema: Schema, state: TransactionState
+) -> Coro[tuple[Statement, Tables]]:
+    """Check a statement's privileges. Returns it with subqueries in place of its views, and its tables."""
+    tables = yield from load_named_tables(names, schema, state.transaction)
+    if None not in tables.values():
+        yield from check_statement(statement, schema, state)
+        return statement, tables
+    statement = yield from with_stored_names(statement, schema, state.transaction)
+    yield from check_statement(statement, schema, state)
+    statement = expand_views(statement, (yield from load_views(statement, schema, state.transaction)))
+    return statement, (yield from load_tables(statement, schema, state.transaction))
 
 
 def _is_outdated(prepared: PreparedPlan, state: TransactionState) -> Coro[bool]:

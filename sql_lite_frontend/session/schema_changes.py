@@ -33,6 +33,7 @@ from argosy.sql.statements.namespaces.statements import (
     drop_temporary,
     set_schema,
 )
+from argosy.sql.statements.privileges.tracking import start_tracking
 from argosy.sql.statements.reindex import reindex
 from argosy.sql.statements.routines.functions import alter_function, create_function, drop_functions
 from argosy.sql.statements.routines.triggers import change_trigger, create_trigger
@@ -84,7 +85,17 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
 
 
 def _change(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
+    tracker = yield from start_tracking(context)
     parsed = replace(parsed, statement=(yield from resolve_definition(context, parsed.statement)))
+    if tracker is None:
+        return (yield from _dispatch(parsed, params, context))
+    yield from tracker.authorize(parsed.statement)
+    count = yield from _dispatch(parsed, params, context)
+    yield from tracker.finish()
+    return count
+
+
+def _dispatch(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
     if references := references_in(parsed.statement):
         types = yield from load_types(references, context.schema, context.transaction)
         note_row_type_uses(context, references, types)

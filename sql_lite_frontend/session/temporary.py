@@ -17,7 +17,13 @@ from argosy.txn.client.transaction import KvTransaction
 
 NAMED_PREFIXES = (*DESCRIPTOR_PREFIXES, keys.INDEXES_PREFIX, keys.REFERENCES_PREFIX)
 # These keys change only along with a descriptor, which shows whether the change is temporary.
-BOOKKEEPING_PREFIXES = (keys.VERSION_KEY, keys.DROPPED_PREFIX, keys.LEASES_PREFIX, keys.TEMPORARY_SCHEMAS_PREFIX)
+BOOKKEEPING_PREFIXES = (
+    keys.VERSION_KEY,
+    keys.DROPPED_PREFIX,
+    keys.LEASES_PREFIX,
+    keys.TEMPORARY_SCHEMAS_PREFIX,
+    keys.PRIVILEGES_PREFIX,
+)
 
 
 def require_writable_targets(statement: object, state: TransactionState) -> Coro[None]:

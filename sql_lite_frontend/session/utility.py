@@ -16,9 +16,11 @@ from argosy.sql.executor.locks import (
     lock_table,
     lock_written_descriptors,
 )
+from argosy.sql.executor.privileges import check_relation, limited_access
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
+from argosy.sql.parser.schema import privileges
 from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, CreateType, TypeChange
 from argosy.sql.parser.schema.namespaces import CreateSchema
@@ -38,6 +40,7 @@ from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
 from argosy.sql.storage.versions import needs_postgres_version
+from argosy.txn.access.privileges import DELETE, INSERT, MAINTAIN, SELECT, TRUNCATE, UPDATE
 
 
 def execute_utility(
@@ -67,7 +70,30 @@ def execute_utility(
         case ast.LockTables() as statement:
             yield from _lock_tables(statement, schema, state)
             return Result(())
+    if isinstance(parsed.statement, privileges.RoleChange | privileges.PrivilegeChange | privileges.WithOwner):
+        return (yield from _change_privileges(parsed, engine, state))
     return (yield from _execute_schema_change(parsed, params, engine, state))
+
+
+def _change_privileges(parsed: CachedStatement, engine: EngineResources, state: TransactionState) -> Coro[Result]:
+    from argosy.sql.statements.privileges import grants, owners, roles
+
+    context = replace(schema_context(state, engine), dialect=parsed.dialect)
+    match statement := parsed.statement:
+        case privileges.WithOwner():
+            rest = _execute_schema_change(replace(parsed, statement=statement.statement), (), engine, state)
+            yield from owners.run_with_owner(context, statement, rest)
+        case privileges.Grant():
+            yield from grants.grant(context, statement)
+        case privileges.AlterDefaultPrivileges():
+            yield from grants.alter_default_privileges(context, statement)
+        case privileges.SetDatabaseOwner():
+            yield from owners.set_database_owner(context, statement)
+        case privileges.ReleaseOwned():
+            yield from owners.release_owned(context, statement)
+        case _:
+            yield from roles.change_roles(context, statement)
+    return Result(())
 
 
 def _execute_schema_change(
@@ -119,6 +145,10 @@ def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionSt
     transaction, mode, names = state.transaction, TABLE_MODES[statement.mode], list[str]()
     for each in statement.tables:
         names.append((yield from state.resolve(schema, each)).name)
+    if (access := (yield from limited_access(schema, state))) is not None:
+        weaker = {"access share": SELECT, "row exclusive": INSERT}.get(statement.mode, "")
+        for name in names:
+            yield from check_relation(name, weaker + UPDATE + DELETE + TRUNCATE + MAINTAIN, access, schema, state)
     for name in names:
         table = yield from schema.table(transaction, name)
         if table is not None and mode and is_lockable(transaction, table):

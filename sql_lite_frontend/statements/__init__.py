@@ -4,6 +4,7 @@ definition/  CREATE TABLE, columns, foreign keys and sequences
 alter/       ALTER TABLE, ALTER VIEW and ALTER INDEX
 schema/      views, comments, DROP, TRUNCATE, and what all schema changes share
 namespaces/  schemas and the search path
+privileges/  roles, owners and grants, and the privileges that schema changes need
 types/       enum types and extensions
 routines/    functions and triggers
 reflection/  descriptions of the schema, as SQL and as JSON

@@ -6,6 +6,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import bare_name, is_temporary, schema_of
+from argosy.sql.executor.privileges import limited_access
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.postgres_ast import MaintainedTable, Maintenance
@@ -14,6 +15,7 @@ from argosy.sql.planner.columns import column_position
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.key_encoding import TABLES_PREFIX, prefix_end
+from argosy.txn.access.privileges import MAINTAIN
 
 
 def maintain(statement: Maintenance, state: TransactionState) -> Coro[None]:
@@ -21,8 +23,12 @@ def maintain(statement: Maintenance, state: TransactionState) -> Coro[None]:
     tables = yield from _named_tables(statement.tables, (yield from state.current_schema()), state)
     if not statement.analyzes:
         return
+    access = yield from limited_access((yield from state.current_schema()), state)
     for table in tables if statement.tables else (yield from _all_tables(state)):
         if is_temporary(table.name) and schema_of(table.name) != state.session.temporary_schema:
+            continue
+        if access and not (access.owns(access.database) or access.allows(access.record("table", table), MAINTAIN)):
+            state.session.warn(f'permission denied to analyze "{bare_name(table.name)}", skipping it')
             continue
         if problem := (yield from state.statistics.analyze(table, state.transaction)):
             state.session.warn(f"could not store the statistics of table {bare_name(table.name)}: {problem}")

@@ -13,6 +13,7 @@ catalog_writes.py       changes to the catalog
 databases.py            the databases that CREATE DATABASE adds, each with a catalog of its own
 namespaces.py           the schemas of CREATE SCHEMA, and the lookup of names along a search path
 login_settings.py       the settings that PostgreSQL connections read at their login
+privileges.py           the stored owners and grants, and the rights that they give to a user
 notifications.py        the notifications of a transaction, and the keys that carry them
 counters.py             the counters of sequences and row ids
 key_encoding.py         order-preserving key encoding and the layout of the SQL key space

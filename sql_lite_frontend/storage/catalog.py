@@ -37,6 +37,7 @@ from argosy.sql.storage.key_encoding import (
     view_key,
 )
 from argosy.sql.storage.mirror.refresh import CatalogMirror
+from argosy.sql.storage.privileges import Access
 from argosy.sql.storage.routines import Overloads, Routine
 from argosy.txn.client.transaction import KvTransaction, Row, ScanPage
 
@@ -66,6 +67,7 @@ class Schema:
     types: dict[int | str, EnumType | TypeDescriptor] = field(default_factory=dict)  # by id or by name
     functions: object = None  # the `Functions` of the planner, once a statement has needed them
     system_catalog: Any = None  # the cache of PostgreSQL's system tables, once a statement has read them
+    access: Access | None = None  # the rights under which `plans` were checked, if the engine's user has limited ones
     plans: StatementCache = field(default_factory=StatementCache)
 
     def cache_plan(self, key: tuple[str, Any], plan: T) -> T:
@@ -184,6 +186,13 @@ class SchemaCache:
         if self._versions.get(schema.version) is schema:
             del self._versions[schema.version]
         self.latest = Schema() if self.latest is schema else self.latest
+
+    def forget(self, kept_version: bytes | None = b"") -> None:
+        """Drop the schemas of all versions but one, because their plans were checked under outdated rights."""
+        for version in [each for each in self._versions if each != kept_version]:
+            del self._versions[version]
+        if self.latest.version != kept_version:
+            self.latest = Schema()
 
     def of(self, version: bytes | None) -> Schema:
         """Return the schema of a catalog version. Raises 57P01."""

@@ -35,6 +35,7 @@ collide with keys of the key-value API.
     0, 50, …                                   the tombstones that carry notifications (notifications.py)
     0, 51                                      present and empty if the database was created with LC_CTYPE 'C'
     0, 55, name                                the descriptor of the functions of that name (routines.py)
+    0, 60, database id, object id              the owner of an object, and its grants (privileges.py)
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
 leading columns form one span.
@@ -291,6 +292,7 @@ def namespace_key(name: str) -> bytes:
     return NAMESPACES_PREFIX + encode_value(name)
 
 
+PRIVILEGES_PREFIX = index_prefix(CATALOG_TABLE_ID, 60)
 COUNTERS_PREFIX = index_prefix(CATALOG_TABLE_ID, 10)
 
 

@@ -9,6 +9,7 @@ statement in PostgreSQL's dialect imports it.
     terms      the index of descriptors, and the OIDs of their members
     groups     the objects that follow from one descriptor
     catalog    the lookups of objects by OID and by name
+    roles      roles, owners and grants as a session sees them
     builtins   built-in functions, operators, collations and operator classes
     context    the catalog and the session as one statement sees them
     printing/  stored expressions and definitions in PostgreSQL's spelling

@@ -8,21 +8,20 @@ from typing import NamedTuple
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.rows import Rows, Value
-from argosy.sql.base.system.backend import Backend, Role
+from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.qualified import TEMPORARY, TEMPORARY_PREFIX, SearchPath, bare_name, qualified_name
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.storage.databases import DEFAULT_NAMES
+from argosy.sql.storage.privileges import Access, FindRecord
 from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.sql.system.catalog import CatalogObjects
 from argosy.sql.system.objects import (
     DATABASE_OID,
-    FIRST_ROLE_OID,
-    OWNER_OID,
-    SCHEMA_OWNER,
-    SCHEMA_OWNER_OID,
     Relation,
 )
+from argosy.sql.system.roles import ShownRoles
+from argosy.txn.access.privileges import Record
 from argosy.txn.activity.messages import SessionInfo, StatementList
 
 UNINDEXED_ROWS_MAX = 8
@@ -58,17 +57,18 @@ TableParts = dict[Hashable, TableRows]
 class CatalogCache:
     """The objects of one catalog version, and the rows that were computed from them. All sessions share it.
 
-    `tables` holds each table's rows with the user and the database that they name, or with None if they name neither.
+    `tables` holds each table's rows with the other inputs of their `Lifetime`, or with None if it has none.
     """
 
     objects: CatalogObjects
-    tables: dict[int, tuple[tuple[str, ...] | None, TableParts]] = field(default_factory=dict)
+    records: FindRecord
+    tables: dict[int, tuple[tuple[object, ...] | None, TableParts]] = field(default_factory=dict)
     _for_dumps: "CatalogCache | None" = None
 
     def for_dumps(self) -> "CatalogCache":
         """Return the cache of the catalog as pg_dump sees it."""
         if self._for_dumps is None:
-            self._for_dumps = CatalogCache(self.objects.for_dumps())
+            self._for_dumps = CatalogCache(self.objects.for_dumps(), self.records)
         return self._for_dumps
 
 
@@ -125,6 +125,14 @@ class SystemContext(ABC):
     @abstractmethod
     def character_type(self, database: str) -> str:
         """Return the LC_CTYPE that one of the `databases` was created with."""
+
+    @abstractmethod
+    def database_record(self, database: str) -> Record | None:
+        """Return the owner and the grants of one of the `databases`, or None if it is not managed."""
+
+    @abstractmethod
+    def access(self) -> Access:
+        """Return the session's rights."""
 
     @abstractmethod
     def locks(self) -> list[ShownLock]:
@@ -206,10 +214,6 @@ class SystemContext(ABC):
         return not self.setting("search_path").strip('" ')
 
     @cached_property
-    def roles(self) -> Mapping[int, Role]:
-        """The users that the session may know about, by OID: its own and, for an admin, all others."""
-        backend = self.backend
-        others = backend.roles() if backend.is_admin else ()
-        own = Role(backend.user, 0, backend.is_admin, True, backend.can_write)
-        builtin = {OWNER_OID: own, SCHEMA_OWNER_OID: Role(SCHEMA_OWNER, 0, False, True, True, can_login=False)}
-        return builtin | {FIRST_ROLE_OID + each.number: each for each in others if each.name != own.name}
+    def roles(self) -> ShownRoles:
+        """The roles, owners and grants."""
+        return ShownRoles(self.backend, self.access())

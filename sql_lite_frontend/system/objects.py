@@ -20,10 +20,10 @@ from argosy.sql.storage.descriptors import (
 )
 
 NAMESPACES = {PG_CATALOG: 11, PUBLIC: 2200, INFORMATION_SCHEMA: 13318}
-# Argosy's objects have no owner. Each session sees its own user under this OID, as the owner of everything.
+# The owner of the built-in objects, and of those that have none (roles.py).
 OWNER_OID = 10
 # The role that owns the schema `public`. With any other owner, pg_dump would write statements that change the schema.
-SCHEMA_OWNER, SCHEMA_OWNER_OID = "pg_database_owner", 6171
+SCHEMA_OWNER_OID = 6171
 DATABASE_OID = 16384
 FIRST_ROLE_OID, FIRST_MEMBER_OID = 1 << 15, 1 << 30
 FIRST_ROW_KEY_ID = 1 << 29  # The sequences of `for_dumps` have ids that no stored object has.

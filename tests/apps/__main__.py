@@ -8,11 +8,13 @@ import sys
 import tempfile
 import time
 from contextlib import suppress
+from itertools import permutations
 from pathlib import Path
 
 import click
 
 from tests.apps.applications import APPLICATIONS, INSTALL_HINTS, Application
+from tests.apps.tenants import SharedCluster
 from tests.conftest import ROOT
 from tests.live.postgres.cluster import DefaultsCluster
 
@@ -33,6 +35,8 @@ def choose(only: str | None) -> list[Application]:
 
 def prepare(application: Application, root: Path) -> bool:
     """Install an application if necessary. Returns False if it must be skipped."""
+    if application.tenants:
+        return all(prepare(each, root) for each in choose(",".join(application.tenants)))
     environment = application.environment
     is_ready = environment.is_installed(root) or (application.provided and all(map(shutil.which, application.provided)))
     installers = () if is_ready or environment.installer == "pip" else (environment.installer,)
@@ -61,8 +65,24 @@ def run_with_database(application: Application, root: Path, cluster: DefaultsClu
     return run_check(application.name, command, environment.variables(root))
 
 
+def run_tenants(application: Application, root: Path) -> bool:
+    """Run several checks as different users of one cluster with TLS, and then check that they are kept apart."""
+    with SharedCluster() as cluster:
+        cluster.start(NODES)
+        for each in choose(",".join(application.tenants)):
+            command = [each.environment.interpreter(root), str(each.path), *cluster.add_tenant(each.name)]
+            variables = each.environment.variables(root) | {"PGPASSWORD": each.name, "PGSSLMODE": "require"}
+            if not run_check(f"{each.name} as a tenant", command, variables):
+                return False
+        refused = sum(cluster.check_apart(*each) for each in permutations(application.tenants, 2))
+    click.echo(f"passed {application.name}: {refused} tables were out of the other user's reach")
+    return True
+
+
 def run_isolated(application: Application, root: Path) -> bool:
     """Run a check that starts its own cluster."""
+    if application.tenants:
+        return run_tenants(application, root)
     command = [*ISOLATED, sys.executable, "-m", f"tests.apps.{application.name}"]
     return run_check(application.name, command, application.environment.variables(root) | {"PYTHONPATH": str(ROOT)})
 

@@ -41,6 +41,8 @@ class Application:
 
     A check without a `file` is a module or package in this folder. It starts its own cluster, in a network namespace
     that has only loopback. The environment is not needed if all programs of `provided` are on the PATH.
+
+    A check with `tenants` runs those other checks as different users of one cluster (tenants.py).
     """
 
     name: str
@@ -48,6 +50,7 @@ class Application:
     environment: Environment
     programs: tuple[str, ...] = ()
     provided: tuple[str, ...] = ()
+    tenants: tuple[str, ...] = ()
 
     @property
     def path(self) -> Path:
@@ -78,6 +81,7 @@ APPLICATIONS = (
     Application("sysbench", "sysbench_load.py", LIBRARIES, ("sysbench",)),
     Application("dbt", "dbt_build.py", DBT),
     Application("gitea", "gitea_issues.py", GITEA),
+    Application("tenants", "", LIBRARIES, tenants=("django", "gitea")),
     Application("jupyterhub", "jupyterhub_users.py", JUPYTERHUB),
     Application("seaweedfs", "", SEAWEEDFS, ("unshare", "ip"), ("weed",)),
     Application("airflow", "airflow_setup.py", AIRFLOW),

@@ -102,7 +102,7 @@ def test_the_commands_and_options_exist():
     main = entry_points(group="console_scripts")["argosy"].load()
     for page, words in command_lines("argosy"):
         command = main
-        while words and hasattr(command, "commands") and words[0].isalpha() and words[0] != "DEST":
+        while words and hasattr(command, "commands") and re.fullmatch("[a-z]+(-[a-z]+)*", words[0]):
             assert words[0] in command.commands, f"{page}: unknown command {words[0]}"
             command = command.commands[words.pop(0)]
         command = getattr(command, "default_command", command)

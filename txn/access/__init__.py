@@ -6,6 +6,9 @@ The placement driver stores the users (`ranges/placement/protocol/access.py`). A
 - `authority`: a node's decisions on requests, and its filter of replies.
 - `rights`: the spans of range keys that a user's roles cover.
 - `follower`: a copy of the rules that follows their changes, and knows when it is too old.
+- `privileges`: the records of the owners and grants of SQL objects.
+- `grants`: the tables and sequences that those records open to a role.
+- `grants_follower`: a node's copy of the records.
 - `acting`: requests on behalf of a user, for the holder of a node certificate.
 - `editing`: reading and changing the rules.
 - `passwords`: SCRAM-SHA-256 verifiers.

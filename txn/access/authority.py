@@ -5,22 +5,26 @@ from typing import Any, Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.permissions import KeyAccess
-from argosy.node.protocol.access import Denied
-from argosy.node.protocol.messages import NotLeader
+from argosy.node.protocol.access import UNDECIDED, Denied, Sender
+from argosy.node.protocol.messages import Busy, NotLeader
 from argosy.node.raftstore.audit import AuditLog
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.placement.protocol.access import SetAccessRules
+from argosy.ranges.placement.protocol.access import GetAccessRules, SetAccessRules
 from argosy.txn.access.follower import RulesFollower
-from argosy.txn.access.rights import Rights
+from argosy.txn.access.grants_follower import GrantsFollower
+from argosy.txn.access.rights import Rights, client_spans, gateway_spans, unrecorded_spans
 from argosy.txn.activity.messages import MemberList
+from argosy.txn.contention.lock_messages import ListLocks
 from argosy.txn.leases.requests import GrantLease
 from argosy.txn.protocol.commit_request import ConflictKeyResponse
 from argosy.txn.protocol.holds import HoldTerms
 from argosy.txn.protocol.replies import Locked, TxnStatusResponse
-from argosy.txn.watch.messages import ChangesResponse, PollResponse
+from argosy.txn.watch.messages import ChangesResponse, PollResponse, PollWatches
 
 WAIT_SECONDS: Final = 0.5  # how long a request waits for current rules; below the timeout of one attempt
+# A SQL gateway checks role statements itself, and shows no keys in pg_locks.
+_GATEWAY_REQUESTS: Final = (GetAccessRules, SetAccessRules, ListLocks)
 _FILTERED_REPLIES: Final = frozenset(
     (Locked, TxnStatusResponse, ConflictKeyResponse, PollResponse, MemberList, HoldTerms)
 )
@@ -29,11 +33,14 @@ _FILTERED_REPLIES: Final = frozenset(
 class NodeAuthority:
     """The `Authority` of a node (node/protocol/access.py). Its owner runs `follower`."""
 
-    def __init__(self, follower: RulesFollower, audit: AuditLog) -> None:
+    def __init__(self, follower: RulesFollower, grants: GrantsFollower, audit: AuditLog) -> None:
         self.follower = follower
         self.audit = audit
         self._rules = follower.rules
-        self._rights: dict[str, Rights] = {}  # those of the users of `_rules` that have sent requests
+        self.grants = grants
+        self._databases = grants.databases
+        self._unrecorded = unrecorded_spans(self._databases)
+        self._rights: dict[Sender, Rights] = {}  # those of recent senders, under `_rules` and `_databases`
 
     def is_current(self) -> bool:
         """Return whether the rules are recent enough to decide by."""
@@ -43,17 +50,37 @@ class NodeAuthority:
         """Wait briefly for current rules, and return whether they have arrived."""
         return self.follower.wait_until_current(WAIT_SECONDS)
 
-    def caller(self, user: str) -> "UserCaller | None":
-        """Return the checks for a user's requests, or None if access control is off."""
-        return UserCaller(self, user) if self.follower.rules.enabled else None
+    def refresh_grants(self) -> Coro[bool]:
+        """Wait briefly for all grants that were committed before this call, and return whether they have arrived."""
+        return self.grants.refresh(WAIT_SECONDS)
 
-    def rights(self, name: str) -> Rights | None:
-        """Return a user's present rights, or None if there is no such user."""
-        if self._rules is not self.follower.rules:
-            self._rules, self._rights = self.follower.rules, {}
-        rights = self._rights.get(name)
-        if rights is None and (user := self._rules.find(name)) is not None:
-            rights = self._rights[name] = Rights(user)
+    def caller(self, sender: Sender, is_refreshed: bool = False) -> "UserCaller | None":
+        """Return the checks for a sender's requests, or None if access control is off and its key is not revoked."""
+        rules = self.follower.rules
+        return UserCaller(self, sender, is_refreshed) if rules.enabled or sender.key_id in rules.revoked_keys else None
+
+    def rights(self, sender: Sender) -> Rights | None:
+        """Return a sender's present rights, or None if it may not connect."""
+        if self._rules is not self.follower.rules or self._databases is not self.grants.databases:
+            self._rules = self.follower.rules
+            self._databases = self.grants.databases
+            self._unrecorded = unrecorded_spans(self._databases)
+            self._rights = {}
+        rights = self._rights.get(sender)
+        if rights is not None and (not rights.depends_on_grants or self.grants.is_current()):
+            return rights
+        user = self._rules.find(sender.user)
+        if user is None or not user.can_login or sender.key_id in self._rules.revoked_keys:
+            return None
+        rights = Rights(user)
+        if user.sql is not None and rights.depends_on_grants:
+            if not self.grants.is_current():
+                return rights
+            if sender.is_sql_gateway:
+                rights = Rights(user, gateway_spans(self._databases, self._rules, user.sql.id, self._unrecorded))
+            else:
+                rights = Rights(user, client_spans(self._databases, self._rules, user.sql.id))
+        self._rights[sender] = rights
         return rights
 
     def check_lockout(self, user: str, message: Any) -> Denied | None:
@@ -61,7 +88,7 @@ class NodeAuthority:
         if type(message) is not SetAccessRules or not message.rules.enabled:
             return None
         sender = message.rules.find(user)
-        if sender is not None and sender.is_admin:
+        if sender is not None and sender.is_admin and sender.can_login:
             return None
         return self.deny(
             user,
@@ -78,16 +105,23 @@ class NodeAuthority:
 class UserCaller:
     """The `Caller` for a user. It always applies the newest rules, because a watch's request waits for seconds."""
 
-    def __init__(self, authority: NodeAuthority, user: str) -> None:
+    def __init__(self, authority: NodeAuthority, sender: Sender, is_refreshed: bool) -> None:
         self._authority = authority
-        self._user = user
+        self._sender = sender
+        self._user = sender.user
+        self._is_refreshed = is_refreshed
 
-    def check(self, message: Any) -> Denied | None:
-        """Return the refusal of a request, or None if the user may send it."""
-        rights, permission = self._authority.rights(self._user), message.permission
+    def check(self, message: Any) -> Denied | Busy | None:
+        """Return the refusal of a request, UNDECIDED, or None if the user may send it."""
+        rights, permission = self._authority.rights(self._sender), message.permission
         if rights is None:
             return self._deny_unknown()
-        if rights.is_admin or permission == "user":
+        if rights.is_admin or (self._sender.is_sql_gateway and type(message) in _GATEWAY_REQUESTS):
+            return None
+        may_change = rights.depends_on_grants and not self._is_refreshed
+        if permission == "user":
+            if may_change and type(message) is PollWatches:  # The watch service checks these too, but cannot wait.
+                return UNDECIDED if any(rights.refused_action(each.key_access()) for _, each in message.add) else None
             return None
         if permission == "own":
             is_own = message.user == rights.number
@@ -98,6 +132,8 @@ class UserCaller:
         action = rights.refused_action(access)
         if not action:
             return None
+        if may_change:
+            return UNDECIDED
         if type(message) is GrantLease:
             if not rights.first_lease_id:
                 return self._deny("have a lease, which needs the write role")
@@ -118,12 +154,18 @@ class UserCaller:
             return reply
         if kind is PollResponse and not self._authority.is_current():
             return NotLeader(0, 0)
-        rights = self._authority.rights(self._user)
+        rights = self._authority.rights(self._sender)
         if rights is None:
             return self._deny_unknown()
         if rights.is_admin:
             return reply
         if kind is PollResponse:
+            if (
+                rights.depends_on_grants
+                and self._authority.grants.databases
+                and not self._authority.grants.is_current()
+            ):
+                return NotLeader(0, 0)
             answers = [(request_id, self._filter_changes(rights, answer)) for request_id, answer in reply.answers]
             return reply.replace(answers=tuple(answers))
         if kind in (MemberList, HoldTerms):
@@ -148,6 +190,11 @@ class UserCaller:
         return self._authority.deny(self._user, f"user {self._user} may not {action}")
 
     def _deny_unknown(self) -> Denied:
+        rules = self._authority.follower.rules
+        if self._sender.key_id in rules.revoked_keys:
+            return self._deny("use this certificate, which was revoked; create one in a new directory")
+        if rules.find(self._user) is not None:
+            return self._deny("connect, because it has NOLOGIN")
         return self._authority.deny(
             self._user, f"there is no user {self._user}; an admin can add it with `argosy auth user add`"
         )

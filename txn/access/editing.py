@@ -37,7 +37,7 @@ def change_rules(router: Router, edit: Edit, timeout: float) -> Coro[AccessRules
     deadline = router.now() + timeout
     while True:
         current = yield from read_rules(router, deadline - router.now())
-        rules = edit(current).replace(version=current.version)
+        rules = edit(current).marked().replace(version=current.version)
         if rules == current:
             return current
         rules = rules.replace(version=current.version + 1)
@@ -60,7 +60,7 @@ def add_user(name: str, grants: tuple[Grant, ...], verifier: str, rules: AccessR
     taken, number = {user.number for user in rules.users}, rules.last_number % USER_NUMBER_MAX + 1
     while number in taken:
         number = number % USER_NUMBER_MAX + 1
-    return _with_user(rules, User(name, number, grants, verifier)).replace(last_number=number)
+    return with_user(rules, User(name, number, grants, verifier)).replace(last_number=number)
 
 
 def remove_user(name: str, rules: AccessRules) -> AccessRules:
@@ -71,13 +71,13 @@ def remove_user(name: str, rules: AccessRules) -> AccessRules:
 
 def set_verifier(name: str, verifier: str, rules: AccessRules) -> AccessRules:
     """Replace a user's password verifier. An empty one removes the password."""
-    return _with_user(rules, _existing(rules, name).replace(verifier=verifier))
+    return with_user(rules, _existing(rules, name).replace(verifier=verifier))
 
 
 def grant_roles(name: str, grants: tuple[Grant, ...], rules: AccessRules) -> AccessRules:
     """Give roles to a user, unless it has them."""
     user = _existing(rules, name)
-    return _with_user(rules, user.replace(grants=tuple(dict.fromkeys((*user.grants, *grants)))))
+    return with_user(rules, user.replace(grants=tuple(dict.fromkeys((*user.grants, *grants)))))
 
 
 def revoke_roles(name: str, grants: tuple[Grant, ...], rules: AccessRules) -> AccessRules:
@@ -87,7 +87,7 @@ def revoke_roles(name: str, grants: tuple[Grant, ...], rules: AccessRules) -> Ac
         if grant not in user.grants:
             roles = ", ".join([str(each) for each in user.grants]) or "none"
             raise BadInput(f"user {name} does not have the role {grant}; its roles are: {roles}")
-    return _with_user(rules, user.replace(grants=tuple([each for each in user.grants if each not in grants])))
+    return with_user(rules, user.replace(grants=tuple([each for each in user.grants if each not in grants])))
 
 
 def set_enabled(enabled: bool, rules: AccessRules) -> AccessRules:
@@ -97,6 +97,14 @@ def set_enabled(enabled: bool, rules: AccessRules) -> AccessRules:
     return rules.replace(enabled=enabled)
 
 
+def set_revoked(key_id: str, is_revoked: bool, rules: AccessRules) -> AccessRules:
+    """Refuse the client certificates that have a key, or accept them again."""
+    if not is_revoked and key_id not in rules.revoked_keys:
+        raise BadInput(f"the key {key_id} is not revoked; `argosy auth status` lists those that are")
+    others = set(rules.revoked_keys) - {key_id}
+    return rules.replace(revoked_keys=tuple(sorted(others | {key_id} if is_revoked else others)))
+
+
 def _existing(rules: AccessRules, name: str) -> User:
     user = rules.find(name)
     if user is None:
@@ -104,6 +112,7 @@ def _existing(rules: AccessRules, name: str) -> User:
     return user
 
 
-def _with_user(rules: AccessRules, user: User) -> AccessRules:
+def with_user(rules: AccessRules, user: User) -> AccessRules:
+    """Add a user, or replace the one of the same name."""
     users = {each.name: each for each in (*rules.users, user)}
     return rules.replace(users=tuple([users[name] for name in sorted(users)]))

@@ -14,6 +14,7 @@ SERVICE: Final = "service"
 KINDS: Final = (LOCK, ELECTION, SEMAPHORE, BARRIER, QUEUE, SERVICE)
 ADVISORY_LOCKS: Final = "sql/advisory/"  # The prefix of the locks that SQL takes, which the right to SQL data covers.
 
+BACKUP_LOCK: Final = "(argosy)/scheduled backup"  # Only an admin can take it.
 NAME_BYTES_MAX: Final = 200
 # Every waiter reads the entries of all others, so entries are small and few.
 ENTRY_VALUE_BYTES_MAX: Final = 16 << 10

@@ -117,7 +117,11 @@ class Logins:
         async with self._locks[hash(host) % LOCK_COUNT]:
             self.require_unthrottled(name, host)
             user = rules.find(name)
-            if not await self._accepts(name, self.verifier(rules, name), password) or user is None:
+            if (
+                not await self._accepts(name, self.verifier(rules, name), password)
+                or user is None
+                or not user.can_login
+            ):
                 raise self.record_failure(name, host)
         return user
 

@@ -14,9 +14,12 @@ from argosy.backup.storage.base import file_errors, skipping_damage
 from argosy.gateway.base.config import BackupSchedule
 from argosy.gateway.base.log import Log
 from argosy.node.base.errors import ArgosyError
+from argosy.node.protocol.versions import PRIVILEGES_VERSION
+from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.gc.holds import HOLD_SECONDS_MAX
+from argosy.txn.recipes.names import BACKUP_LOCK
 
-LOCK_NAME: Final = "argosy/backup"
+LEGACY_LOCK: Final = "argosy/backup"  # Nodes of earlier releases take this lock, which any writer can hold.
 RETRY_SECONDS: Final = 15.0  # after the first failure; it doubles up to the interval
 HISTORY_MARGIN_SECONDS: Final = 3_600
 CLOCK_SKEW_SECONDS: Final = 300.0  # The clocks of the nodes may differ by this much without an error.
@@ -36,7 +39,8 @@ class Scheduler:
         try:
             self._read_chain(db)  # The newest backup may be recent, or of another cluster.
             if self._seconds_left() <= 0:
-                with db.lock(LOCK_NAME):
+                version = db.runner.run(fetch_cluster_version(db._core))
+                with db.lock(BACKUP_LOCK if version >= PRIVILEGES_VERSION else LEGACY_LOCK):
                     chain = self._read_chain(db)
                     if self._seconds_left() <= 0:
                         self._back_up(db, chain)

@@ -95,6 +95,8 @@ class Accounts:
     def identify(self, call: Call, rules: AccessRules, ignore_expiry: bool = False) -> Account:
         """Return the account of a call. A token takes precedence over a certificate. Raises RpcError, NotPermitted."""
         certificate = call.peer.certificate
+        if call.peer.key_id in rules.revoked_keys and certificate != NODE_CERTIFICATE:
+            raise RpcError(Code.UNAUTHENTICATED, "argosy: the client certificate was revoked")
         if not rules.enabled:
             if certificate is None and self._gateway.config.tls_dir is not None:
                 raise RpcError(Code.UNAUTHENTICATED, NO_CERTIFICATE_TEXT)
@@ -107,7 +109,7 @@ class Accounts:
             raise RpcError(Code.INVALID_ARGUMENT, "etcdserver: user name is empty")
         if certificate == NODE_CERTIFICATE:
             return self.unlimited
-        if (user := rules.find(certificate)) is None:
+        if (user := rules.find(certificate)) is None or not user.can_login:
             self.logins.audit.refused(certificate, f"user {certificate} does not exist")
             raise NotPermitted
         return self._account(user, rules)

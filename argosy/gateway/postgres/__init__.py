@@ -15,6 +15,7 @@ The logic, without I/O:
 - `backend`: the state of a connection. It answers messages, and repeats them after a conflict.
 - `activity`: the sessions' states, the statistics of their statements, and the log of slow ones.
 - `databases`: the database and the stored settings that a login gets.
+- `roles`: the limits that a user's SQL role puts on its logins and its plans.
 - `formats`: the parameters and rows of a statement, as text or binary.
 - `scram`: the server's side of SCRAM-SHA-256.
 - `framing`: cuts the input into messages, within the limits on memory.

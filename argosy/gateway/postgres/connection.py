@@ -27,7 +27,7 @@ from argosy.node.base.clock import Clock, wall_time
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.session import PostgresSession
-from argosy.txn.access.acting import act_as
+from argosy.txn.access.acting import act_in_sql
 from argosy.txn.activity.messages import SessionInfo
 
 READ_AHEAD_BYTES: Final = 256 << 10  # With this much input unanswered, the connection is not read.
@@ -71,6 +71,7 @@ class Connection:
         self.key, self.user = key, session.backend.user_number
         self.log_internal_error, self.run_in_thread = shared.log_internal_error, shared.threads.run
         self._shared, self._channel, self._client, self._session = shared, channel, client, session
+        self.engine = session.engine
         self._tracker = Tracker(shared.monitor, session)
         self._backend = Backend(session, self, self._tracker)
         self._nursery: trio.Nursery | None = None  # It is set while the client is served.
@@ -133,8 +134,11 @@ class Connection:
         rules = self._access.rules
         if rules is not self._rules:
             self._rules = rules
+            self.engine.note_rules(rules.version)
             if not self._client.is_admitted_by(rules):
-                change = "access control was enabled" if self._client.user is None else "its user was removed"
+                change = (
+                    "access control was enabled" if self._client.user is None else "its user was removed or disabled"
+                )
                 self.terminate(SqlError("28000", f"terminating connection because {change}"))
 
     def fail(self, error: Exception) -> None:
@@ -201,7 +205,7 @@ class Connection:
     # -- The worker --------------------------------------------------------------------------------------------------
 
     def _spawn_as_user(self, coroutine: Coro[None]) -> None:
-        self._shared.gateway.spawn(act_as(self._client.name, coroutine))
+        self._shared.gateway.spawn(act_in_sql(self._client.name, bool(self._session.backend.role_id), coroutine))
 
     def _start_worker(self) -> None:
         if self._on_timeout is not None and self._backend.is_ready and self._backend.input.messages:

@@ -47,7 +47,7 @@ class Client:
         if self.user is None:
             return not rules.enabled
         user = rules.find(self.name)
-        return user is not None and user.number == self.user.number
+        return user is not None and user.number == self.user.number and user.can_login
 
 
 class Login:
@@ -149,6 +149,8 @@ class Login:
             logins.record_failure(name, channel.host)
             hint = "`argosy auth user add NAME --role write --sql --password` adds a user"
             raise SqlError("28P01", f'password authentication failed for user "{claimed}"', hint=hint)
+        if not user.can_login:
+            raise SqlError("28000", f'role "{name}" is not permitted to log in')
         channel.write(out.authentication(out.SASL_FINAL, signature))
         return user
 

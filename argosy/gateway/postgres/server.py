@@ -22,14 +22,15 @@ from argosy.gateway.postgres.databases import Databases
 from argosy.gateway.postgres.housekeeping import return_memory
 from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
 from argosy.gateway.postgres.preemption import GreenletStack
+from argosy.gateway.postgres.roles import connections_allowed, forget_outdated_plans, require_connect
 from argosy.gateway.postgres.siblings import KEY_BYTES, PID_BYTES, Siblings
 from argosy.node.base.clock import Clock, wall_time
 from argosy.node.transport.address import is_loopback
-from argosy.ranges.placement.protocol.access import AccessRules, User
+from argosy.ranges.placement.protocol.access import User
 from argosy.runtime.sql_workspace import system_workspace
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.system.backend import Backend, Role
+from argosy.sql.base.system.backend import Backend
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
@@ -67,6 +68,7 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
     listener.setblocking(False)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(restarting, gateway.log, server.follow_access_rules)
+        nursery.start_soon(restarting, gateway.log, server.follow_grants)
         nursery.start_soon(restarting, gateway.log, server.share_resources)
         nursery.start_soon(restarting, gateway.log, server.remove_abandoned_schemas)
         nursery.start_soon(restarting, gateway.log, partial(server.siblings.receive_cancels, server.cancel))
@@ -77,11 +79,6 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
             if (accepted := await accept(listener)) is not None:
                 server.siblings.count_connections(1)
                 nursery.start_soon(server.serve_connection, *accepted)
-
-
-def _role_of(user: User, rules: AccessRules) -> Role:
-    held = {each.role for each in user.grants if each.scope != "prefix"} if rules.enabled else {"admin"}
-    return Role(user.name, user.number, "admin" in held, bool(held), bool(held - {"read"}), bool(user.verifier))
 
 
 class _Server:
@@ -97,8 +94,8 @@ class _Server:
         self._workspace.new_stack = GreenletStack
         self._started_at = wall_time()
         self._databases = Databases(gateway.config.postgres_defaults)
-        # By user number and database id, the most recently used last.
-        self._engines: dict[tuple[int | None, int], PostgresEngine] = {}
+        # By user number, role id and database id, the most recently used last.
+        self._engines: dict[tuple[int | None, int, int], PostgresEngine] = {}
         self._remote_cancels = trio.CapacityLimiter(REMOTE_CANCELS_MAX)
         self._starting: dict[trio.CancelScope, None] = {}  # oldest first
         self._connections: dict[bytes, Connection] = {}  # by process id
@@ -118,6 +115,15 @@ class _Server:
                     connection.check_access()
                 except Exception as error:
                     connection.fail(error)
+
+    async def follow_grants(self) -> None:
+        """Let changed grants apply to the transactions that have older snapshots."""
+        gateway = self._shared.gateway
+        while True:
+            await trio.sleep(ACCESS_CHECK_SECONDS)
+            engines = {*self._engines.values(), *(each.engine for each in self._connections.values())}
+            if checking := [each for each in engines if each.checks_privileges]:
+                await gateway.run(forget_outdated_plans(gateway.database, checking))
 
     async def share_resources(self) -> None:
         """Suspend slow expressions, and return the memory of finished statements."""
@@ -220,6 +226,10 @@ class _Server:
     async def _serve_client(self, channel: Channel, client: Client) -> None:
         gateway = self._shared.gateway
         database_id, settings, warning = await gateway.run(self._databases.find(gateway.database, client.database))
+        user = client.user or self._shared.logins.follower.rules.find(client.name)
+        if user is not None and user.sql is not None:
+            await self._admit(user, database_id, client.database)
+            settings = settings._replace(database_settings=(*settings.database_settings, *user.sql.settings))
         if len(self._connections) >= CONNECTIONS_MAX:
             hint = f"a gateway serves {CONNECTIONS_MAX} connections; use smaller pools, or connect to another node"
             raise SqlError("53300", "sorry, too many clients already", hint=hint)
@@ -238,17 +248,27 @@ class _Server:
         finally:
             del self._connections[pid]
 
+    async def _admit(self, user: User, database_id: int, database_name: str) -> None:
+        """Check CONNECT and the connection limit. The caller must add the connection before it waits again."""
+        gateway = self._shared.gateway
+        rules = self._shared.logins.follower.rules
+        await gateway.run(require_connect(gateway.database, rules, user, database_id, database_name))
+        allowed = await gateway.run(connections_allowed(gateway.database, user, gateway.config.node))
+        if allowed is not None and sum(each.user == user.number for each in self._connections.values()) >= allowed:
+            raise SqlError("53300", f'too many connections for role "{user.name}"')
+
     def _rights_of(self, user: User | None) -> Backend:
-        """Return the rights that the system tables report. The nodes enforce them."""
-        logins = self._shared.logins
-
-        def roles() -> list[Role]:
-            return [_role_of(each, logins.follower.rules) for each in logins.follower.rules.users]
-
+        """Return the identity of a session, and the cluster-wide rights that it has at its login."""
+        follower = self._shared.logins.follower
         if user is None:
-            return Backend(roles=roles)
-        role = _role_of(user, logins.follower.rules)
-        return Backend(user_number=user.number, is_admin=role.is_admin, can_write=role.can_write, roles=roles)
+            return Backend(rules=lambda: follower.rules)
+        return Backend(
+            user_number=user.number,
+            is_admin=user.is_admin or not follower.rules.enabled,
+            can_write=user.writes_all_tables or not follower.rules.enabled,
+            role_id=0 if user.sql is None else user.sql.id,
+            rules=lambda: follower.rules,
+        )
 
     def _new_pid(self) -> bytes:
         while True:
@@ -258,11 +278,14 @@ class _Server:
 
     def _engine_of(self, user: User | None, database_id: int) -> PostgresEngine:
         """Return a user's engine. Its cached schema and its background work must not serve anyone else."""
-        key, database = (None if user is None else user.number, database_id), self._shared.gateway.database
+        role_id = 0 if user is None or user.sql is None else user.sql.id
+        key = (None if user is None else user.number, role_id, database_id)
+        database = self._shared.gateway.database
         engine = self._engines.pop(key, None)
         if engine is None:
             engine = PostgresEngine(database.router, database_id)
             engine.workspace, engine.database.context.clock = self._workspace, database.context.clock
+            engine.checks_privileges = bool(role_id)
             holds = engine.database.holds
             holds.name = "a PostgreSQL session" + ("" if user is None else f" of user {user.name}")
             holds.user = 0 if user is None or user.is_admin else user.number

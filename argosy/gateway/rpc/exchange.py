@@ -18,6 +18,7 @@ class Peer:
 
     host: str
     certificate: str | None = None
+    key_id: str = ""
 
 
 class Receiver:

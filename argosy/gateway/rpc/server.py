@@ -75,7 +75,7 @@ class _Client:
         host, tls = self._channel.host, self._channel.tls
         if tls is None or tls.peer_certificate() is None:
             return Peer(host)
-        return Peer(host, NODE_CERTIFICATE if tls.peer_is_node() else tls.peer_user())
+        return Peer(host, NODE_CERTIFICATE if tls.peer_is_node() else tls.peer_user(), tls.peer_key_id())
 
     def _set_reading(self, is_reading: bool) -> None:
         if is_reading and not self._is_reading:

@@ -32,6 +32,8 @@ class AccessCatalog:
     def apply(self, command: SetAccessRules) -> ApplyResult:
         """Store the next version of the rules. A repeated command succeeds without a change."""
         old, new = self._rules, command.rules
+        if old.is_extended and not new.is_extended:
+            new = _with_extensions(new, old)
         if new == old:
             return ApplyResult(AccessRulesChanged(()))
         if new.version != old.version + 1:
@@ -41,11 +43,24 @@ class AccessCatalog:
         return ApplyResult(AccessRulesChanged(describe_changes(old, new)), wake_tokens=(CHANGED_TOKEN,))
 
 
+def _with_extensions(new: AccessRules, old: AccessRules) -> AccessRules:
+    """Restore the fields that a client of an earlier release has left out."""
+    roles = {(user.name, user.number): user.sql for user in old.users}
+    users = [user.replace(sql=roles.get((user.name, user.number))) for user in new.users]
+    if not any(user.is_admin and user.can_login for user in users):  # That client cannot see NOLOGIN.
+        users = [
+            each.replace(sql=each.sql.replace(can_login=True)) if each.is_admin and each.sql else each for each in users
+        ]
+    return new.replace(users=tuple(users), revoked_keys=old.revoked_keys, is_extended=True)
+
+
 def describe_changes(old: AccessRules, new: AccessRules) -> tuple[str, ...]:
     """Return a phrase for each difference between two versions of the rules."""
     changes = []
     if new.enabled != old.enabled:
         changes.append(f"{'enabled' if new.enabled else 'disabled'} access control")
+    for key_id in sorted(set(old.revoked_keys) ^ set(new.revoked_keys)):
+        changes.append(f"{'revoked' if key_id in new.revoked_keys else 'reinstated'} the key {key_id}")
     previous = {user.name: user for user in old.users}
     for user in new.users:
         before = previous.pop(user.name, None)
@@ -59,6 +74,8 @@ def describe_changes(old: AccessRules, new: AccessRules) -> tuple[str, ...]:
 def _user_changes(old: User, new: User) -> list[str]:
     changes = [f"granted {grant} to {new.name}" for grant in new.grants if grant not in old.grants]
     changes += [f"revoked {grant} from {new.name}" for grant in old.grants if grant not in new.grants]
+    if new.sql != old.sql:
+        changes.append(f"changed the SQL role of {new.name}")
     if new.verifier != old.verifier:
         changes.append(f"{'set' if new.verifier else 'removed'} the password of {new.name}")
     return changes

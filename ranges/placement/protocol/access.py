@@ -6,6 +6,7 @@ from typing import ClassVar, Final, Literal
 from argosy.node.base.codec import Message, UInt, encode
 from argosy.node.base.permissions import USER_NAME_RULE, Permission, is_user_name
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import FIRST_VERSION, PRIVILEGES_VERSION
 from argosy.ranges.base.keys import format_key
 from argosy.ranges.placement.protocol.requests import PdCommand, PdQuery, require
 
@@ -13,6 +14,8 @@ USERS_MAX: Final = 1_000
 USER_NUMBER_MAX: Final = (1 << 15) - 1
 GRANTS_PER_USER_MAX: Final = 100
 PREFIX_BYTES_MAX: Final = 200
+FIRST_ROLE_ID: Final = 16  # Lower ids stand for PUBLIC and the like (txn/access/privileges.py).
+KEY_ID: Final = "[0-9a-f]{32}"
 RULES_BYTES_MAX: Final = 512 << 10
 RULES_WAIT_SECONDS: Final = 0.5  # how long `GetAccessRules` waits for a change
 _SALT: Final = r"(?:[A-Za-z0-9+/]{4}){1,21}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"
@@ -42,6 +45,24 @@ class Grant(Message, frozen=True, tag=Tag.GRANT):
 ADMIN: Final = Grant("admin")
 
 
+class SqlRole(Message, frozen=True, tag=Tag.SQL_ROLE):
+    """The attributes of a user that a SQL statement has created or named.
+
+    Owners and grants refer to `id`, which outlasts a rename and a restore, and is never used again. `member_of` holds
+    such ids. `settings` holds the defaults for the user's PostgreSQL connections.
+    """
+
+    id: UInt
+    can_login: bool = True
+    inherits: bool = True
+    creates_databases: bool = False
+    creates_roles: bool = False
+    connection_limit: int = -1
+    member_of: tuple[UInt, ...] = ()
+    settings: tuple[tuple[str, str], ...] = ()
+    since: ClassVar[int] = PRIVILEGES_VERSION
+
+
 class User(Message, frozen=True, tag=Tag.USER):
     """A user. `number` is part of the ids of its TTL leases. `verifier` is empty if the user has no password."""
 
@@ -49,6 +70,7 @@ class User(Message, frozen=True, tag=Tag.USER):
     number: int
     grants: tuple[Grant, ...] = ()
     verifier: str = ""
+    sql: SqlRole | None = None
 
     def check(self) -> None:
         """Validate the fields."""
@@ -56,6 +78,7 @@ class User(Message, frozen=True, tag=Tag.USER):
         require(0 < self.number <= USER_NUMBER_MAX, "a user has an invalid number")
         require(len(self.grants) <= GRANTS_PER_USER_MAX, f"a user can have at most {GRANTS_PER_USER_MAX} roles")
         require(not self.verifier or bool(re.fullmatch(_VERIFIER, self.verifier)), "a user has an invalid verifier")
+        require(self.sql is None or self.sql.id >= FIRST_ROLE_ID, "a user has an invalid role id")
         for grant in self.grants:
             grant.check()
 
@@ -64,17 +87,35 @@ class User(Message, frozen=True, tag=Tag.USER):
         """Whether the user has the admin role."""
         return ADMIN in self.grants
 
+    @property
+    def can_login(self) -> bool:
+        """Whether the user may connect at all."""
+        return self.sql is None or self.sql.can_login
+
+    @property
+    def reads_all_tables(self) -> bool:
+        """Whether a cluster-wide role lets the user read all SQL data."""
+        return any(each.scope != "prefix" for each in self.grants)
+
+    @property
+    def writes_all_tables(self) -> bool:
+        """Whether a cluster-wide role lets the user change all SQL data."""
+        return any(each.scope != "prefix" and each.role != "read" for each in self.grants)
+
 
 class AccessRules(Message, frozen=True, tag=Tag.ACCESS_RULES):
     """All users in name order, and whether nodes enforce their roles.
 
     `version` counts the changes. `last_number` is the number of the newest user, who may have been removed since.
+    `is_extended` stays set once the rules have had a `SqlRole` or a revoked key, which earlier releases leave out.
     """
 
     version: UInt = 0
     enabled: bool = False
     users: tuple[User, ...] = ()
     last_number: UInt = 0
+    revoked_keys: tuple[str, ...] = ()
+    is_extended: bool = False
 
     def check(self) -> None:
         """Validate the fields, and that the cluster is never left without an admin."""
@@ -83,15 +124,25 @@ class AccessRules(Message, frozen=True, tag=Tag.ACCESS_RULES):
         names, numbers = [user.name for user in self.users], {user.number for user in self.users}
         require(names == sorted(set(names)) and len(numbers) == len(names), "users must be distinct and in name order")
         require(
-            not self.enabled or any(user.is_admin for user in self.users),
+            not self.enabled or any(user.is_admin and user.can_login for user in self.users),
             "access control needs an admin while it is enabled; grant the admin role to another user first",
         )
+        require(all(re.fullmatch(KEY_ID, each) for each in self.revoked_keys), "a key id has 32 hexadecimal digits")
+        require(self.is_extended == self.marked().is_extended, "rules with SQL roles or revoked keys must say so")
         for user in self.users:
             user.check()
 
     def find(self, name: str) -> User | None:
         """Return the user with this name, or None."""
         return next((user for user in self.users if user.name == name), None)
+
+    def find_role(self, role_id: int) -> User | None:
+        """Return the user whose `SqlRole` has this id, or None."""
+        return next((user for user in self.users if user.sql is not None and user.sql.id == role_id), None)
+
+    def marked(self) -> "AccessRules":
+        """Return the rules with `is_extended` set if their content needs that."""
+        return self.replace(is_extended=True) if self.revoked_keys or any(user.sql for user in self.users) else self
 
 
 class GetAccessRules(PdQuery, Message, frozen=True, tag=Tag.GET_ACCESS_RULES):
@@ -109,6 +160,11 @@ class SetAccessRules(PdCommand, Message, frozen=True, tag=Tag.SET_ACCESS_RULES):
 
     rules: AccessRules
     permission: ClassVar[Permission] = "admin"
+
+    @property
+    def since(self) -> int:  # type: ignore[override]
+        """The cluster version that can store the rules."""
+        return PRIVILEGES_VERSION if self.rules.is_extended else FIRST_VERSION
 
     def check(self) -> None:
         """Validate the rules."""

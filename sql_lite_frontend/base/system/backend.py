@@ -1,9 +1,9 @@
 """The facts about a PostgreSQL session that the system tables and functions report."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import NamedTuple
 
+from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.sql.base.datatypes import pg_types
 from argosy.sql.base.datatypes.definition import Writer
 from argosy.sql.base.rows import Value
@@ -15,22 +15,14 @@ SERVER_VERSION = "17.0"  # Clients choose their catalog queries by this version.
 RowSource = Callable[[], Iterable[Mapping[str, Value]]]
 
 
-class Role(NamedTuple):
-    """A user of the cluster, with its rights in SQL. `number` is unique and stable."""
-
-    name: str
-    number: int
-    is_admin: bool
-    can_read: bool
-    can_write: bool
-    can_login: bool = True
-
-
 @dataclass(frozen=True, slots=True)
 class Backend:
     """A session's identity and rights.
 
-    `roles` returns all users of the cluster, and is called only if the user is an admin. `settings`, `prepared` and
+    `rules` returns the newest users that the gateway knows. `role_id` is that of the user's `SqlRole` at the login, or
+    0. Only with one does the session check the privileges of its statements.
+
+    `settings`, `prepared` and
     `cursors` return the rows of pg_settings, pg_prepared_statements and pg_cursors. A row of `settings` needs `name`,
     `setting` and `reset_val`. The types in `prepared` are sequences of OIDs. `text_encoder` writes the values of a type
     under the session's settings.
@@ -46,7 +38,8 @@ class Backend:
     process_id: int = 0
     is_admin: bool = True
     can_write: bool = True
-    roles: Callable[[], Sequence[Role]] = tuple
+    role_id: int = 0
+    rules: Callable[[], AccessRules] = AccessRules
     settings: RowSource = tuple
     prepared: RowSource = tuple
     cursors: RowSource = tuple

@@ -19,6 +19,7 @@ from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.generation.restarts import after_restart
+from argosy.sql.executor.privileges import is_limited, limited_access
 from argosy.sql.executor.stored_code import require_commit
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.functions.session import SESSION_FUNCTIONS
@@ -26,6 +27,7 @@ from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.stored.defaults import object_name
 from argosy.sql.storage.catalog import Schema, Sequence
 from argosy.sql.storage.counters import sequence_counter
+from argosy.txn.access.privileges import SELECT, UPDATE, USAGE
 
 if TYPE_CHECKING:
     from argosy.sql.executor.system.context import StatementContext
@@ -65,6 +67,7 @@ class SessionCalls:
 
     def __init__(self, schema: Schema, state: TransactionState, prepared: PreparedPlan | None = None) -> None:
         self._calls_routines = prepared is not None and prepared.calls_routines
+        self._targets = () if prepared is None else prepared.targets
         self._calls = state.session.calls
         if self._calls is not None and (state.session_functions is not None or state.commands):
             self._calls = self._calls.nested()
@@ -75,6 +78,7 @@ class SessionCalls:
         self._drawn: dict[str, _Drawn] = {}
         self._moves: list[tuple[Sequence, int, bool]] = []  # this attempt's calls of setval
         self._moves_done = 0
+        self._permitted: set[tuple[str, str]] = set()  # the sequences and privileges that were checked
         self._current_values: dict[int, int] = {}
         self._last_value: int | None = None
 
@@ -131,13 +135,21 @@ class SessionCalls:
         del drawn.values[drawn.used :]
         drawn.last_range = range(0)
 
-    def _sequence(self, text: str) -> _Drawn:
+    def _sequence(self, text: str, privileges: str) -> _Drawn:
         name = self._names.get(text) or self._names.setdefault(text, self._sequence_name(object_name(text)))
         if name not in self._drawn:
             sequence = self._schema.sequences.get(name)
             if sequence is None:
                 raise _Wait(partial(require_sequence, name, self._schema, self._state.transaction))
             self._drawn[name] = _Drawn(sequence)
+        if (name, privileges) not in self._permitted and is_limited(self._state):
+            if (access := self._schema.access) is None:
+                raise _Wait(partial(limited_access, self._schema, self._state))
+            columns = (column for table in self._targets for column in table.columns if column.sequence == name)
+            is_identity = any(each.identity not in ("", "serial") for each in columns)
+            if not (is_identity and privileges == USAGE + UPDATE):  # The default of such a column needs no privilege.
+                access.require(access.record("sequence", self._drawn[name].sequence), privileges)
+        self._permitted.add((name, privileges))
         return self._drawn[name]
 
     def _sequence_name(self, written: str) -> str:
@@ -208,7 +220,7 @@ class SessionCalls:
 
     def nextval(self, name: str) -> int:
         """Return the next value of a sequence."""
-        drawn = self._sequence(name)
+        drawn = self._sequence(name, USAGE + UPDATE)
         if drawn.used == len(drawn.values):
             raise _Wait(partial(self._draw, drawn))
         drawn.used += 1
@@ -217,7 +229,7 @@ class SessionCalls:
 
     def setval(self, name: str, value: int, used: bool = True) -> int:
         """Move a sequence, so that `nextval` returns the value after `value` or, unless `used`, `value` itself."""
-        drawn = self._sequence(name)
+        drawn = self._sequence(name, UPDATE)
         sequence = drawn.sequence
         self._state.require_writable(sequence.name)
         if not sequence.minimum <= value <= sequence.maximum:
@@ -232,7 +244,7 @@ class SessionCalls:
 
     def currval(self, name: str) -> int:
         """Return the value that this session last got from a sequence."""
-        sequence = self._sequence(name).sequence
+        sequence = self._sequence(name, USAGE + SELECT).sequence
         value = self._current_values.get(
             sequence.counter_id, self._state.session.current_values.get(sequence.counter_id)
         )

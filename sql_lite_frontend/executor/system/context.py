@@ -5,11 +5,13 @@ from functools import partial
 from typing import NoReturn, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.qualified import SearchPath
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.generation.keys import last_key
+from argosy.sql.executor.privileges import access_under, read_records, rules_of
 from argosy.sql.executor.system.lock_listing import list_locks
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Schema
@@ -18,6 +20,7 @@ from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.databases import created_databases, databases_with_c_ctype
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.mirror import sections
+from argosy.sql.storage.privileges import Access, RecordStore
 from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.sql.storage.statistics.records import read_statistics
 from argosy.sql.storage.statistics.sampling import estimate_rows
@@ -27,6 +30,7 @@ from argosy.sql.system.functions.library import FUNCTIONS
 from argosy.sql.system.objects import Relation
 from argosy.sql.system.rows.tables import ROW_SOURCES, find_rows
 from argosy.sql.system.terms import Descriptor, system_terms
+from argosy.txn.access.privileges import DATABASE, SELECT, USAGE, Record, decode_record
 from argosy.txn.activity.client import describe_silence, find_gateways
 from argosy.txn.activity.messages import SessionInfo, StatementList
 from argosy.txn.protocol.errors import ClusterTooOld
@@ -50,6 +54,7 @@ class StatementContext(SystemContext):
         self._last_values: dict[int, int | None] = {}
         self._with_c_ctype: set[str] = set()
         self._databases: dict[str, int] | None = None
+        self._database_records: dict[int, bytes | None] = {}
         self._locks: list[ShownLock] | None = None
         self._sessions: dict[int, SessionInfo] | None = None
         self._statements: StatementList | None = None
@@ -73,18 +78,24 @@ class StatementContext(SystemContext):
 
     def size(self, relation: Relation) -> Size:
         """Return the size of a table or an index."""
+        if not self._may_read(relation.table or relation):
+            return Size(0, 0)
         if relation.oid not in self._sizes:
             self._wait(partial(self._read_sizes, self._wanted(relation.table or relation)))
         return self._sizes[relation.oid]
 
     def statistics(self, table: Relation) -> TableStatistics | None:
         """Return the stored statistics of a table, if it has any."""
+        if not self._may_read(table):
+            return None
         if table.oid not in self._statistics:
             self._wait(partial(self._read_statistics, self._wanted(table)))
         return self._statistics[table.oid]
 
     def last_value(self, sequence: Relation) -> int | None:
         """Return the last value that was drawn from a sequence, or None if there is none."""
+        if not self._may_read(sequence):
+            return None
         if sequence.oid not in self._last_values:
             self._wait(partial(self._read_last_values, self._wanted(sequence)))
         return self._last_values[sequence.oid]
@@ -96,6 +107,16 @@ class StatementContext(SystemContext):
     def character_type(self, database: str) -> str:
         """Return the LC_CTYPE that one of the `databases` was created with."""
         return "C" if database in self.created_databases() and database in self._with_c_ctype else "C.UTF-8"
+
+    def database_record(self, database: str) -> Record | None:
+        """Return the owner and the grants of one of the `databases`, or None if it is not managed."""
+        database_id = self.created_databases().get(database, 0)
+        stored = self._database_records[database_id]
+        return None if stored is None else decode_record(stored)
+
+    def access(self) -> Access:
+        """Return the session's rights."""
+        return access_under(rules_of(self._state), self.cache().records, self._state)
 
     def locks(self) -> list[ShownLock]:
         """Return the locks that are held or awaited in the cluster."""
@@ -121,7 +142,11 @@ class StatementContext(SystemContext):
         self._restarts += 1
         if self._restarts <= SINGLE_READS:
             return [relation]
-        return self.objects.sequences if relation.kind == "S" else self.objects.tables
+        return list(filter(self._may_read, self.objects.sequences if relation.kind == "S" else self.objects.tables))
+
+    def _may_read(self, relation: Relation) -> bool:
+        access = self.roles.access
+        return not access.is_limited or access.allows(self.roles.of_relation(relation), SELECT + USAGE)
 
     def _read_catalog(self) -> Coro[None]:
         found = Sections(
@@ -134,7 +159,7 @@ class StatementContext(SystemContext):
             schemas=(yield from self._read_section(sections.SCHEMAS)),
             extensions=(yield from self._read_section(sections.EXTENSION_NAMES)),
         )
-        self._schema.system_catalog = CatalogCache(CatalogObjects(found))
+        self._schema.system_catalog = CatalogCache(CatalogObjects(found), (yield from read_records(self._state)))
 
     def _read_section(self, kind: sections.Kind[D]) -> Coro[sections.Section[D]]:
         return self._state.catalog.indexed_section(self._state.transaction, kind, system_terms)
@@ -142,6 +167,10 @@ class StatementContext(SystemContext):
     def _read_databases(self) -> Coro[None]:
         databases = yield from created_databases(self._state.transaction)
         self._with_c_ctype = yield from databases_with_c_ctype(self._state.transaction, databases)
+        ids = [0, *databases.values()]
+        keys = [RecordStore(self._state.transaction, each).key(DATABASE) for each in ids]
+        stored = yield from self._state.transaction.in_keyspace(SQL_SPACE).get_many(keys)
+        self._database_records = dict(zip(ids, stored, strict=True))
         self._databases = databases
 
     def _read_locks(self) -> Coro[None]:

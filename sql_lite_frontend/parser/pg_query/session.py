@@ -11,9 +11,11 @@ from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import dml
 from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, rule, strings, unsupported, unwrap
-from argosy.sql.parser.pg_query.schema import databases
+from argosy.sql.parser.pg_query.schema import databases, privileges
+from argosy.sql.parser.pg_query.schema.names import role_name
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.schema.namespaces import DropTemporary
+from argosy.sql.parser.schema.privileges import SetRoleDefault
 from argosy.sql.parser.statement import Statement, Tagged
 from argosy.sql.parser.utility import postgres_ast
 from argosy.sql.parser.utility.postgres_ast import ALL_COLUMNS, COLUMN_OPTIONS, TEXT_OPTIONS
@@ -107,6 +109,14 @@ def _alter_database(translator: Translator, fields: Node) -> Tagged:
         raise unsupported("ALTER DATABASE with transaction modes", hint="SET default_transaction_isolation instead")
     value = change.value if isinstance(change, ast.Set) else None
     return postgres_ast.AlterDatabase(fields["dbname"], change.name, value), "ALTER DATABASE"
+
+
+def _set_role_default(translator: Translator, fields: Node) -> Tagged:
+    change, _ = _set(translator, fields["setstmt"])
+    if "database" in fields or "role" not in fields or not isinstance(change, ast.Set | ast.Reset):
+        raise unsupported("this form of ALTER ROLE", hint="use ALTER ROLE name SET or ALTER DATABASE name SET")
+    value = change.value if isinstance(change, ast.Set) else None
+    return SetRoleDefault(role_name(fields["role"]), change.name, value), "ALTER ROLE"
 
 
 def _transaction_modes(nodes: list[Node] | None) -> tuple[bool | None, str, bool | None]:
@@ -269,5 +279,7 @@ RULES: dict[str, Rule[Tagged]] = {
     "ListenStmt": rule(_listen, "conditionname"),
     "UnlistenStmt": rule(_unlisten, "conditionname"),
     "CheckPointStmt": rule(lambda *_: (postgres_ast.Maintenance(), "CHECKPOINT")),
+    "AlterRoleSetStmt": rule(_set_role_default, "role", "database", "setstmt"),
     **databases.RULES,
+    **privileges.RULES,
 }

@@ -102,6 +102,7 @@ class CreateDatabase:
     name: str
     template: str
     has_c_ctype: bool | None = None
+    owner: str = ""
 
 
 @dataclass(frozen=True, slots=True)

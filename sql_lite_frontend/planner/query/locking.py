@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner import plan
 from argosy.sql.planner.context import PlanContext
 
@@ -48,6 +49,13 @@ def lock_targets(context: PlanContext, select: ast.Select, source: plan.Node) ->
             targets.append(plan.LockTarget(table, key, mode, policy))
     context.takes_locks |= bool(targets)
     return tuple(targets)
+
+
+def locked_names(select: ast.Select) -> Iterator[str]:
+    """Yield the names of the relations whose rows the locking clauses of a query can reach."""
+    for item in _items(select.source, select.joins) if select.locks else ():
+        if _clauses_for(item.alias, select) and not (isinstance(item, ast.DerivedTable) and item.definition):
+            yield from (each.name for each in find_nodes(item, ast.TableName))
 
 
 def _clauses_for(alias: str, select: ast.Select) -> list[ast.LockClause]:

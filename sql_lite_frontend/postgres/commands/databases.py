@@ -11,6 +11,7 @@ from argosy.sql.postgres.settings.definitions import ADMIN_ONLY, admin_only_warn
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.versions import require_postgres_version
+from argosy.sql.statements.privileges.owners import own_new_database, require_database_creator, require_database_owner
 from argosy.sql.storage.databases import (
     DEFAULT_DATABASE_ID,
     DEFAULT_NAMES,
@@ -31,7 +32,11 @@ def change_databases(
     """Create or drop a database. Raises SqlError."""
     yield from require_postgres_version(engine)
     name = statement.name
+    used = statement.template if isinstance(statement, CreateDatabase) else name
+    if used in (yield from created_databases(state.transaction)):
+        yield from require_database_owner(state, used)
     if isinstance(statement, CreateDatabase):
+        require_database_creator(state)
         has_c_ctype = statement.has_c_ctype
         transaction = schema_context(state, engine).transaction
         if has_c_ctype:
@@ -39,6 +44,7 @@ def change_databases(
             if (yield from fetch_cluster_version(engine.database)) < APPLICATIONS_VERSION:
                 has_c_ctype = None  # Earlier releases accept the option, and do not store it.
         yield from create_database(name, statement.template, transaction, engine.rng, has_c_ctype)
+        yield from own_new_database(state, name, statement.template, statement.owner)
     elif name in RESERVED_NAMES:
         raise SqlError("42809", f'cannot drop "{name}", which is a name of the default database')
     elif (yield from created_databases(state.transaction)).get(name) == engine.database_id:
@@ -58,6 +64,7 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
     ids |= yield from created_databases(state.transaction)
     if name not in ids:
         raise missing_database(name)
+    yield from require_database_owner(state, name)
     if setting in ("role", "session_authorization") or setting.startswith("transaction_"):
         raise SqlError("0A000", f"ALTER DATABASE cannot set {setting}", hint="set it in the session instead")
     if setting:

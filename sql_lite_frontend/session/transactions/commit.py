@@ -57,9 +57,13 @@ def adopt_outbox(outbox: NotificationOutbox, state: TransactionState) -> Coro[No
 
 
 def finish_schema_change(state: TransactionState, engine: EngineResources, cancellation: Cancellation) -> Coro[None]:
-    """Do the work that follows a committed schema change: purge dropped data and backfill a new index."""
+    """Do the work that follows a committed schema change: store roles, purge dropped data and backfill a new index."""
     pending = state.pending
     session = state.session
+    if pending.role_edits:
+        from argosy.sql.statements.privileges.users import store_edits
+
+        yield from store_edits(state)
     if pending.backfill is not None:  # It can be cancelled, and the same statement resumes it.
         cancellation.is_committing = False
     if pending.needs_cleanup:

@@ -11,6 +11,7 @@ from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 from argosy.sql.storage.descriptors import Namespace, Sequence, View
 from argosy.sql.storage.routines import Overloads
+from argosy.txn.access.privileges import Record, decode_record
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
@@ -49,7 +50,8 @@ OVERLOADS = _descriptors(keys.ROUTINES_PREFIX, Overloads)
 SCHEMAS = _descriptors(keys.NAMESPACES_PREFIX, Namespace)
 EXTENSION_NAMES = Kind(keys.EXTENSIONS_PREFIX, lambda _, stored: stored.decode())
 REFERENCES = Kind(keys.REFERENCES_PREFIX, lambda key, stored: ReferenceKey(key, stored.decode()))
-KINDS = (TABLES, VIEWS, SEQUENCES, ENUMS, USER_TYPES, OVERLOADS, SCHEMAS, EXTENSION_NAMES, REFERENCES)
+PRIVILEGES: Kind[Record] = Kind(keys.PRIVILEGES_PREFIX, lambda _, stored: decode_record(stored))
+KINDS = (TABLES, VIEWS, SEQUENCES, ENUMS, USER_TYPES, OVERLOADS, SCHEMAS, EXTENSION_NAMES, REFERENCES, PRIVILEGES)
 
 
 class Entry(Generic[T_co]):

@@ -133,7 +133,7 @@ ALIAS_TYPES = {
     "regclass": AliasType(_relation_oid, _relation_name, "relation", "42P01"),
     "regtype": AliasType(_type_oid, type_name, "type"),
     "regnamespace": _listed(lambda context: context.objects.namespaces, "schema", "3F000"),
-    "regrole": _listed(lambda context: {each.name: oid for oid, each in context.roles.items()}, "role"),
+    "regrole": _listed(lambda context: {each.name: oid for oid, each in context.roles.users.items()}, "role"),
     "regcollation": _listed(lambda _: builtins.COLLATIONS, "collation"),
     "regproc": _routines(builtins.functions, "function", False),
     "regprocedure": _routines(builtins.functions, "function", True),

@@ -17,6 +17,7 @@ from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, TABLESPACES, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation
+from argosy.txn.access.privileges import SELECT, USAGE
 
 ENCODINGS = {0: "SQL_ASCII", UTF8: "UTF8", 8: "LATIN1", 16: "LATIN9", 24: "WIN1252"}
 UNITS = ("bytes", "kB", "MB", "GB", "TB", "PB")
@@ -35,7 +36,7 @@ def _is_other_temporary(context: SystemContext, oid: int) -> bool:
 
 
 def _user_name(context: SystemContext, oid: int) -> str:
-    return context.roles[oid].name if oid in context.roles else f"unknown (OID={int(oid)})"
+    return context.roles.users[oid].name if oid in context.roles.users else f"unknown (OID={int(oid)})"
 
 
 def _encoding_number(_: SystemContext, name: str) -> int:
@@ -102,6 +103,7 @@ def _last_value(context: SystemContext, oid: int) -> int | None:
     sequence = find_relation(context, oid, "S")
     if sequence is None:
         raise SqlError("42809", f'"{oid}" is not a sequence')
+    context.roles.access.require(context.roles.of_relation(sequence), SELECT + USAGE)
     return context.last_value(sequence)
 
 

@@ -10,7 +10,8 @@
     enums_and_extensions  pg_enum and pg_extension
     activity      pg_stat_activity and pg_stat_statements
     statistics    pg_stats and pg_class.reltuples
-    views         pg_tables, pg_roles, pg_settings and the other views of pg_catalog
+    roles         pg_roles, pg_auth_members, pg_default_acl and the like
+    views         pg_tables, pg_settings and the other views of pg_catalog
     standard      information_schema
 
 A table without a row source is empty, because Argosy has no objects of its kind.

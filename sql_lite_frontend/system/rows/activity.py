@@ -8,7 +8,7 @@ from math import inf, sqrt
 from argosy.sql.base.temporal import epoch_to_timestamptz
 from argosy.sql.storage.databases import DEFAULT_NAMES
 from argosy.sql.system.context import SystemContext
-from argosy.sql.system.objects import DATABASE_OID, FIRST_ROLE_OID, OWNER_OID
+from argosy.sql.system.objects import DATABASE_OID, FIRST_ROLE_OID
 from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
 from argosy.txn.activity.messages import SessionInfo
 
@@ -20,7 +20,7 @@ def _time(seconds: float | None) -> datetime | None:
 
 
 def _role_oid(context: SystemContext, user: int) -> int:
-    return OWNER_OID if user == context.backend.user_number else FIRST_ROLE_OID + user
+    return context.roles.own_oid if user == context.backend.user_number else FIRST_ROLE_OID + user
 
 
 def _database_name(context: SystemContext, session: SessionInfo) -> str:
@@ -45,7 +45,8 @@ def _sessions(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
     if backend.process_id not in sessions:
         yield dict(
-            datid=context.database_oid, datname=backend.database, pid=backend.process_id, usesysid=OWNER_OID,
+            datid=context.database_oid, datname=backend.database, pid=backend.process_id,
+            usesysid=context.roles.own_oid,
             usename=backend.user, application_name=context.setting("application_name"), state="active",
             backend_type="client backend",
         )  # fmt: skip

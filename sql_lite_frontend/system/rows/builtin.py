@@ -15,7 +15,7 @@ from argosy.sql.system.groups import ObjectGroup
 from argosy.sql.system.objects import NAMESPACES, OWNER_OID
 from argosy.sql.system.printing.definitions import source_of
 from argosy.sql.system.rows import routines
-from argosy.sql.system.rows.registry import KeyedSource, Row, RowSource
+from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import node_tree
 from argosy.sql.system.type_names import OIDS, type_schema
 
@@ -33,11 +33,13 @@ def _types(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for each in group.types.values():
         if each.oid not in group.row_types:
             namespace = context.objects.namespaces[type_schema(each)]
-            yield {**_type_row(each), "typnamespace": namespace, **_user_type_fields(each)}
+            owner = context.roles.owner(context.roles.of_oid((each.element or each).oid, "type"))
+            yield {**_type_row(each), "typowner": owner, "typnamespace": namespace, **_user_type_fields(each)}
     types = group.types
     for oid, relation in group.row_types.items():
         yield dict(
             _record_type(), oid=oid, typname=relation.name, typtype="c",
+            typowner=context.roles.owner(context.roles.of_relation(relation)),
             typnamespace=context.objects.namespaces[relation.schema],
             typcategory="C", typrelid=relation.oid, typarray=types[oid].array_oid if oid in types else 0,
         )  # fmt: skip
@@ -159,8 +161,8 @@ def _tablespaces(_: SystemContext) -> Iterator[Row]:
 
 
 ROW_SOURCES = (
-    KeyedSource("pg_type", _types),
-    KeyedSource("pg_proc", _functions),
+    KeyedSource("pg_type", _types, Lifetime.ROLES),
+    KeyedSource("pg_proc", _functions, Lifetime.ROLES),
     RowSource("pg_operator", _operators),
     RowSource("pg_cast", _casts),
     RowSource("pg_am", _access_methods),

@@ -18,7 +18,8 @@ class Lifetime(Enum):
     """The inputs of a table's rows, which decide how long they can be cached."""
 
     CATALOG = auto()  # the catalog version
-    USER = auto()  # the catalog version, and the names of the user, the database and the temporary schema
+    ROLES = auto()  # the catalog version and, except for the built-in objects, the users and the session's own
+    USER = auto()  # the catalog version, the users, and the names of the user, database and temporary schema
     STATEMENT = auto()  # anything else
 
 

@@ -21,9 +21,6 @@ from argosy.sql.system.context import SystemContext
 from argosy.sql.system.groups import ObjectGroup
 from argosy.sql.system.objects import (
     NAMESPACES,
-    OWNER_OID,
-    SCHEMA_OWNER,
-    SCHEMA_OWNER_OID,
     Attribute,
     Constraint,
     Relation,
@@ -32,7 +29,7 @@ from argosy.sql.system.objects import (
 from argosy.sql.system.printing.definitions import index_attributes, used_columns
 from argosy.sql.system.rows import routines
 from argosy.sql.system.rows.grouped_keys import grouped_keys
-from argosy.sql.system.rows.registry import KeyedSource, Row
+from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row
 from argosy.sql.system.type_names import find_type, type_schema
 
 PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE, PG_TYPE, PG_EXTENSION = (
@@ -41,7 +38,6 @@ PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE, PG_TYPE, PG_EXTEN
 )
 ACTION_CODES = {"no action": "a", "restrict": "r", "cascade": "c", "set null": "n", "set default": "d"}
 DESCENDING = 3  # the indoption of DESC, which includes NULLS FIRST
-PUBLIC_ACL = Array((f"{SCHEMA_OWNER}=UC/{SCHEMA_OWNER}", f"=U/{SCHEMA_OWNER}"))
 
 
 def node_tree(kind: str, oid: int) -> str:
@@ -59,18 +55,19 @@ def constraint_columns(constraint: Constraint) -> tuple[int, ...]:
     return used_columns(constraint.table, constraint.source.text) if constraint.kind == "c" else constraint.columns
 
 
-def _namespaces(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+def _namespaces(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for name, oid in group.namespaces.items():
-        owner, acl = (SCHEMA_OWNER_OID, PUBLIC_ACL) if name == PUBLIC else (OWNER_OID, None)
-        yield dict(oid=oid, nspname=name, nspowner=owner, nspacl=acl)
+        record = context.roles.of_oid(oid, "schema")
+        yield dict(oid=oid, nspname=name, nspowner=context.roles.owner(record), nspacl=context.roles.acl(record))
 
 
 def classes(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     """Yield the rows of pg_class, without the numbers of rows."""
     for each in group.relations.values():
+        record = context.roles.of_relation(each)
         yield dict(
-            oid=each.oid, relname=each.name, relnamespace=context.objects.namespaces[each.schema], relowner=OWNER_OID,
-            reltype=each.type_oid,
+            oid=each.oid, relname=each.name, relnamespace=context.objects.namespaces[each.schema],
+            reltype=each.type_oid, relowner=context.roles.owner(record), relacl=context.roles.acl(record),
             relam=INDEX_METHODS[each.source.method] if each.kind == "i" else HEAP_OID * (each.kind == "r"),
             relfilenode=each.oid * (each.kind not in "vc"),
             reltuples=-1.0, relhasindex=bool(each.indexes), relkind=each.kind,
@@ -274,8 +271,8 @@ def _member_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Iterato
 
 
 ROW_SOURCES = (
-    KeyedSource("pg_namespace", _namespaces),
-    KeyedSource("pg_class", classes),
+    KeyedSource("pg_namespace", _namespaces, Lifetime.ROLES),
+    KeyedSource("pg_class", classes, Lifetime.ROLES),
     KeyedSource("pg_attribute", _attributes),
     KeyedSource("pg_attrdef", _defaults),
     KeyedSource("pg_index", _indexes),

@@ -18,7 +18,6 @@ from argosy.sql.system import builtins
 from argosy.sql.system.catalog import CatalogObjects
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.groups import ObjectGroup
-from argosy.sql.system.objects import OWNER_OID
 from argosy.sql.system.printing.definitions import source_of
 from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row
 
@@ -40,7 +39,8 @@ def functions(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
         variadic = next((context.objects.type_of(one.type_oid).element for one in own if one.mode == "v"), None)
         yield dict(
             oid=oid, proname=bare_name(each.name), pronamespace=context.objects.namespace_oid(each.name),
-            proowner=OWNER_OID, prolang=builtins.LANGUAGES[each.language], procost=100.0, prokind="f",
+            proowner=context.roles.owner(context.roles.of_oid(oid, "function")),
+            prolang=builtins.LANGUAGES[each.language], procost=100.0, prokind="f",
             prorows=1000.0 * each.returns_set, proisstrict=each.strict, proretset=each.returns_set, proparallel="u",
             provolatile=each.volatility[0], pronargs=len(each.input_oids), prorettype=each.result_oid,
             pronargdefaults=sum(bool(one.default) for one in own), provariadic=variadic.oid if variadic else 0,

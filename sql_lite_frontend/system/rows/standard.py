@@ -6,15 +6,16 @@ from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID, PgType, pg_type_of,
 from argosy.sql.base.datatypes.user_types import Domain
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.qualified import bare_name, is_temporary, schema_of
-from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
+from argosy.sql.base.system.relations import PG_CATALOG
 from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.groups import ObjectGroup
-from argosy.sql.system.objects import SCHEMA_OWNER, Attribute, Constraint, Relation, identity_code
+from argosy.sql.system.objects import Attribute, Constraint, Relation, identity_code
 from argosy.sql.system.printing.definitions import check_text, default_text, source_of, view_definition
 from argosy.sql.system.rows import routines
 from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import constraint_columns, sequence_type
+from argosy.txn.access.privileges import NO_OWNER, PRIVILEGE_NAMES
 
 CONSTRAINT_TYPES = {"p": "PRIMARY KEY", "u": "UNIQUE", "f": "FOREIGN KEY", "c": "CHECK"}
 COLUMN_PRIVILEGES = ("SELECT", "INSERT", "UPDATE", "REFERENCES")
@@ -58,8 +59,8 @@ def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[
 
 
 def _schemata(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
-    for name in group.namespaces:
-        owner = SCHEMA_OWNER if name == PUBLIC else context.backend.user
+    for name, oid in group.namespaces.items():
+        owner = context.roles.name(context.roles.of_oid(oid, "schema").owner)
         yield dict(catalog_name=context.backend.database, schema_name=name, schema_owner=owner)
 
 
@@ -297,30 +298,39 @@ def _foreign_keys(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
 # -- Privileges ------------------------------------------------------------------------------------------------------
 
 
-def _grants(context: SystemContext, privileges: tuple[str, ...]) -> Iterator[dict[str, Value]]:
-    """Yield the user's own privileges. Those of all users would multiply the rows by their number."""
-    user = context.backend.user
-    for each in privileges:
-        if context.backend.can_write or each == "SELECT":
-            yield dict(grantor=user, grantee=user, privilege_type=each, is_grantable="NO")
+def _grants(context: SystemContext, relation: Relation, privileges: tuple[str, ...]) -> Iterator[dict[str, Value]]:
+    """Yield the privileges on a relation. A limited user sees those that it has or has given."""
+    roles = context.roles
+    record = roles.of_relation(relation)
+    for each in roles.known(record.items, record.owner):
+        name = PRIVILEGE_NAMES[each.letter]
+        if roles.access.is_limited:
+            is_shown = not roles.access.roles.isdisjoint((each.grantee, each.grantor))
+        else:
+            is_shown = each.grantee != NO_OWNER or context.backend.can_write or name == "SELECT"
+        if is_shown and name in privileges:
+            yield dict(
+                grantor=roles.name(each.grantor), grantee=roles.name(each.grantee), privilege_type=name,
+                is_grantable=_yes(each.is_grantable or each.grantee == record.owner != NO_OWNER),
+            )  # fmt: skip
 
 
 def _table_privileges(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for relation in (*group.tables, *group.views):
-        for each in _grants(context, TABLE_PRIVILEGES):
+        for each in _grants(context, relation, TABLE_PRIVILEGES):
             yield dict(each | _table(context, relation), with_hierarchy=_yes(each["privilege_type"] == "SELECT"))
 
 
 def _column_privileges(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for relation in (*group.tables, *group.views):
-        for each in _grants(context, COLUMN_PRIVILEGES):
+        for each in _grants(context, relation, COLUMN_PRIVILEGES):
             for attribute in relation.attributes:
                 yield dict(each | _table(context, relation), column_name=attribute.column.name)
 
 
 def _usage_privileges(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for sequence in group.sequences:
-        for each in _grants(context, ("USAGE",)):
+        for each in _grants(context, sequence, ("USAGE",)):
             yield dict(each | _named(context, "object", sequence.name, sequence.schema), object_type="SEQUENCE")
 
 

@@ -19,6 +19,7 @@ from argosy.sql.system.rows import (
     builtin,
     enums_and_extensions,
     relations,
+    roles,
     routines,
     standard,
     statistics,
@@ -26,8 +27,9 @@ from argosy.sql.system.rows import (
 )
 from argosy.sql.system.rows.owners import find_owners
 from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSource
+from argosy.txn.access.privileges import NO_OWNER
 
-_MODULES = (activity, builtin, enums_and_extensions, relations, routines, standard, statistics, views)
+_MODULES = (activity, builtin, enums_and_extensions, relations, roles, routines, standard, statistics, views)
 ROW_SOURCES: dict[str, RowSource | KeyedSource] = {
     name: each for module in _MODULES for each in module.ROW_SOURCES for name in each.names.split()
 }
@@ -76,8 +78,10 @@ class _KeyedTable(NamedTuple):
 
     def builtin_part(self) -> TableRows:
         """Return the rows of the built-in objects, which are the same in all catalog versions."""
+        if self.relation.name in ("pg_namespace", "schemata"):  # The owner and the grants of `public` can change.
+            return self._part(builtin_group(), self.parts)
         backend = self.context.backend
-        names = (backend.user, backend.database) if self.source.lifetime is Lifetime.USER else None
+        names = (self.context.roles.name(NO_OWNER), backend.database) if self.source.lifetime is Lifetime.USER else None
         return self._part(
             builtin_group(),
             self.parts if self.source.lifetime is Lifetime.STATEMENT else _builtin_parts(self.relation.oid, names),
@@ -123,7 +127,8 @@ def _parts(relation: SystemRelation, lifetime: Lifetime, context: SystemContext)
     if (relation.oid, lifetime) not in context.statement_tables and lifetime is not Lifetime.STATEMENT:
         tables = context.cache().tables
         backend = context.backend
-        key = (backend.user, backend.database, context.path.temporary) if lifetime is Lifetime.USER else None
+        names = (backend.database, context.path.temporary) if lifetime is Lifetime.USER else ()
+        key = None if lifetime is Lifetime.CATALOG else (backend.user, context.roles.access.rules, *names)
         if relation.oid not in tables or tables[relation.oid][0] != key:
             tables[relation.oid] = key, {}
         context.statement_tables[relation.oid, lifetime] = tables[relation.oid][1]

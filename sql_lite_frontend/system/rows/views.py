@@ -11,20 +11,23 @@ from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.lookup import to_alias
 from argosy.sql.system.groups import ObjectGroup
-from argosy.sql.system.objects import DATABASE_OID, OWNER_OID
+from argosy.sql.system.objects import DATABASE_OID, Relation
 from argosy.sql.system.printing.definitions import index_definition, view_definition
 from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import sequence_type
 from argosy.sql.system.type_names import format_type
+from argosy.txn.access.privileges import DATABASE, Record
 
-HIDDEN_PASSWORD = "********"  # PostgreSQL shows this for every role, whether or not it has a password.
+
+def _owner(context: SystemContext, relation: Relation) -> str:
+    return context.roles.name(context.roles.of_relation(relation).owner)
 
 
 def _tables(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for each in group.relations.values():
         if each.kind == "r":
             yield dict(
-                schemaname=each.schema, tablename=each.name, tableowner=context.backend.user,
+                schemaname=each.schema, tablename=each.name, tableowner=_owner(context, each),
                 hasindexes=bool(each.indexes), hasrules=False, hastriggers=each.has_triggers, rowsecurity=False,
             )  # fmt: skip
 
@@ -32,7 +35,7 @@ def _tables(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
 def _views(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for each in group.relations.values():
         if each.kind == "v":
-            owner = context.backend.user
+            owner = _owner(context, each)
             yield dict(schemaname=each.schema, viewname=each.name, viewowner=owner, definition=view_definition(each))
 
 
@@ -48,7 +51,7 @@ def _sequences(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for each in group.sequences:
         source, oid = each.source, sequence_type(each)
         yield dict(
-            schemaname=each.schema, sequencename=each.name, sequenceowner=context.backend.user,
+            schemaname=each.schema, sequencename=each.name, sequenceowner=_owner(context, each),
             data_type=named_oid(oid, format_type(oid)), start_value=source.start, min_value=source.minimum,
             max_value=source.maximum, increment_by=source.increment, cycle=source.cycle, cache_size=source.cache,
             last_value=context.last_value(each),
@@ -85,10 +88,11 @@ def _index_statistics(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
 
 def _databases(context: SystemContext) -> Iterator[Row]:
     for name, oid in context.databases.items():
+        record = context.database_record(name) or Record(DATABASE, "database", name)
         yield dict(
-            oid=oid, datid=oid, datname=name, datdba=OWNER_OID, encoding=UTF8, datlocprovider="c", datallowconn=True,
+            oid=oid, datid=oid, datname=name, encoding=UTF8, datlocprovider="c", datallowconn=True,
             datconnlimit=-1, dattablespace=DEFAULT_TABLESPACE_OID, datcollate="C",
-            datctype=context.character_type(name),
+            datctype=context.character_type(name), datdba=context.roles.owner(record), datacl=context.roles.acl(record),
         )  # fmt: skip
 
 
@@ -105,32 +109,6 @@ def _locks(context: SystemContext) -> Iterator[Row]:
         else:  # The tables of other databases are unknown here.
             relation = oids.get(each.storage)
             yield dict(row, database=relation and context.database_oid, relation=relation)
-
-
-def _authorizations(context: SystemContext) -> Iterator[Row]:
-    for oid, each in context.roles.items():
-        yield dict(
-            oid=oid, rolname=each.name, rolsuper=each.is_admin, rolinherit=True, rolcreaterole=each.is_admin,
-            rolcreatedb=each.can_write and each.can_login, rolcanlogin=each.can_login, rolreplication=False,
-            rolbypassrls=False, rolconnlimit=-1,
-        )  # fmt: skip
-
-
-def _roles(context: SystemContext) -> Iterator[Row]:
-    return (dict(each, rolpassword=HIDDEN_PASSWORD) for each in _authorizations(context))
-
-
-def _logins(context: SystemContext) -> Iterator[Row]:
-    for oid, each in context.roles.items():
-        if each.can_login:
-            yield dict(
-                usename=each.name, usesysid=oid, usecreatedb=False, usesuper=each.is_admin, userepl=False,
-                usebypassrls=False,
-            )  # fmt: skip
-
-
-def _users(context: SystemContext) -> Iterator[Row]:
-    return (dict(each, passwd=HIDDEN_PASSWORD) for each in _logins(context))
 
 
 def _settings(context: SystemContext) -> Iterator[Row]:
@@ -173,10 +151,6 @@ ROW_SOURCES = (
     KeyedSource("pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes", _index_statistics),
     RowSource("pg_database pg_stat_database", _databases, Lifetime.STATEMENT),
     RowSource("pg_locks", _locks, Lifetime.STATEMENT),
-    RowSource("pg_authid", _authorizations, Lifetime.STATEMENT),
-    RowSource("pg_roles", _roles, Lifetime.STATEMENT),
-    RowSource("pg_shadow", _logins, Lifetime.STATEMENT),
-    RowSource("pg_user", _users, Lifetime.STATEMENT),
     RowSource("pg_settings", _settings, Lifetime.STATEMENT),
     RowSource("pg_prepared_statements", _prepared_statements, Lifetime.STATEMENT),
     RowSource("pg_cursors", _cursors, Lifetime.STATEMENT),

@@ -19,6 +19,8 @@ DB_TYPE = postgres
 HOST = {}:{}
 USER = {}
 NAME = {}
+PASSWD = {password}
+SSL_MODE = {tls}
 [server]
 HTTP_ADDR = 127.0.0.1
 HTTP_PORT = {port}
@@ -47,7 +49,8 @@ def discuss(worker):
 
 
 def use_node(node):
-    Path("app.ini").write_text(CONFIG.format(*login_of(node), port=PORT))
+    login = {"password": os.environ.get("PGPASSWORD", ""), "tls": os.environ.get("PGSSLMODE", "disable")}
+    Path("app.ini").write_text(CONFIG.format(*login_of(node), port=PORT, **login))
 
 
 os.environ["HOME"] = os.getcwd()

@@ -131,7 +131,7 @@ def test_every_request_is_assigned_to_clients_or_to_nodes() -> None:
     message_classes = [each for each in codec._message_classes if not each.__module__.startswith("tests")]
     requests = {each.__name__ for each in message_classes if each.kind is not None}
     assert {each.__name__ for each in message_classes if each.permission != "node"} & requests == CLIENT_REQUESTS
-    assert requests == CLIENT_REQUESTS | NODE_REQUESTS | {"ProxyRequest", "ActAs"}
+    assert requests == CLIENT_REQUESTS | NODE_REQUESTS | {"ProxyRequest", "ActAs", "ActInSql"}
 
 
 def send(message: Any) -> Coro[Any]:

@@ -32,8 +32,9 @@ def test_dropping_the_schema_empties_it(pg):
 @pytest.mark.parametrize(
     "statement",
     [
-        "REVOKE ALL ON SCHEMA public FROM public",
-        "GRANT SELECT ON ALL TABLES IN SCHEMA public TO ada",
+        "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM public",
+        "GRANT SELECT (a) ON t TO ada",
+        "CREATE POLICY p ON t USING (true)",
         "COMMENT ON SCHEMA public IS 'mine'",
         "CREATE SCHEMA public CREATE TABLE t (a int)",
     ],

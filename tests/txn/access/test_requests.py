@@ -8,7 +8,7 @@ import argosy.runtime.wiring  # noqa: F401  (defines every message class)
 from argosy.api.mapping.rows import RowFormat
 from argosy.node.base import codec
 from argosy.node.base.permissions import DIRECTORY_OWNER, NAMELESS, NODE_CERTIFICATE
-from argosy.node.protocol.access import Denied
+from argosy.node.protocol.access import Denied, Sender
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.access import AccessControl
@@ -16,8 +16,10 @@ from argosy.node.raftstore.audit import LINES_MAX, PERMISSION_DENIED
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, LOCK_MARKS, SQL_SPACE, SYSTEM_SPACE, USER_SPACE
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.placement.protocol.access import AccessRules, Grant, SetAccessRules, User
+from argosy.ranges.placement.protocol.access import AccessRules, Grant, SetAccessRules, SqlRole, User
 from argosy.txn.access.authority import NodeAuthority
+from argosy.txn.access.grants import DatabaseGrants
+from argosy.txn.access.privileges import DATABASE, PUBLIC_SCHEMA, Record
 from argosy.txn.access.rights import Rights
 from argosy.txn.contention.modes import KEY_SHARE, PREFIX_SHARE
 from argosy.txn.leases.records import LEASE_OWNER_SHIFT, attachment_key, record_range_key
@@ -169,16 +171,17 @@ def key_cases():
 class Node:
     """The access control of a node whose rules are always current."""
 
-    def __init__(self, rules=RULES):
+    def __init__(self, rules=RULES, databases=None):
         self.replies, self.tasks, self.lines = [], [], []
         store = SimpleNamespace(start_task=self.tasks.append, reply=lambda _, reply: self.replies.append(reply))
         follower = SimpleNamespace(rules=rules, is_current=lambda: True)
-        self.access = AccessControl(store, lambda: NodeAuthority(follower, self.access.audit))
+        grants = self.grants = SimpleNamespace(databases=databases or {}, is_current=lambda: True)
+        self.access = AccessControl(store, lambda: NodeAuthority(follower, grants, self.access.audit))
         self.access.audit.write = lambda event, **fields: self.lines.append((event, fields))
 
     def admit(self, user, message):
         """Return the request if it is permitted, and otherwise None."""
-        permitted = self.access.authorize(user, [Request(1, 1, 1, 1, b"", message, 0.0)])
+        permitted = self.access.authorize(Sender(user), [Request(1, 1, 1, 1, b"", message, 0.0)], is_refreshed=True)
         assert permitted or type(self.replies.pop()) in (Denied, Refused)
         return permitted[0] if permitted else None
 
@@ -194,6 +197,20 @@ def test_requests_for_keys_need_a_role_that_covers_them():
     for message, users in cases:
         assert node.permitted(message) == users, message
         assert node.permitted(ProxyRequest(2, 1, 1, codec.encode(message))) == users, message
+
+
+def test_grants_that_a_node_cannot_confirm_permit_nothing():
+    owner = User("owner", 1, sql=SqlRole(16))
+    records = (
+        Record(DATABASE, "database", "argosy"),
+        Record(PUBLIC_SCHEMA, "schema", "public", owner=16),
+        Record(17, "table", "t", owner=16, storage=b"\x21\x11"),
+    )
+    node = Node(AccessRules(1, True, (owner,)), {0: DatabaseGrants({each.id: each for each in records})})
+    read = make("ReadRequest", (SQL_SPACE + b"\x21\x11\x21\x01",), 0)
+    assert node.admit("owner", read)
+    node.grants.is_current = lambda: False
+    assert not node.admit("owner", read)
 
 
 def test_user_may_ask_only_for_its_own_sessions_and_holds():

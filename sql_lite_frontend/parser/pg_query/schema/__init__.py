@@ -9,6 +9,7 @@ sequences.py             sequences and their options
 enums_and_extensions.py  enum types and extensions
 schemas.py               the schema `public`
 databases.py             CREATE DATABASE and DROP DATABASE
+privileges.py            roles and grants
 source.py                the text of the expressions and queries that the catalog stores
 tokens.py                token lists that locate the end of that text
 names.py                 names of objects

@@ -8,7 +8,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import Node, unsupported
 from argosy.sql.parser.pg_query.schema import source
 from argosy.sql.parser.pg_query.schema.enums_and_extensions import type_name
-from argosy.sql.parser.pg_query.schema.names import object_kind, relation
+from argosy.sql.parser.pg_query.schema.names import object_kind, relation, role_name
 from argosy.sql.parser.pg_query.schema.parameters import bucket_count_values
 from argosy.sql.parser.pg_query.schema.routines import FUNCTION_KINDS, signature
 from argosy.sql.parser.pg_query.schema.schemas import rename_schema
@@ -18,14 +18,15 @@ from argosy.sql.parser.pg_query.schema.tokens import Tokens, after, items, token
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.enums_and_extensions import AlterEnum
+from argosy.sql.parser.schema.privileges import AlterRole, RoleOptions, WithOwner
 from argosy.sql.parser.schema.routines import AlterFunction, ChangeTrigger
 from argosy.sql.parser.statement import Tagged
 
-# These concern PostgreSQL's owners, physical layout and statistics, or turn off what Argosy does not have.
+# These concern PostgreSQL's physical layout and statistics, or turn off what Argosy does not have.
 NO_EFFECT = frozenset(
     f"AT_{each}"
     for each in (
-        *("ChangeOwner", "ClusterOn", "DropCluster", "SetLogged", "SetUnLogged", "DropOids", "SetTableSpace"),
+        *("ClusterOn", "DropCluster", "SetLogged", "SetUnLogged", "DropOids", "SetTableSpace"),
         *("SetRelOptions", "ResetRelOptions", "SetStatistics", "SetOptions", "ResetOptions", "SetStorage"),
         *("SetCompression", "ReplicaIdentity", "DisableRowSecurity", "NoForceRowSecurity"),
     )
@@ -40,17 +41,21 @@ def alter_table(translator: Translator, node: Node) -> Tagged:
     if kind not in ("table", "view", "index", "sequence"):
         raise unsupported(tag, target.location)
     actions: list[changes.Action] = []
+    owner = None
     lists = items(tokens_of(translator.text, target.location))
     for command, tokens in zip((each["AlterTableCmd"] for each in node["cmds"]), lists, strict=True):
         if kind in ("table", "index") and (sharding := _set_bucket_count(command, tokens)):
             actions.append(sharding)
+        elif command["subtype"] == "AT_ChangeOwner":
+            owner = role_name(command["newowner"])
         elif command["subtype"] not in NO_EFFECT:
             if kind != "table":
                 raise _unsupported_action(tag, command, tokens)
             actions.append(_action(translator, target, command, tokens))
+    statement: changes.Alter | ast.AlterSequence = changes.Alter(kind, target, tuple(actions), if_exists)
     if kind == "sequence":
-        return ast.AlterSequence(target, (), if_exists), tag
-    return changes.Alter(kind, target, tuple(actions), if_exists), tag
+        statement = ast.AlterSequence(target, (), if_exists)
+    return statement if owner is None else WithOwner(statement, owner), tag
 
 
 def _set_bucket_count(command: Node, tokens: Tokens) -> changes.SetBucketCount | None:
@@ -131,6 +136,8 @@ def rename(translator: Translator, node: Node) -> Tagged:
     renamed = object_kind(node["renameType"])
     kind = {"column": object_kind(node["relationType"]), "constraint": "table"}.get(renamed, renamed)
     tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
+    if renamed == "role":
+        return AlterRole(node["subname"], RoleOptions(), node["newname"]), tag
     if renamed == "schema":
         return rename_schema(node), tag
     if renamed in FUNCTION_KINDS:

@@ -16,7 +16,7 @@ _FIXED_OPTIONS = {
     "connection_limit": ("-1",),
     "allow_connections": ("true", "on", "1"),
 }
-_IGNORED_OPTIONS = ("owner", "tablespace", "strategy", "is_template")
+_IGNORED_OPTIONS = ("tablespace", "strategy", "is_template")
 
 
 def _plain(value: str) -> str:
@@ -25,6 +25,7 @@ def _plain(value: str) -> str:
 
 def _create(translator: Translator, fields: Node) -> tuple[CreateDatabase, str]:
     template, has_c_ctype = "template1", dict[str, bool]()
+    owner = ""
     for each in fields.get("options", ()):
         option = each["DefElem"]
         name, location = option["defname"], translator.location(option)
@@ -34,6 +35,8 @@ def _create(translator: Translator, fields: Node) -> tuple[CreateDatabase, str]:
         has_c_ctype[name] = _plain(value) in ("c", "posix")
         if name == "template":
             template = value[:63]
+        elif name == "owner":
+            owner = value[:63]
         elif name == "lc_ctype":
             continue
         elif name not in _FIXED_OPTIONS:
@@ -42,7 +45,7 @@ def _create(translator: Translator, fields: Node) -> tuple[CreateDatabase, str]:
             hint = "leave the option out; every database uses UTF8 and sorts text by code point"
             raise unsupported(f"CREATE DATABASE with {name.upper()} {value[:40]}", location, hint)
     return CreateDatabase(
-        fields["dbname"], template, has_c_ctype.get("lc_ctype", has_c_ctype.get("locale"))
+        fields["dbname"], template, has_c_ctype.get("lc_ctype", has_c_ctype.get("locale")), owner
     ), "CREATE DATABASE"
 
 

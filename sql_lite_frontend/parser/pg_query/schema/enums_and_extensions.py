@@ -7,7 +7,7 @@ from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
 from argosy.sql.parser.pg_query.schema import source
-from argosy.sql.parser.pg_query.schema.names import dotted_relation, object_kind
+from argosy.sql.parser.pg_query.schema.names import dotted_relation
 from argosy.sql.parser.pg_query.schema.tokens import after, enclosed, tokens_of, until
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.query.lowering import check_collation
@@ -76,13 +76,6 @@ def alter_enum(translator: Translator, node: Node) -> Tagged:
         flags = "newValIsAfter" in node, "skipIfNewValExists" in node
         action = enums_and_extensions.AddLabel(node.get("newVal", ""), node.get("newValNeighbor"), *flags)
     return enums_and_extensions.AlterEnum(type_name(translator, node["typeName"]), action), "ALTER TYPE"
-
-
-def alter_owner(translator: Translator, node: Node) -> Tagged:
-    """Translate ALTER TYPE ... OWNER TO, which has no effect."""
-    if (kind := object_kind(node["objectType"])) not in ("type", "domain"):
-        raise unsupported(f"ALTER {kind.upper()} … OWNER TO")
-    return enums_and_extensions.AlterEnum(type_name(translator, node["object"])), f"ALTER {kind.upper()}"
 
 
 def drop(translator: Translator, node: Node) -> Statement:

@@ -41,3 +41,8 @@ def dotted_relation(translator: Translator, parts: Sequence[str]) -> ast.TableNa
         raise SqlError("42601", f"improper relation name: {'.'.join(parts)[:200]}")
     keys = ("relname", "schemaname", "catalogname")
     return relation(translator, dict(zip(keys, reversed(parts), strict=False)))
+
+
+def role_name(role_spec: Node) -> str:
+    """Return the name of a role, which is empty for CURRENT_USER and its synonyms."""
+    return "public" if role_spec["roletype"] == "ROLESPEC_PUBLIC" else str(role_spec.get("rolename", ""))

@@ -3,21 +3,23 @@
 from argosy.sql.base.system.relations import PUBLIC, PUBLIC_COMMENT
 from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
 from argosy.sql.parser.pg_query.schema.enums_and_extensions import type_name
-from argosy.sql.parser.pg_query.schema.names import object_kind, relation
+from argosy.sql.parser.pg_query.schema.names import object_kind, relation, role_name
 from argosy.sql.parser.pg_query.schema.routines import FUNCTION_KINDS, signature
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.namespaces import AlterSchema, CreateSchema, DropSchema, SetSchema
+from argosy.sql.parser.schema.privileges import WithOwner
 from argosy.sql.parser.schema.routines import AlterFunction
 from argosy.sql.parser.statement import Statement, Tagged
 
 
 def create_schema(_: Translator, node: Node) -> Tagged:
-    """Translate CREATE SCHEMA. A schema has no owner, so AUTHORIZATION can only supply its name."""
+    """Translate CREATE SCHEMA."""
     if "schemaElts" in node:
         raise unsupported("a statement inside CREATE SCHEMA", hint="create the schema first, and then its objects")
     name = node.get("schemaname") or node["authrole"].get("rolename", "")
-    return CreateSchema(name, node.get("if_not_exists", False)), "CREATE SCHEMA"
+    statement = CreateSchema(name, node.get("if_not_exists", False))
+    return WithOwner(statement, role_name(node["authrole"])) if "authrole" in node else statement, "CREATE SCHEMA"
 
 
 def drop_schema(node: Node) -> Statement:
@@ -30,11 +32,6 @@ def rename_schema(node: Node) -> Statement:
     if node["subname"] == PUBLIC:
         raise unsupported("renaming the schema public", hint="move its objects with ALTER … SET SCHEMA")
     return AlterSchema((node["subname"],), node["newname"])
-
-
-def alter_schema_owner(node: Node) -> Statement:
-    """Translate ALTER SCHEMA ... OWNER TO, which has no effect."""
-    return AlterSchema(strings([node["object"]]))
 
 
 def set_schema(translator: Translator, node: Node) -> Tagged:
@@ -60,11 +57,3 @@ def comment_on_schema(node: Node) -> Statement:
     if comment not in ("", PUBLIC_COMMENT):
         raise unsupported("COMMENT ON SCHEMA public")
     return changes.NoChange("the comment of the schema is fixed, skipping")
-
-
-def grant(_: Translator, node: Node) -> Tagged:
-    """Translate GRANT ... ON SCHEMA. A schema never limits a user, so there is nothing to allow."""
-    if not node.get("is_grant") or node["objtype"] != "OBJECT_SCHEMA":
-        hint = "manage rights with argosy auth; leave them out of a dump with pg_dump --no-privileges"
-        raise unsupported("GRANT" if node.get("is_grant") else "REVOKE", 0, hint)
-    return AlterSchema(strings(node["objects"])), "GRANT"

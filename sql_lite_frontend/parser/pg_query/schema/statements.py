@@ -9,12 +9,15 @@ from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
 from argosy.sql.parser.pg_query.schema import enums_and_extensions, routines, schemas, source
 from argosy.sql.parser.pg_query.schema.alterations import alter_table, rename
 from argosy.sql.parser.pg_query.schema.indexes import create_index
-from argosy.sql.parser.pg_query.schema.names import columns, dotted_relation, object_kind, relation
+from argosy.sql.parser.pg_query.schema.names import columns, dotted_relation, object_kind, relation, role_name
 from argosy.sql.parser.pg_query.schema.sequences import alter_sequence, create_sequence
 from argosy.sql.parser.pg_query.schema.tables import create_table, create_table_as
 from argosy.sql.parser.pg_query.schema.tokens import after, tokens_of
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.schema import changes
+from argosy.sql.parser.schema.enums_and_extensions import AlterEnum
+from argosy.sql.parser.schema.namespaces import AlterSchema
+from argosy.sql.parser.schema.privileges import SetDatabaseOwner, WithOwner
 from argosy.sql.parser.schema.routines import AlterFunction, ChangeTrigger, DropFunction
 from argosy.sql.parser.statement import Tagged
 
@@ -96,11 +99,18 @@ def _comment(translator: Translator, node: Node) -> Tagged:
 
 
 def _alter_owner(translator: Translator, node: Node) -> Tagged:
-    if node["objectType"] == "OBJECT_SCHEMA":
-        return schemas.alter_schema_owner(node), "ALTER SCHEMA"
-    if object_kind(node["objectType"]) in routines.FUNCTION_KINDS:
-        return AlterFunction(routines.signature(node["object"])), "ALTER FUNCTION"
-    return enums_and_extensions.alter_owner(translator, node)
+    kind = object_kind(node["objectType"])
+    tag = f"ALTER {kind.upper()}"
+    owner = role_name(node["newowner"])
+    if kind == "database":
+        return SetDatabaseOwner(node["object"]["String"]["sval"], owner), tag
+    if kind == "schema":
+        return WithOwner(AlterSchema(strings([node["object"]])), owner), tag
+    if kind in routines.FUNCTION_KINDS:
+        return WithOwner(AlterFunction(routines.signature(node["object"])), owner), "ALTER FUNCTION"
+    if kind in ("type", "domain"):
+        return WithOwner(AlterEnum(enums_and_extensions.type_name(translator, node["object"])), owner), tag
+    raise unsupported(f"{tag} … OWNER TO")
 
 
 # Maps the parser's name for a statement to the function that returns its AST and its command tag.
@@ -123,7 +133,6 @@ SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], Tagged]] = {
     "CreateTableAsStmt": create_table_as,
     "CreateTrigStmt": routines.create_trigger,
     "DropStmt": _drop,
-    "GrantStmt": schemas.grant,
     "IndexStmt": create_index,
     "ReindexStmt": _reindex,
     "RenameStmt": rename,

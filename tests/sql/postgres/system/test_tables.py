@@ -2,8 +2,9 @@
 
 import pytest
 
+from argosy.ranges.placement.protocol.access import ADMIN, AccessRules, Grant, User
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.system.backend import Backend, Role
+from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.base.types import Type
 from argosy.sql.postgres.session import PostgresSession
@@ -230,9 +231,9 @@ def test_a_result_names_the_columns_that_it_passes_on(pg, statement, numbers):
 
 def test_only_an_admin_sees_other_users(pg):
     pg("CREATE TABLE t (n int)")
-    roles = [Role("root", 1, True, True, True), Role("ann", 2, False, True, False)]
-    root = connect_as(pg, "root", roles=lambda: roles)
-    ann = connect_as(pg, "ann", roles=lambda: roles, is_admin=False, can_write=False)
+    rules = AccessRules(1, True, (User("ann", 2, (Grant("read"),), "a verifier"), User("root", 1, (ADMIN,))))
+    root = connect_as(pg, "root", rules=lambda: rules)
+    ann = connect_as(pg, "ann", rules=lambda: rules, is_admin=False, can_write=False)
     query = "SELECT rolname, rolsuper, rolpassword FROM pg_authid WHERE rolcanlogin ORDER BY 1"
     assert root(query) == [("ann", False, None), ("root", True, None)]
     assert ann(query) == [("ann", False, None)]

@@ -1,0 +1,189 @@
+"""The rights of a session's user, and the check of a query or a write before it is planned (rule AC5)."""
+
+from collections.abc import Iterator
+
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.placement.protocol.access import AccessRules
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.parser import ast
+from argosy.sql.parser.utility.trees import find_nodes
+from argosy.sql.planner.query.locking import locked_names
+from argosy.sql.planner.stored.defaults import default_sequence
+from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX
+from argosy.sql.planner.stored.views import parse_view_query
+from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.mirror.change_log import own_writes
+from argosy.sql.storage.mirror.sections import PRIVILEGES
+from argosy.sql.storage.privileges import Access, FindRecord, database_id_of, record_key
+from argosy.txn.access import privileges as p
+from argosy.txn.access.privileges import Record
+
+
+def committed_rules(state: TransactionState) -> AccessRules:
+    """Return the newest users that the session knows."""
+    session = state.session
+    followed: AccessRules = session.rules if session.backend is None else session.backend.rules()
+    return followed if followed.version >= session.rules.version else session.rules
+
+
+def rules_of(state: TransactionState) -> AccessRules:
+    """Return the users with the transaction's own changes."""
+    rules = committed_rules(state)
+    for edit in state.pending.role_edits:
+        rules = edit(rules)
+    return rules
+
+
+def is_limited(state: TransactionState) -> bool:
+    """Return whether the session must check privileges. For every other one, the checks of the nodes are complete."""
+    backend = state.session.backend
+    if backend is None or not backend.role_id:
+        return False
+    rules = committed_rules(state)
+    user = rules.find_role(backend.role_id)
+    return rules.enabled and not (user is not None and user.writes_all_tables)
+
+
+def access_under(rules: AccessRules, find: FindRecord, state: TransactionState) -> Access:
+    """Return the session's rights under given users and records."""
+    backend = state.session.backend
+    role_id = p.NO_OWNER
+    if backend is not None and backend.role_id:
+        role_id = backend.role_id
+    elif backend is not None and (user := rules.find(backend.user)) is not None and user.sql is not None:
+        role_id = user.sql.id
+    return Access(rules, role_id, is_limited(state), find)
+
+
+def read_records(state: TransactionState) -> Coro[FindRecord]:
+    """Return the records of the session's database. A limited user gets the present ones, however old its snapshot is.
+
+    An object that has been dropped since the snapshot keeps its owner, and loses its grants.
+    """
+    transaction = state.transaction
+    database_id = database_id_of(transaction)
+    own = yield from state.catalog.section(transaction, PRIVILEGES)
+    present = own
+    if is_limited(state):
+        present = yield from state.catalog.section(transaction.database.begin(), PRIVILEGES)
+        present = present.with_values(own_writes(transaction, PRIVILEGES.prefix))
+
+    def find(object_id: int) -> Record | None:
+        key = record_key(database_id, object_id)
+        if (entry := present.get(key)) is not None:
+            return entry.descriptor
+        return None if (entry := own.get(key)) is None else entry.descriptor._replace(acl=None)
+
+    return find
+
+
+def read_access(state: TransactionState) -> Coro[Access]:
+    """Return the session's rights for a statement without a plan."""
+    return access_under(rules_of(state), (yield from read_records(state)), state)
+
+
+def limited_access(schema: Schema, state: TransactionState) -> Coro[Access | None]:
+    """Return the rights under which the plans of a schema are checked, or None if they need no check."""
+    if not is_limited(state):
+        return None
+    if schema.access is None or not schema.caching:
+        schema.access = access_under(committed_rules(state), (yield from read_records(state)), state)
+    return schema.access
+
+
+def require_on_table(table: Table, letters: str, schema: Schema, state: TransactionState) -> Coro[None]:
+    """Raise 42501 unless the session has one of these privileges on a table."""
+    if (access := (yield from limited_access(schema, state))) is not None:
+        access.require_named(access.record("table", table), letters)
+
+
+def check_statement(statement: object, schema: Schema, state: TransactionState) -> Coro[None]:
+    """Raise 42501 unless the session may run a statement, which has stored names and still names its views."""
+    access = yield from limited_access(schema, state)
+    if access is None:
+        return
+    for name, letter in dict.fromkeys(_needs(statement)):
+        yield from check_relation(name, letter, access, schema, state)
+    for insert in find_nodes(statement, ast.Insert):
+        if (table := (yield from schema.table(state.transaction, insert.table.name))) is not None:
+            yield from check_defaults(insert, table, schema, state)
+
+
+def check_relation(name: str, letters: str, access: Access, schema: Schema, state: TransactionState) -> Coro[None]:
+    """Raise 42501 without one of these privileges on a relation. A view uses its sources with its owner's rights."""
+    transaction = state.transaction
+    pending = [(name, letters, access)]
+    visited: set[tuple[str, str]] = set()
+    while pending:
+        name, letters, reader = pending.pop()
+        require = reader.require_named if reader is access else reader.require
+        if (table := (yield from schema.table(transaction, name))) is not None:
+            if access.find(table.id) is not None or not _is_being_created(table, state):
+                require(access.record("table", table), letters)
+        elif (view := (yield from schema.view(transaction, name))) is not None:
+            record = access.record("view", view)
+            require(record, letters)
+            if (name, letters) not in visited:
+                visited.add((name, letters))
+                owner = access.of_role(record.owner)
+                needs = dict.fromkeys(_needs(parse_view_query(view.text)))
+                pending += [(source, each, owner) for source, letter in needs for each in (letter, letters)]
+        elif (sequence := (yield from schema.sequence(transaction, name))) is not None:
+            require(access.record("sequence", sequence), letters)
+        elif name.endswith(ROW_KEY_SUFFIX):
+            pending.append((name.removesuffix(ROW_KEY_SUFFIX), letters, reader))
+
+
+def _is_being_created(table: Table, state: TransactionState) -> bool:
+    """Return whether a table is new in this transaction. CREATE TABLE AS fills one before it has a record."""
+    return table.storage_id == table.id and state.transaction.is_unpublished(table.prefix)
+
+
+def check_defaults(insert: ast.Insert, table: Table, schema: Schema, state: TransactionState) -> Coro[None]:
+    """Raise 42501 unless the session may use the sequences of the defaults. An identity column needs no privilege."""
+    access = yield from limited_access(schema, state)
+    if access is None:
+        return
+    names = [each.name for each in (table.visible_columns if insert.columns == () else insert.columns or ())]
+    given = set(names)
+    for row in insert.rows:
+        given &= {name for name, cell in zip(names, row, strict=False) if not isinstance(cell, ast.Default)}
+    for column in table.visible_columns:
+        if column.name not in given and column.identity in ("", "serial") and (name := default_sequence(column)):
+            sequence = yield from schema.sequence(state.transaction, name)
+            if sequence is not None and not column.autoincrement:
+                access.require(access.record("sequence", sequence), p.USAGE + p.UPDATE)
+
+
+def _needs(statement: object) -> Iterator[tuple[str, str]]:
+    """Yield each name in a statement with a privilege. Any use other than as the target of a write needs SELECT."""
+    names = [each.name for each in find_nodes(statement, ast.TableName)]
+    writes: list[ast.Write] = [
+        *find_nodes(statement, ast.Insert),
+        *find_nodes(statement, ast.Update),
+        *find_nodes(statement, ast.Delete),
+    ]
+    for write in writes:
+        names.remove(write.table.name)
+        yield from ((write.table.name, letter) for letter in _write_privileges(write))
+    yield from ((name, p.SELECT) for name in names)
+    for select in find_nodes(statement, ast.Select):
+        yield from ((name, p.UPDATE) for name in locked_names(select))
+
+
+def _write_privileges(write: ast.Write) -> str:
+    """Return the privileges that a write needs on its target. They include SELECT if it may read a column."""
+    read: list[object] = [write.returning]
+    if isinstance(write, ast.Insert):
+        letters = p.INSERT
+        if write.conflict is not None:
+            letters += p.UPDATE if write.conflict.assignments is not None else ""
+            letters += p.SELECT if write.conflict.target or write.conflict.constraint else ""
+    elif isinstance(write, ast.Update):
+        letters = p.UPDATE
+        read += [write.where, write.others and write.others.joins, *(value for _, value in write.assignments)]
+    else:
+        letters = p.DELETE
+        read += [write.where, write.others and write.others.joins]
+    reads_column = any(find_nodes(tuple(read), kind) for kind in (ast.Column, ast.Star))
+    return letters + p.SELECT if reads_column else letters

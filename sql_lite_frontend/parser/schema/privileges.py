@@ -1,0 +1,114 @@
+"""The AST of the statements on roles, owners and grants. An empty name of a role stands for the session's user."""
+
+from dataclasses import dataclass, field
+
+from argosy.sql.parser import ast
+from argosy.sql.parser.schema.changes import Alter
+from argosy.sql.parser.schema.enums_and_extensions import AlterEnum
+from argosy.sql.parser.schema.namespaces import AlterSchema, CreateSchema
+from argosy.sql.parser.schema.routines import AlterFunction
+
+
+@dataclass(frozen=True, slots=True)
+class RoleOptions:
+    """The options of a role. `attributes` holds fields of `SqlRole`. An empty password removes it."""
+
+    attributes: tuple[tuple[str, int], ...] = ()
+    is_superuser: bool | None = None
+    password: str | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class CreateRole:
+    """CREATE ROLE, USER or GROUP."""
+
+    name: str
+    options: RoleOptions
+    member_of: tuple[str, ...]
+    members: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class AlterRole:
+    """ALTER ROLE with options or a new name."""
+
+    name: str
+    options: RoleOptions
+    new_name: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class SetRoleDefault:
+    """ALTER ROLE ... SET. A `value` of None resets the setting, or all of them if `setting` is empty."""
+
+    name: str
+    setting: str
+    value: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class DropRole:
+    """DROP ROLE."""
+
+    names: tuple[str, ...]
+    if_exists: bool
+
+
+@dataclass(frozen=True, slots=True)
+class GrantRole:
+    """GRANT or REVOKE of a membership."""
+
+    is_grant: bool
+    roles: tuple[str, ...]
+    members: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Grant:
+    """GRANT or REVOKE of `privileges`, which are empty for ALL. With `for_all`, the `names` are schemas."""
+
+    is_grant: bool
+    kind: str
+    names: tuple[str, ...]
+    for_all: bool
+    privileges: tuple[str, ...]
+    grantees: tuple[str, ...]
+    grant_option: bool
+    cascade: bool
+
+
+@dataclass(frozen=True, slots=True)
+class AlterDefaultPrivileges:
+    """ALTER DEFAULT PRIVILEGES."""
+
+    creators: tuple[str, ...]
+    schemas: tuple[str, ...]
+    action: Grant
+
+
+@dataclass(frozen=True, slots=True)
+class WithOwner:
+    """A statement with OWNER TO or AUTHORIZATION. The rest of it runs first, and names the object."""
+
+    statement: Alter | ast.AlterSequence | AlterSchema | CreateSchema | AlterFunction | AlterEnum
+    owner: str
+
+
+@dataclass(frozen=True, slots=True)
+class SetDatabaseOwner:
+    """ALTER DATABASE ... OWNER TO."""
+
+    name: str
+    owner: str
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseOwned:
+    """REASSIGN OWNED, or DROP OWNED if there is no `new_owner`."""
+
+    roles: tuple[str, ...]
+    new_owner: str | None
+
+
+RoleChange = CreateRole | AlterRole | SetRoleDefault | DropRole | GrantRole
+PrivilegeChange = Grant | AlterDefaultPrivileges | SetDatabaseOwner | ReleaseOwned

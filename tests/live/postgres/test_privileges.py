@@ -1,0 +1,232 @@
+"""Roles, owners and grants on a node with TLS, through the gateway and through client certificates."""
+
+import shutil
+import subprocess
+from contextlib import closing
+
+import pytest
+
+import argosy
+import argosy.dbapi
+from argosy.bench.harness.cluster import wait_for
+from argosy.node.transport.certificates import create_certificate
+from argosy.ranges.placement.protocol.access import Grant
+from argosy.sql.executor import privileges as checks
+from argosy.txn.access import editing
+from argosy.txn.recipes.names import BACKUP_LOCK
+from tests.argosy.runtime.test_remote import address_of
+from tests.live.postgres.raw_requests import permitted, storage_of
+from tests.live.postgres.test_logins import PASSWORD, VERIFIER, Node, access_control, fails, node, postgres_defaults  # noqa: F401
+from tests.live.test_gateway import cli
+from tests.postgres_differential import privileges as script
+
+SETUP = """
+CREATE TABLE orders (id serial PRIMARY KEY, n int UNIQUE); INSERT INTO orders (n) VALUES (1);
+CREATE TABLE secrets (id serial PRIMARY KEY, n int UNIQUE);
+ALTER TABLE orders OWNER TO owner; GRANT SELECT ON orders TO reader; GRANT INSERT ON orders TO inserter;
+GRANT SELECT, INSERT, UPDATE, DELETE ON orders TO writer, outsider;
+"""
+USERS = ("owner", "writer", "reader", "inserter", "guest", "outsider")
+READS = {"read rows", "read index", "read statistics", "read the past", "watch", "list locks"}
+WRITES = {"write rows", "write index", "write statistics", "lock", "read sequence", "write sequence"}
+CONNECTED = {"read catalog", "listen"}
+
+
+@pytest.fixture(scope="module")
+def served(node):  # noqa: F811
+    """A node whose databases `argosy` and `store` have the tables of SETUP. `outsider` cannot connect to `store`."""
+    with access_control(node), postgres_defaults(node, True), node.gateway():
+        node.script = list(
+            script.replay(
+                lambda user, name: node.connect(user, PASSWORD if user == "root" else script.PASSWORD, dbname=name)
+            )
+        )
+        with node.connect(dbname="argosy") as root:
+            for each in USERS:
+                root.execute(f"CREATE USER {each} PASSWORD '{VERIFIER}'")
+            root.execute(SETUP)
+            root.execute("CREATE DATABASE store")
+        with node.connect(dbname="store") as root:
+            root.execute(SETUP)
+            root.execute(
+                f"REVOKE ALL ON DATABASE store FROM PUBLIC; GRANT CONNECT ON DATABASE store TO {', '.join(USERS[:-1])}"
+            )
+        yield node
+
+
+def certificate(served, user, folder=None):
+    directory = served.tls_dir.parent / (folder or user)
+    create_certificate(served.tls_dir.parent / "ca", directory, "client", False, user=user)
+    return directory
+
+
+def client(served, user, folder=None):
+    return argosy.connect(address_of(served.db), tls_dir=certificate(served, user, folder))
+
+
+def first_rows(db):
+    with db.watch_table("orders", snapshot=True, database="store") as watch:
+        return next(watch)
+
+
+def is_denied(action):
+    try:
+        action()
+    except argosy.PermissionDenied:
+        return True
+    return False
+
+
+def test_statements_have_the_results_of_postgresql(served):
+    assert [
+        each for each in zip(served.script, script.SCRIPT.read_text().splitlines(), strict=True) if each[0] != each[1]
+    ] == []
+
+
+@pytest.mark.parametrize(
+    ("user", "on_orders", "on_database"),
+    [
+        ("owner", READS | WRITES, CONNECTED | {"notify", "advisory lock"}),
+        ("writer", READS | WRITES, CONNECTED | {"notify", "advisory lock"}),
+        ("reader", READS, CONNECTED),
+        ("inserter", set(), CONNECTED),
+        ("guest", set(), CONNECTED),
+        ("outsider", set(), set()),
+    ],
+)
+def test_raw_requests_reach_only_what_was_granted(served, user, on_orders, on_database):
+    with client(served, user) as db:
+        assert permitted(db, storage_of(served.db, "store", "orders")) == on_orders | on_database
+        assert permitted(db, storage_of(served.db, "store", "secrets")) == on_database
+        assert is_denied(lambda: first_rows(db)) == (not on_orders)
+        assert is_denied(lambda: db.get("a key"))
+
+
+def test_client_runs_its_own_sql_but_cannot_change_the_schema(served):
+    connection = argosy.dbapi.connect(address_of(served.db), tls_dir=certificate(served, "owner"), autocommit=True)
+    with closing(connection):
+        connection.executemany("INSERT INTO orders (n) VALUES (?)", [(each,) for each in range(2, 5_010)])
+        assert connection.execute("DELETE FROM orders").rowcount == 5_009  # An admin would replace the storage.
+        for each in ("SELECT * FROM secrets", "DROP TABLE secrets", "DROP TABLE orders", "CREATE TABLE x (a INT)"):
+            with pytest.raises(argosy.dbapi.ProgrammingError, match="permission denied"):
+                connection.execute(each)
+
+
+def test_nodes_refuse_a_table_that_the_gateway_has_failed_to_check(served, monkeypatch):
+    monkeypatch.setattr(checks, "is_limited", lambda state: False)
+    with served.connect("reader", dbname="argosy") as reader:
+        assert not fails(reader, "SELECT * FROM orders")
+        assert fails(reader, "SELECT * FROM secrets") == fails(reader, "INSERT INTO orders VALUES (0, 0)") == "42501"
+
+
+def test_rights_of_the_nodes_follow_a_table(served):
+    with served.connect(dbname="store") as root, client(served, "guest") as db:
+        root.execute("CREATE TABLE a (id serial PRIMARY KEY, n int UNIQUE); GRANT SELECT ON a TO guest")
+        for change in ("ALTER TABLE a RENAME TO b", "TRUNCATE b", "ALTER TABLE b ALTER n TYPE text"):
+            root.execute(change)
+            storage = storage_of(served.db, "store", "b")
+            assert permitted(db, storage, ["read rows"])
+        root.execute("BEGIN; GRANT ALL ON b TO guest")
+        assert not permitted(db, storage, ["write rows"])
+        root.execute("ROLLBACK")
+        root.execute("DROP TABLE b")
+        wait_for("the drop", lambda: not permitted(db, storage, ["read the past"]))
+
+
+def test_revoke_reaches_old_snapshots_and_watches(served):
+    with served.connect(dbname="store") as root, served.connect("guest", dbname="store") as guest:
+        root.execute("CREATE TABLE old (n int); GRANT SELECT, INSERT ON old TO guest")
+        with client(served, "guest") as db, db.watch_table("old", database="store") as watch:
+            guest.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+            guest.execute("SELECT * FROM old")
+            root.execute("REVOKE SELECT ON old FROM guest")
+            assert wait_for("the revoke", lambda: fails(guest, "SELECT * FROM old")) == "42501"
+            assert is_denied(lambda: next(iter(watch)))
+        root.execute("DROP TABLE old")
+
+
+def test_concurrent_change_cannot_bring_back_a_grant(served):
+    with served.connect(dbname="store") as first, served.connect(dbname="store") as second:
+        first.execute("CREATE TABLE raced (n int); GRANT SELECT ON raced TO guest")
+        first.execute("BEGIN; TRUNCATE raced")
+        second.execute("REVOKE SELECT ON raced FROM guest")
+        assert fails(first, "COMMIT") == "40001"
+        assert first.execute("SELECT has_table_privilege('guest', 'raced', 'select')").fetchone() == (False,)
+
+
+def test_database_without_grants_is_closed_and_its_first_grant_misses_no_table(served):
+    with served.connect(dbname="argosy") as root:
+        root.execute("CREATE DATABASE plain")
+        assert "permission denied for database" in served.refusal("guest", dbname="plain")
+        with served.connect(dbname="plain") as creator:
+            creator.execute("BEGIN; CREATE TABLE t (n int)")
+            root.execute("GRANT CONNECT ON DATABASE plain TO guest")
+            assert fails(creator, "COMMIT") == "40001"
+        served.connect("guest", dbname="plain").close()
+
+
+def test_released_roles_keep_their_rights_and_cause_warnings(served):
+    served.change(editing.add_user, "wide", (Grant("write", "sql"),), VERIFIER)
+    served.change(editing.add_user, "keys", (Grant("write", "prefix", b""),), VERIFIER)
+    warnings = []
+    with served.connect(dbname="store") as root:
+        root.add_notice_handler(lambda each: warnings.append(each.message_primary))
+        root.execute("REVOKE ALL ON secrets FROM wide; ALTER TABLE secrets OWNER TO nobody")
+    assert "has a cluster-wide role" in warnings[0] and '"nobody" does not exist' in warnings[1]
+    with served.connect("wide", dbname="store") as wide, served.connect("keys", dbname="argosy") as keys:
+        wide.execute("SELECT * FROM secrets; COMMENT ON TABLE orders IS 'x'")
+        assert fails(wide, "CREATE ROLE x") == fails(wide, "ALTER ROLE wide SUPERUSER") == "42501"
+        assert fails(keys, "SELECT * FROM pg_class") == "42501"
+    with client(served, "keys") as db, db.lock("argosy/backup"):
+        assert is_denied(db.lock(BACKUP_LOCK).acquire)
+
+
+def test_user_of_the_same_name_inherits_nothing(served):
+    with served.connect(dbname="argosy") as root:
+        root.execute("CREATE USER twin; GRANT SELECT ON secrets TO twin")
+        served.change(editing.remove_user, "twin")
+        root.execute(f"CREATE USER twin PASSWORD '{VERIFIER}'")
+    with served.connect("twin", dbname="argosy") as twin:
+        assert fails(twin, "SELECT * FROM secrets") == "42501"
+
+
+def test_revoked_certificate_is_refused_on_an_open_connection(served):
+    command = ["auth", "revoke-cert", "--connect", address_of(served.db), "--tls-dir", served.tls_dir]
+    storage = storage_of(served.db, "store", "orders")
+    with client(served, "reader", "lost") as lost, client(served, "reader") as other:
+        cli(*command, certificate(served, "reader", "lost"))  # This renews it, with the same key.
+        wait_for("the revocation", lambda: not permitted(lost, storage, ["read rows"]))
+        assert permitted(other, storage, ["read rows"])
+        cli(*command, served.tls_dir.parent / "lost" / "client.crt", "--undo")
+        wait_for("the certificate", lambda: permitted(lost, storage, ["read rows"]))
+
+
+def test_edit_by_an_earlier_release_keeps_the_roles(served):
+    def edit(rules):
+        users = tuple(each.replace(sql=None) for each in rules.users)
+        return editing.add_user("late", (), "", rules.replace(users=users, revoked_keys=(), is_extended=False))
+
+    served.change(edit)
+    rules = served.db.runner.run(editing.read_rules(served.db.router, 30.0))
+    assert rules.find("late") and rules.find("reader").sql
+
+
+def test_restore_keeps_owners_and_grants(served, tmp_path):
+    served.change(editing.set_revoked, "a" * 32, True)
+    served.db.backup(tmp_path / "backup")
+    cli("restore", tmp_path / "backup", "--data", tmp_path / "data")
+    with argosy.open(tmp_path / "data", listen="127.0.0.1:0", tls_dir=served.tls_dir) as db:
+        assert db.runner.run(editing.read_rules(db.router, 30.0)).revoked_keys == ("a" * 32,)
+        for user, expected in (("reader", {"read rows"}), ("guest", set())):
+            with client(Node(db, served.tls_dir), user) as own:
+                assert permitted(own, storage_of(db, "store", "orders"), ["read rows", "write rows"]) == expected
+
+
+@pytest.mark.skipif(not shutil.which("psql"), reason="psql is not installed")
+def test_psql_shows_roles_and_grants(served):
+    login = f"host=127.0.0.1 port={served.port} user=owner dbname=store password='{PASSWORD}'"
+    commands = [f"-c\\{each}" for each in ("du", "dp", "ddp", "drds", "dn+", "dt+", "l")]
+    shown = subprocess.run(["psql", "-XA", login, *commands], capture_output=True, text=True, check=True)
+    assert not shown.stderr
+    for each in ("hr|Create role, Create DB", "reader=r/owner", "orders|table|owner", "shop|own|", "ann=c/own"):
+        assert each in shown.stdout

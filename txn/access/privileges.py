@@ -1,0 +1,153 @@
+"""The owners and grants of SQL objects, as both the nodes and the SQL engine read them.
+
+Each object of a managed database has one record in that database's catalog (docs/internals/privileges.md). A privilege
+is a letter, as in PostgreSQL's `aclitem`. sql_lite_frontend/storage/key_encoding.py defines the layout of the keys.
+"""
+
+from collections.abc import Container
+from typing import Final, NamedTuple
+
+from argosy.node.base.codec import typed_decoder
+from argosy.ranges.placement.protocol.access import AccessRules
+
+# The role ids that belong to no user.
+EVERYONE: Final = 0  # PUBLIC
+NO_OWNER: Final = 1  # the creator of an object, if that had a cluster-wide role and no `SqlRole`
+DATABASE_OWNER: Final = 2  # pg_database_owner
+# The ids of the objects that have no descriptor.
+DATABASE: Final = 0
+PUBLIC_SCHEMA: Final = 1
+
+SELECT: Final = "r"
+INSERT: Final = "a"
+UPDATE: Final = "w"
+DELETE: Final = "d"
+TRUNCATE: Final = "D"
+REFERENCES: Final = "x"
+TRIGGER: Final = "t"
+MAINTAIN: Final = "m"
+USAGE: Final = "U"
+CREATE: Final = "C"
+TEMPORARY: Final = "T"
+CONNECT: Final = "c"
+PRIVILEGE_NAMES: Final = {
+    "a": "INSERT",
+    "r": "SELECT",
+    "w": "UPDATE",
+    "d": "DELETE",
+    "D": "TRUNCATE",
+    "x": "REFERENCES",
+    "t": "TRIGGER",
+    "X": "EXECUTE",
+    "U": "USAGE",
+    "C": "CREATE",
+    "T": "TEMPORARY",
+    "c": "CONNECT",
+    "s": "SET",
+    "A": "ALTER SYSTEM",
+    "m": "MAINTAIN",
+}
+ALL_PRIVILEGES: Final = {
+    "database": "CTc",
+    "schema": "UC",
+    "table": "arwdDxtm",
+    "view": "arwdDxtm",
+    "sequence": "rwU",
+    "function": "X",
+    "type": "U",
+}
+RELATION_KINDS: Final = ("table", "view", "sequence")
+_PUBLIC_PRIVILEGES: Final = {"database": "Tc", "function": "X", "type": "U"}
+
+
+class AclItem(NamedTuple):
+    """One privilege that one role has given to another."""
+
+    grantee: int
+    letter: str
+    grantor: int
+    is_grantable: bool = False
+
+
+Acl = tuple[AclItem, ...]
+
+
+class DefaultAcl(NamedTuple):
+    """The privileges on the objects of one kind that a role creates."""
+
+    creator: int
+    kind: str
+    acl: Acl
+
+
+class Record(NamedTuple):
+    """The owner of an object and its grants. An `acl` of None stands for `initial_acl`.
+
+    `storage` is the key prefix of a table's rows or of a sequence's counter. `uses` names the relations that a view
+    reads, or those that the foreign keys and defaults of a table refer to. A database or schema can have `defaults`.
+    """
+
+    id: int
+    kind: str
+    name: str
+    owner: int = NO_OWNER
+    acl: Acl | None = None
+    schema_id: int = PUBLIC_SCHEMA
+    storage: bytes = b""
+    uses: tuple[str, ...] = ()
+    defaults: tuple[DefaultAcl, ...] = ()
+
+    @property
+    def items(self) -> Acl:
+        """The privileges that are in effect."""
+        return initial_acl(self.kind, self.owner) if self.acl is None else self.acl
+
+    def allows(self, roles: Container[int], letters: str) -> bool:
+        """Return whether one of `roles` has one of these privileges."""
+        if self.acl is None:
+            held = ALL_PRIVILEGES if self.owner in roles else _PUBLIC_PRIVILEGES if EVERYONE in roles else {}
+            return any(each in held.get(self.kind, "") for each in letters)
+        return any(each.letter in letters and each.grantee in roles for each in self.acl)
+
+
+decode_record: Final = typed_decoder(Record)
+
+
+def initial_acl(kind: str, owner: int) -> Acl:
+    """Return the privileges on an object before any GRANT or REVOKE."""
+    public = [AclItem(EVERYONE, each, owner) for each in _PUBLIC_PRIVILEGES.get(kind, "")]
+    return (*public, *[AclItem(owner, each, owner) for each in ALL_PRIVILEGES[kind]])
+
+
+def roles_of(
+    rules: AccessRules, role_id: int, database_owner: int = NO_OWNER, only_inherited: bool = True
+) -> frozenset[int]:
+    """Return a role, those of which it is a member, and EVERYONE. The result is empty if no user has the id."""
+    found: set[int] = set()
+    pending = [role_id]
+    while pending:
+        user = rules.find_role(pending.pop())
+        if user is not None and user.sql is not None and user.sql.id not in found:
+            found |= {user.sql.id, EVERYONE}
+            if user.sql.inherits or not only_inherited:
+                pending += user.sql.member_of
+    return frozenset(found | {DATABASE_OWNER} if database_owner in found else found)
+
+
+def catalog_key(database_id: int, *numbers: int) -> bytes:
+    """Return the key or prefix `0, numbers…` of a database's catalog, within the SQL key space."""
+    key = b""
+    for number in (0, 32, database_id, 0, *numbers) if database_id else (0, *numbers):
+        length = (number.bit_length() + 7) // 8
+        key += bytes((0x20 + length,)) + number.to_bytes(length)
+    return key
+
+
+def records_prefix(database_id: int) -> bytes:
+    """Return the prefix of a database's records. It repeats the id, so a plain copy of a catalog grants nothing."""
+    return catalog_key(database_id, 60, database_id)
+
+
+def version_key(database_id: int) -> bytes:
+    """Return the key of a database's catalog version, which changes with each of its records."""
+    return catalog_key(database_id, 0)

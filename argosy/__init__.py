@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from argosy.api.mapping.sync import ObjectMapping
     from argosy.api.mapping.watch import AsyncMappingWatch, MappingBatch, MappingChange, MappingWatch
     from argosy.api.sync import Database, Transaction
+    from argosy.backup.copies.job import CopyInfo
     from argosy.backup.manifest import BackupError, BackupInfo
     from argosy.backup.restore import RestoreInfo
     from argosy.backup.verify import list_backups, verify_backup
@@ -116,6 +117,7 @@ __all__ = [
     "ClaimedItem",
     "ClusterTooOld",
     "CompactInfo",
+    "CopyInfo",
     "CorruptionError",
     "Database",
     "Deadlock",
@@ -218,6 +220,7 @@ _FEATURE_EXPORTS = {
     "argosy.api.coordination.recipes.queues": ("AsyncClaimedItem", "AsyncQueue", "ClaimedItem", "Queue"),
     "argosy.api.coordination.recipes.services": ("AsyncRegistration", "Registration"),
     "argosy.backup.manifest": ("BackupError", "BackupInfo"),
+    "argosy.backup.copies.job": ("CopyInfo",),
     "argosy.backup.restore": ("RestoreInfo",),
     "argosy.backup.verify": ("list_backups", "verify_backup"),
     "argosy.runtime.offline.compact": ("CompactInfo", "compact"),

@@ -4,12 +4,16 @@ from collections.abc import Callable
 from os import PathLike
 from typing import TYPE_CHECKING, Final
 
+from argosy.api.arguments import BytesOrStr, as_bytes, as_span
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.reads.past import PointInTime
+from argosy.txn.protocol.errors import BadInput
 
 if TYPE_CHECKING:
     from datetime import datetime
 
+    from argosy.backup.copies.job import Copy, CopyInfo
     from argosy.backup.manifest import BackupInfo
     from argosy.backup.restore import RestoreInfo
 
@@ -84,6 +88,36 @@ class BackupMethods:
         options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase)
         return run_job(restore_job(self._core, source, options), self._runner.run)
 
+    def restore_copy(
+        self,
+        *,
+        table: str | None = None,
+        database: str | None = None,
+        prefix: BytesOrStr | None = None,
+        to: BytesOrStr,
+        at: PointInTime | None = None,
+        source: str | PathLike[str] | None = None,
+        backup: int | None = None,
+        passphrase: str | bytes | None = None,
+        progress: ProgressCallback = None,
+    ) -> "CopyInfo":
+        """Restore one SQL table, SQL database or key prefix under the name `to`, which must be unused.
+
+        - `database` is the database to restore, or with `table` the one that has the table.
+        - `at` is a timestamp, a `datetime`, or a `timedelta` that says how long ago.
+        - `source` is a directory or an S3 URL with backups. Without it, the data comes from the cluster's history.
+        - `backup`, `passphrase` and `progress` are as for `restore`.
+
+        The copy appears whole or not at all. Raises `BadInput` for a name that is taken or did not exist,
+        `HistoryCollected`, `BackupError`, and the errors of a transaction.
+        """
+        from argosy.backup.copies.job import SourceOptions, copy_job
+        from argosy.backup.jobs import run_job
+
+        options = SourceOptions(at, source, backup, passphrase)
+        job = copy_job(self._core, _choose_copy(table, database, prefix, to), options, progress)
+        return run_job(job, self._runner.run)
+
 
 class AsyncBackupMethods:
     """The backup methods of `AsyncDatabase`. Files are read and written in worker threads."""
@@ -128,3 +162,36 @@ class AsyncBackupMethods:
         options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase)
         job = restore_job(self._core, source, options)
         return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
+
+    async def restore_copy(
+        self,
+        *,
+        table: str | None = None,
+        database: str | None = None,
+        prefix: BytesOrStr | None = None,
+        to: BytesOrStr,
+        at: PointInTime | None = None,
+        source: str | PathLike[str] | None = None,
+        backup: int | None = None,
+        passphrase: str | bytes | None = None,
+        progress: ProgressCallback = None,
+    ) -> "CopyInfo":
+        """Restore one table, database or key prefix under the name `to`, as `Database.restore_copy` does."""
+        from argosy.backup.copies.job import SourceOptions, copy_job
+        from argosy.backup.jobs import run_job_async
+
+        options = SourceOptions(at, source, backup, passphrase)
+        job = copy_job(self._core, _choose_copy(table, database, prefix, to), options, progress)
+        return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
+
+
+def _choose_copy(table: str | None, database: str | None, prefix: BytesOrStr | None, to: BytesOrStr) -> "Copy":
+    if (prefix is None) == (table is None and database is None):
+        raise BadInput("name either a `table` or `database`, or else a `prefix`")
+    if prefix is None:
+        from argosy.backup.copies.tables import SqlCopy
+
+        return SqlCopy(table, database, to)
+    from argosy.backup.copies.keys import KeyCopy
+
+    return KeyCopy(old=as_span(b"", None, prefix), new=as_span(b"", None, as_bytes(to)))

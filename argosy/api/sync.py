@@ -25,6 +25,7 @@ from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete, delete_span
+from argosy.txn.client.reads.past import PointInTime, open_snapshot
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
@@ -390,22 +391,26 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
                 self._runner.run(attempt.release_locks())
 
     @contextmanager
-    def snapshot(self, at: int | None = None, *, staleness: float = 0.0) -> Iterator[Transaction]:
+    def snapshot(self, at: PointInTime | None = None, *, staleness: float = 0.0) -> Iterator[Transaction]:
         """Open a read-only snapshot for one block: `with db.snapshot(staleness=10) as past:`.
 
         Pass one of these arguments, or neither to read the present:
 
         - `at` is the `timestamp` of an earlier transaction or snapshot. It is rounded up, so a commit immediately after
           it may be visible. The snapshot's own `timestamp` gives the exact time.
+        - `at` can also be a `datetime`, or a `timedelta` that says how long ago. The snapshot's `time` is the time that
+          was really used, which is never later. A time beyond the retention period raises `HistoryCollected`.
         - `staleness` is a number of seconds. The snapshot includes every write that was acknowledged more than that
           long before the call. A larger value causes less waiting, for this reader and for writers.
 
         Reads go to the nearest replica, and to the leader only if that replica cannot answer. Raises `BadInput` if `at`
         is in the future. A read raises `Aborted` if the snapshot has been idle beyond the retention period.
         """
-        attempt = self._runner.run(self._core.snapshot(at, staleness))
+        attempt, time = self._runner.run(open_snapshot(self._core, at, staleness))
         try:
-            yield Transaction(attempt, self._runner)
+            snapshot = Transaction(attempt, self._runner)
+            snapshot._time = time
+            yield snapshot
         finally:
             attempt.rollback()
 

@@ -1,5 +1,6 @@
 """The part of a transaction that never waits, and is therefore the same in the sync and the async API."""
 
+from datetime import datetime
 from typing import TYPE_CHECKING, Protocol
 
 from argosy.api.arguments import BytesOrStr, as_bytes
@@ -31,6 +32,7 @@ class TransactionBase:
     _txn: KvTransaction
     _runner: Runner | AsyncRunner
     _is_async = False
+    _time: datetime | None = None
 
     def _read_txn(self) -> KvTransaction:
         return self._txn
@@ -47,6 +49,11 @@ class TransactionBase:
         Pass it as `at` to a database's `snapshot` to read the database as of that time.
         """
         return self._txn.timestamp
+
+    @property
+    def time(self) -> datetime | None:
+        """The time, in UTC, whose data a snapshot reads. It is None unless the snapshot was opened with a time."""
+        return self._time
 
     def put(
         self, key: BytesOrStr, value: BytesOrStr, *, lease: "LeaseBase | int | None" = None, ttl: float | None = None

@@ -5,6 +5,7 @@ ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/`
 
 - `create`: the job that writes a backup.
 - `restore`: the job that loads one into an empty cluster.
+- `copies/`: the job that restores one table, database or key prefix into a running cluster.
 - `selection`: the choice of the chain and the timestamp to restore.
 - `verify`: the check of backups, and their listing.
 - `jobs`: the drivers of jobs, which alternate between the cluster and files.

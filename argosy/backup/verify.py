@@ -52,7 +52,7 @@ def check_number(backup: object) -> int:
 def checked_blocks(repository: Repository, manifests: Sequence[Manifest]) -> Iterator[tuple[list[Version], int]]:
     """Yield the versions and stored size of all blocks, after checking that a cluster could have produced them."""
     for manifest in manifests:
-        yield from _checked_row_blocks(repository, manifest)
+        yield from checked_row_blocks(repository, manifest)
         for versions, size in repository.lease_blocks(manifest):
             for key, commit_ts, _ in versions:
                 if not (LEASE_RECORDS[0] <= key < LEASE_RECORDS[1] and 0 < commit_ts <= manifest.timestamp):
@@ -60,7 +60,8 @@ def checked_blocks(repository: Repository, manifests: Sequence[Manifest]) -> Ite
             yield versions, size
 
 
-def _checked_row_blocks(repository: Repository, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
+def checked_row_blocks(repository: Repository, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
+    """Yield the `checked_blocks` of the data files of one backup."""
     after, newest, is_full = manifest.after, manifest.timestamp, manifest.base_id is None
     previous_key, previous_ts = MIN_KEY, newest + 1
     for versions, size in repository.blocks(manifest):

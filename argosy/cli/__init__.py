@@ -81,7 +81,7 @@ COMMANDS = {
     },
     "argosy.cli.backup": {
         "backup": "Write, list or verify backups.",
-        "restore": "Restore a backup into an empty cluster or a new directory.",
+        "restore": "Restore a backup, or one table, database or key prefix.",
         "compact": "Return the free space in a data directory to the file system.",
     },
     "argosy.cli.upgrade": {"upgrade": "Show, hold or finalize the cluster version."},

@@ -3,17 +3,18 @@
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 
 import argosy
 from argosy.api.backup_methods import TIMESTAMP_GAP
+from argosy.backup.copies.job import CopyInfo, time_ago
 from argosy.backup.encryption import read_passphrase
 from argosy.backup.manifest import BackupError, BackupInfo, format_time
-from argosy.cli.support import output
+from argosy.cli.support import notation, output
 from argosy.cli.support.options import (
     COUNT_TYPE,
     ID_TYPE,
@@ -25,10 +26,13 @@ from argosy.cli.support.options import (
 )
 from argosy.cli.support.progress import stage_progress
 from argosy.cli.support.target import Target
+from argosy.node.base.clock import wall_time
 from argosy.node.base.terminal import escape_control_chars
 from argosy.runtime.attach import is_running
+from argosy.txn.client.reads.past import PointInTime
 from argosy.txn.gc.holds import HOLD_SECONDS_MAX
 from argosy.txn.protocol.config import RETENTION_SECONDS
+from argosy.txn.protocol.errors import HistoryCollected
 
 COLUMNS = ("backup", "kind", "time", "timestamp", "rows", "size", "cluster")
 DIRECTORY_TYPE = click.Path(file_okay=False)
@@ -69,7 +73,7 @@ passphrase_option = click.option(
 def _one_line_errors() -> Iterator[None]:
     try:
         yield
-    except BackupError as error:
+    except (BackupError, HistoryCollected) as error:
         raise click.ClickException(str(error)) from error
 
 
@@ -201,22 +205,31 @@ def _backup_json(info: BackupInfo) -> dict[str, Any]:
     }
 
 
-def _parse_time(context: click.Context, option: click.Parameter, text: str | None) -> int | datetime | None:
+def _parse_time(context: click.Context, option: click.Parameter, text: str | None) -> PointInTime | None:
+    if text is None:
+        return None
+    from argosy.sql.base.errors import SqlError
+    from argosy.sql.base.text_formats.points_in_time import read_point_in_time
+
     try:
-        return None if text is None else int(text) if text.isdecimal() else datetime.fromisoformat(text)
-    except ValueError:
-        raise click.BadParameter(f"{text!r} is neither a timestamp nor a time such as 2030-01-31T14:05:00Z") from None
+        return read_point_in_time(text, datetime.fromtimestamp(wall_time()))
+    except SqlError as error:
+        raise click.BadParameter(error.message) from None
 
 
 @click.command("restore")
-@click.argument("source", type=DIRECTORY_TYPE)
+@click.argument("source", type=DIRECTORY_TYPE, required=False)
+@click.option("--table", metavar="NAME", help="Restore only this SQL table.")
+@click.option("--database", metavar="NAME", help="Restore only this SQL database, or find --table in it.")
+@click.option("--prefix", metavar="KEY", help="Restore only the keys with this prefix.")
+@click.option("--to", metavar="NAME", help="Give the table, database or prefix this name, which must be unused.")
 @click.option("--backup", metavar="NUMBER", type=ID_TYPE, help="Restore this backup instead of the newest one.")
 @click.option(
     "--time",
     "at",
     metavar="TIME",
     callback=_parse_time,
-    help="Restore the data as of a timestamp, or of a time such as 2030-01-31T14:05:00Z (local if it has no zone).",
+    help="Restore the data as of a timestamp, or of a time such as 2030-01-31T14:05:00Z, 14:05 (local) or '10m ago'.",
 )
 @click.option(
     "--timestamp-gap",
@@ -229,14 +242,30 @@ def _parse_time(context: click.Context, option: click.Parameter, text: str | Non
 @passphrase_option
 @json_option
 @target_options("Create this data directory, or restore into the empty node that is running on it.")
-def restore_command(target: Target, source: str, as_json: bool, **options: Any) -> None:
+def restore_command(target: Target, source: str | None, as_json: bool, **options: Any) -> None:
     """Restore a backup from SOURCE into an empty cluster or a new data directory.
 
     The backup is verified before anything is written, and a target that holds data is refused. After an interruption,
     run the same command again.
+
+    With --to, restore one table, database or key prefix into a cluster that is in use. Without SOURCE, it comes from
+    the cluster's own history. An interruption leaves nothing visible.
+
+    \b
+      argosy restore --table orders --to orders_before --time '10 minutes ago'
+      argosy restore /backups/main --database shop --to shop_before
     """
     if options["at"] is not None and options["backup"] is not None:
         raise click.UsageError("--time and --backup cannot be combined; each selects what to restore")
+    names = _CopyNames(*(options.pop(each) for each in _CopyNames._fields))
+    if any(each is not None for each in names):
+        passphrase = None if source is None else options["passphrase"]  # The environment may name one.
+        _print_copy(_restore_copy(target, names, source, options["at"], options["backup"], passphrase), as_json)
+        return
+    if source is None:
+        raise click.UsageError("give the SOURCE of the backups, or restore a --table, --database or --prefix")
+    if isinstance(options["at"], timedelta):
+        options["at"] = time_ago(options["at"], wall_time())
     with _one_line_errors(), stage_progress(output.format_size) as progress:
         if target.data is None or _has_running_node(Path(target.data)):
             with target.open_database() as db:
@@ -252,6 +281,59 @@ def restore_command(target: Target, source: str, as_json: bool, **options: Any) 
     )
     if isinstance(options["at"], datetime):
         print(f"that is the data of {format_time(options['at'])}, or of at most {info.precision:.1f} s earlier")
+
+
+class _CopyNames(NamedTuple):
+    table: str | None
+    database: str | None
+    prefix: str | None
+    to: str | None
+
+
+def _restore_copy(
+    target: Target,
+    names: _CopyNames,
+    source: str | None,
+    at: PointInTime | None,
+    backup: int | None,
+    passphrase: bytes | None,
+) -> CopyInfo:
+    if names.to is None or (names.prefix is None) == (names.table is None and names.database is None):
+        raise click.UsageError(
+            "name either a --table or --database, or else a --prefix, and give its new name with --to"
+        )
+    if source is None and at is None:
+        raise click.UsageError("give --time to restore from the cluster's history, or the SOURCE of the backups")
+    try:
+        prefix = None if names.prefix is None else notation.parse(names.prefix)
+        to = names.to if prefix is None else notation.parse(names.to)
+    except ValueError:
+        raise click.UsageError("a prefix must be UTF-8 text, or hexadecimal after 0x") from None
+    with _one_line_errors(), target.open_database(collect=False) as db, stage_progress(output.format_size) as progress:
+        return db.restore_copy(
+            table=names.table,
+            database=names.database,
+            prefix=prefix,
+            to=to,
+            at=at,
+            source=source,
+            backup=backup,
+            passphrase=passphrase,
+            progress=progress,
+        )
+
+
+def _print_copy(info: CopyInfo, as_json: bool) -> None:
+    time = None if info.time is None else format_time(info.time)
+    if as_json:
+        result = {"backup": info.backup, "timestamp": info.timestamp, "rows": info.rows}
+        output.print_json({**result, "time": time, "notes": info.notes})
+        return
+    origin = "the history" if info.backup is None else f"backup {info.backup}"
+    moment = f"timestamp {info.timestamp}" if time is None else f"{time} (timestamp {info.timestamp})"
+    print(f"restored {output.format_count(info.rows, 'row')} from {origin}, as of {moment}")
+    for note in info.notes:
+        print(escape_control_chars(note))
 
 
 def _has_running_node(root: Path) -> bool:

@@ -111,6 +111,7 @@ ERRORS_BY_SQLSTATE_CLASS: dict[str, type[Error]] = {
     "54": OperationalError,
     "55": OperationalError,
     "57": OperationalError,
+    "72": OperationalError,
     "P0": ProgrammingError,
     "XX": InternalError,
 }

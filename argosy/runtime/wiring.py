@@ -136,7 +136,7 @@ def build_store(
     def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
         if group_id != PD_GROUP_ID:
             return make_range(group_id, view, replica_state)
-        catalog = ClusterCatalog(view, replica_state, _placement_leader_task(controller, tracker), identity.node)
+        catalog = ClusterCatalog(view, replica_state, _leader_task(controller, tracker), identity.node, wall_clock)
         return _configure_catalog(catalog, lambda: store, router, retention, silent_seconds, cold_seconds, relay_limits)
 
     services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}
@@ -278,7 +278,7 @@ def _learn_member_addresses(range_cache: RangeCache, catalog: ClusterCatalog) ->
     range_cache.update_addresses((row.node, row.address) for row in unknown)
 
 
-def _placement_leader_task(controller: OperatorController, safe_point_tracker: SafePointTracker) -> RunController:
+def _leader_task(controller: OperatorController, safe_point_tracker: SafePointTracker) -> RunController:
     """Return the task of the placement driver's leader, which advances the safe point and runs the controller."""
 
     def run_as_leader(catalog: ClusterCatalog, term: int) -> Coro[None]:

@@ -274,6 +274,11 @@ class Tag:
     GET_TIMELINE: Final = 303
     TIMELINE_RESPONSE: Final = 304
 
+    # ranges/placement/protocol/timeline.py
+    STORE_IDLE_PERIOD: Final = 860
+    GET_PAST_TIMESTAMP: Final = 861
+    PAST_TIMESTAMP: Final = 862
+
     # txn/requests/compute.py, its reply, and its form for followers
     COMPUTE_REQUEST: Final = 410
     COMPUTE_RESPONSE: Final = 411

@@ -124,6 +124,7 @@ SQLSTATE_NAMES = {
     "57P01": "server shutting down",
     "57P03": "cannot connect now",
     "57P05": "idle session timeout",
+    "72000": "snapshot too old",
     "P0001": "raised exception",
     "P0002": "no data found",
     "P0003": "too many rows",

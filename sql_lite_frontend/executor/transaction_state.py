@@ -196,7 +196,7 @@ class TransactionState:
 
     def allow_row_locks(self) -> None:
         """Raise 25006 if the transaction is read-only. Without PostgreSQL's defaults, it then reads without locks."""
-        if self.session.settings.read_only:
+        if self.session.settings.read_only or self.transaction.state.read_only:
             if self.session.locker.is_firm:
                 raise SqlError("25006", "cannot lock rows in a read-only transaction", hint="use BEGIN READ WRITE")
             self.transaction.state.locker = None
@@ -286,6 +286,10 @@ class TransactionState:
 
     def require_writable(self, name: str = "") -> None:
         """Raise 25006 if the transaction is read-only, unless `name` is that of a temporary table or sequence."""
+        if self.transaction.state.read_only:
+            raise SqlError(
+                "25006", "cannot write in a transaction that reads the past", hint="end the transaction first"
+            )
         if self.session.settings.read_only and not is_temporary(name):
             raise SqlError("25006", "cannot write in a read-only transaction", hint="use BEGIN READ WRITE")
 

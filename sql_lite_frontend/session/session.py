@@ -13,7 +13,7 @@ from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row
-from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.transaction_state import NO_WORK, TransactionState
@@ -170,6 +170,11 @@ class Session(Transactions):
     def _control(self, statement: ast.TransactionStmt | ast.SubtransactionStmt | ast.SettingStmt) -> Coro[Result]:
         if isinstance(statement, ast.TransactionStmt):
             yield from self._control_block(statement)
+        elif isinstance(statement, ast.SetTransaction) and statement.snapshot is not None:
+            snapshot = yield from self.set_snapshot(statement.snapshot)
+            row = (snapshot.time, snapshot.transaction.timestamp)
+            types = (TypeInfo(Type.TIMESTAMPTZ, True), TypeInfo(Type.INTEGER))
+            return Result(("time", "timestamp"), first_batch=[row], column_types=types)
         elif isinstance(statement, ast.SetTransaction):
             self.require_not_failed()
             self.set_access_mode(statement.read_only)

@@ -7,6 +7,7 @@ namespaces/  schemas and the search path
 privileges/  roles, owners and grants, and the privileges that schema changes need
 types/       enum types and extensions
 routines/    functions and triggers
+restore/     the descriptors of a restored table or database
 reflection/  descriptions of the schema, as SQL and as JSON
 explain/     EXPLAIN and EXPLAIN ANALYZE
 table.py     the purge of dropped data

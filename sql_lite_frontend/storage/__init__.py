@@ -25,6 +25,7 @@ row_decoder.py          generated functions that decode and filter stored rows
 index_entries.py        the keys and values of secondary index entries
 terms.py                the operator classes of GIN indexes
 long_keys.py            the keys of index entries whose values are too long for a key
+relocation.py           the keys of a table's copy
 transaction.py          the transaction of a SQL session, over published and unpublished storage
 statistics/             the samples and statistics of tables
 unpublished/            the storage that a transaction fills before its commit publishes it

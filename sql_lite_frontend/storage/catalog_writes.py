@@ -54,6 +54,16 @@ def _next_id(transaction: KvTransaction) -> Coro[int]:
     return new_id
 
 
+def skip_ids(transaction: KvTransaction, next_id: int) -> Coro[None]:
+    """Keep `allocate_id` from returning any id below `next_id`."""
+
+    def advance(own: KvTransaction) -> Coro[None]:
+        if int.from_bytes((yield from own.get(NEXT_ID_KEY)) or b"") < next_id:
+            own.put(NEXT_ID_KEY, next_id.to_bytes(ID_BYTES, "big"))
+
+    return transaction.database.run(advance)
+
+
 def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
     """Write a table's descriptor, the names of its indexes and the references of its foreign keys. Raises 0A000."""
     for column in table.columns:

@@ -20,7 +20,8 @@ from argosy.sql.base.system.qualified import TEMPORARY_PREFIX
 from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.catalog_writes import Rng, allocate_id, mark_dropped
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_descriptor, encode_table
-from argosy.sql.storage.descriptors import Sequence
+from argosy.sql.storage.descriptors import Sequence, Table
+from argosy.sql.storage.relocation import relocated
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import Keyspace, RedirectingKeyspace
@@ -61,7 +62,7 @@ def resolve_database(database: KvDatabase, name: str) -> Coro[int | None]:
     """Return the id of the database called `name`, or None if there never was one. Raises 3D000 if it was dropped."""
     if name in RESERVED_NAMES:
         return DEFAULT_DATABASE_ID
-    stored, dropped = yield from database.get_many((_name_key(name), _dropped_name_key(name)))
+    stored, dropped = yield from database.get_many((name_key(name), _dropped_name_key(name)))
     if dropped is not None:
         raise missing_database(name).for_postgres(detail="It was dropped.")
     return None if stored is None else int(decode_plain(stored)[1])
@@ -98,11 +99,11 @@ def create_database(
     if has_c_ctype is not None:
         transaction.write_many({prefix + keys.C_CTYPE_KEY: b"" if has_c_ctype else None})
     transaction.put(prefix + keys.VERSION_KEY, keys.new_version(rng))
-    transaction.put(_name_key(name), encode_plain((name, database_id)))
+    transaction.put(name_key(name), encode_plain((name, database_id)))
     transaction.delete(_dropped_name_key(name))
 
 
-def _is_temporary(key: bytes) -> bool:
+def is_temporary_key(key: bytes) -> bool:
     """Return whether a catalog key is that of a temporary schema, or of an object in one."""
     name = key.removeprefix(keys.index_prefix_of(key))
     first, end = (keys.encode_value(TEMPORARY_PREFIX + each) for each in "0:")
@@ -121,14 +122,12 @@ def _copy_catalog(source: bytes, target: bytes, transaction: SqlTransaction, rng
         raise SqlError("3D000", "the template database was dropped")
     for stored_key, value in rows:
         key = stored_key.removeprefix(source)
-        if _is_temporary(key):
+        if is_temporary_key(key):
             continue
         if key.startswith(keys.TABLES_PREFIX):
             table, storage_id = decode_table(value), (yield from allocate_id(transaction))
             transaction.loading.add_storage(keys.table_prefix(storage_id))
-            yield from _copy_rows(
-                snapshot, keys.table_prefix(table.storage_id), keys.table_prefix(storage_id), transaction
-            )
+            yield from _copy_rows(snapshot, table, storage_id, transaction)
             value = encode_table(replace(table, storage_id=storage_id))
         elif key.startswith(keys.SEQUENCES_PREFIX):
             sequence, counter_id = decode_descriptor(Sequence, value), keys.new_counter_id(rng)
@@ -139,18 +138,19 @@ def _copy_catalog(source: bytes, target: bytes, transaction: SqlTransaction, rng
             transaction.put(target + key, value)
 
 
-def _copy_rows(snapshot: KvTransaction, source: bytes, target: bytes, transaction: SqlTransaction) -> Coro[None]:
+def _copy_rows(snapshot: KvTransaction, table: Table, storage_id: int, transaction: SqlTransaction) -> Coro[None]:
+    source = keys.table_prefix(table.storage_id)
     start: bytes | None = source
     while start is not None:
         page = yield from snapshot.scan_page(start, keys.prefix_end(source))
-        transaction.write_many({target + key.removeprefix(source): value for key, value in page.rows})
+        transaction.write_many(relocated(table, storage_id, page.rows))
         yield from transaction.checkpoint()
         start = page.resume_key
 
 
 def drop_database(name: str, transaction: KvTransaction) -> Coro[list[bytes] | None]:
     """Mark all keys of a created database as dropped. Returns its tables' prefixes, or None if it does not exist."""
-    stored = yield from transaction.get(_name_key(name))
+    stored = yield from transaction.get(name_key(name))
     if stored is None:
         return None
     prefix = catalog_prefix(decode_plain(stored)[1])
@@ -161,7 +161,7 @@ def drop_database(name: str, transaction: KvTransaction) -> Coro[list[bytes] | N
     for _, value in (yield from _scan(transaction, prefix + keys.SEQUENCES_PREFIX)):
         mark_dropped(keys.sequence_counter_key(decode_descriptor(Sequence, value).counter_id), transaction)
     mark_dropped(prefix, transaction)
-    transaction.write_many({prefix + keys.VERSION_KEY: None, _name_key(name): None, _dropped_name_key(name): b""})
+    transaction.write_many({prefix + keys.VERSION_KEY: None, name_key(name): None, _dropped_name_key(name): b""})
     return storage
 
 
@@ -169,7 +169,8 @@ def _scan(transaction: KvTransaction, prefix: bytes) -> Coro[list[Row]]:
     return transaction.scan(prefix, keys.prefix_end(prefix))
 
 
-def _name_key(name: str) -> bytes:
+def name_key(name: str) -> bytes:
+    """Return the key that holds the name and the id of a created database."""
     return _NAMES_PREFIX + keys.encode_value(name)
 
 

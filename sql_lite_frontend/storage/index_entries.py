@@ -18,6 +18,7 @@ from itertools import chain
 from operator import itemgetter
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.sql.base.datatypes.keys import END, INTEGER_ZERO
 from argosy.sql.base.datatypes.user_types import map_fields
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
@@ -167,6 +168,14 @@ class TermEncoder(IndexEncoder):
     def values(self, entries: Rows) -> list[bytes]:
         """Return the result of `value` for each entry."""
         return [primary_key for _, primary_key in entries]
+
+    def full_keys(self, entries: KeyValues) -> list[bytes]:
+        """Return the keys that stored entries would have without a size limit. A shortened key has its whole term."""
+        keys = []
+        for key, primary_key in entries:
+            term_start = len(self.prefix) + 1 + key[len(self.prefix)] - INTEGER_ZERO  # The key's offset comes first.
+            keys.append(key[: key.index(END, term_start)] + END + primary_key)
+        return keys
 
 
 def entry_encoder(table: Table, index: Index) -> IndexEncoder:

@@ -40,6 +40,14 @@ def test_format_3_restores(tmp_path):
         assert ttls_in_hours(db) == {b"year": 365 * 24}
 
 
+def test_copies_come_from_every_format():
+    with argosy.open(":memory:") as db:
+        assert db.restore_copy(table="fruit", to="fruit", source=FIXTURE).rows == 2
+        db.restore_copy(prefix="day", to="2", source=FIXTURE.with_name("backup2"))
+        db.restore_copy(prefix="changed", to="3", source=FIXTURE.with_name("backup3"), passphrase=PASSPHRASE)
+        assert dict(db.scan()) == {b"2": b"2", b"3": b"2"}
+
+
 def test_etcd_keys_postgres_objects_and_long_keys_survive_a_restore(tmp_path):
     with argosy.open(tmp_path / "source") as db:
         dataset8.write(db)

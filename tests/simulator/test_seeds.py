@@ -37,6 +37,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-notify": 2,
     "sql-triggers": 2,
     "sql-rows": 1,
+    "sql-undo": 2,
     "sql-temp": 1,
     "sql-catalog": 1,
     "sql-mixed": 2,

@@ -162,6 +162,10 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "datetime": (
+        "txn/client/reads/past.py",
+        "sql_lite_frontend/session/transactions/machine.py",
+        "argosy/testing/workloads/sql/undo.py",
+        "argosy/api/transaction_base.py",
         "argosy/api/backup_methods.py",
         "argosy/backup/*",
         "argosy/cli/backup.py",

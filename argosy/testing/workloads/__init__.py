@@ -23,6 +23,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql         sql/                transfers between SQL rows, while indexes are built and dropped
     sql-code    sql/                stored code that waits for locks while its table changes; no row is lost
     sql-keys    sql/                foreign keys and generated keys; no orphan, and no value is generated twice
+    sql-undo    sql/                reads as of a time, and restores; nothing is too new, and a copy is whole or absent
     sql-shards  sql/                hash-sharded keys and their conversion; every key gives the same rows, in order
     sql-locks   sql/                advisory locks whose leases end; one holder at a time, and its writes are fenced
     sql-mixed   sql/                rows, jobs, keys and guards in one transaction; each order ships at most once
@@ -75,6 +76,12 @@ def _create_sql_workload(rng: Random, clock: Callable[[], float]) -> Workload:
     from argosy.testing.workloads.sql.transfers import SqlWorkload
 
     return SqlWorkload(rng, clock)
+
+
+def _create_sql_undo_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.undo import SqlUndoWorkload
+
+    return SqlUndoWorkload(rng, clock)
 
 
 def _create_sql_shards_workload(rng: Random, clock: Callable[[], float]) -> Workload:
@@ -189,4 +196,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "drops": DropWorkload,
     "holds": HoldWorkload,
     "sql-shards": _create_sql_shards_workload,
+    "sql-undo": _create_sql_undo_workload,
 }

@@ -6,5 +6,6 @@
 - `restore`: the marker of an unfinished restore, and its jump of the oracle.
 - `versions`: the cluster version, and the rules by which it rises.
 - `heartbeats`: extraction of descriptors and range statistics from node heartbeats.
+- `timeline`: the mapping from past times to timestamps.
 - `timestamp_oracle`: the timestamp window, and the samples that serve stale reads.
 """

@@ -20,6 +20,7 @@ from argosy.ranges.placement.protocol.config import (
     SUSPECT_SECONDS,
 )
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat
+from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
 from argosy.ranges.placement.scheduler.cluster_view import NodeView
 from argosy.ranges.placement.scheduler.connectivity import Connectivity
 
@@ -47,6 +48,8 @@ class CatalogLeaderState:
         self.term = term
         self.window = TimestampWindow(upper_bound)
         self.timestamp_samples = TimestampSamples()
+        self.next_period_at = float("-inf")  # The first allocation from this time on stores an idle period (rule O6).
+        self.unsent_period: StoreIdlePeriod | None = None
         self.connectivity = Connectivity()
         self.timestamp_relays: dict[int, int] = {}  # node -> its relay
         self.extending = False

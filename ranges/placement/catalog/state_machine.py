@@ -29,6 +29,13 @@ from argosy.ranges.placement.catalog.access import AccessCatalog
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.catalog.restore import apply_restore_marker
+from argosy.ranges.placement.catalog.timeline import (
+    STORE_INTERVAL_SECONDS,
+    Timeline,
+    find_period,
+    propose_period,
+    stored_form,
+)
 from argosy.ranges.placement.catalog.versions import VersionCatalog
 from argosy.ranges.placement.metadata.format import CATALOG_END, CATALOG_START, CatalogStorage, GcBounds, NodeRecord
 from argosy.ranges.placement.metadata.merges import MergeTracker
@@ -71,6 +78,7 @@ from argosy.ranges.placement.protocol.messages import (
     SetSettings,
     TimestampsResponse,
 )
+from argosy.ranges.placement.protocol.timeline import TIMELINE_VERSION, GetPastTimestamp, PastTimestamp, StoreIdlePeriod
 from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, GetClusterVersion, HoldUpgrade, PutNodeVersions
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.health import (
@@ -100,7 +108,12 @@ class ClusterCatalog:
     """
 
     def __init__(
-        self, view: StateView, machine_state: bytes = b"", run_controller: RunController | None = None, node: int = 0
+        self,
+        view: StateView,
+        machine_state: bytes = b"",
+        run_controller: RunController | None = None,
+        node: int = 0,
+        wall_clock: Callable[[], float] = float,
     ) -> None:
         self._storage = CatalogStorage(view)
         self._run_controller = run_controller
@@ -115,6 +128,7 @@ class ClusterCatalog:
         self.inherited_silence: dict[int, float] = {}  # node -> seconds of silence, from the previous leader
         self.relay_limits = DEFAULT_RELAY_LIMITS
         self.now = 0.0
+        self.wall_clock = wall_clock
         self.restore(machine_state)
 
     # -- StateMachine interface --------------------------------------------------------------------------------------
@@ -151,6 +165,7 @@ class ClusterCatalog:
         self.gc_bounds = self._storage.gc_bounds()
         self.access = AccessCatalog(self._storage)
         self.versions = VersionCatalog(self._storage, self.nodes)
+        self.timeline = Timeline(self._storage)
         self.range_index = RangeIndex()
         self.merges = MergeTracker(self._storage)
         self.cluster_view = ClusterView(self.settings, self._storage.leader_preferences())
@@ -209,7 +224,7 @@ class ClusterCatalog:
         self.cluster_view.reset_leader_state()
 
     def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
-        """Return the coroutines to start: the controller once per term, and a window extension when one is due."""
+        """Return the coroutines to start: the controller once per term, and the oracle's commands that are due."""
         leader_state = self.leader_state
         if leader_state is None:
             return ()
@@ -219,6 +234,9 @@ class ClusterCatalog:
         if leader_state.window.is_low and not leader_state.extending:
             leader_state.extending = True
             tasks.append(self._keep_window_extended(leader_state))
+        if leader_state.unsent_period is not None:
+            tasks.append(propose_period(leader_state.unsent_period))
+            leader_state.unsent_period = None
         if self._run_controller is not None and not leader_state.controller_started:
             leader_state.controller_started = True
             tasks.append(self._run_controller(self, leader_state.term))
@@ -432,19 +450,33 @@ class ClusterCatalog:
         The store checks the lease in the same step, so a deposed leader allocates nothing (rule O2).
         """
         assert self.leader_state is not None, "only the leader serves queries"
+        if self.now >= self.leader_state.next_period_at and self.versions.version >= TIMELINE_VERSION:
+            self.leader_state.next_period_at = self.now + STORE_INTERVAL_SECONDS
+            self.leader_state.unsent_period = stored_form(self._present_period(self.leader_state), self.wall_clock())
         first = self.leader_state.allocate_timestamps(message.count, self.now)
         return Wait(WINDOW_TOKEN) if first is None else Answer(TimestampsResponse(first, self.gc_bounds.min_start_ts))
 
     def allocate_timestamps(self, count: int, now: float) -> int | None:
         """Allocate timestamps for this node. The caller must check the lease in the same step (rule O2).
 
-        Returns the first, or None if this replica does not lead or the window is low. The caller then sends
-        `GetTimestamps`, which causes the window to be extended.
+        Returns the first, or None if this replica does not lead or has a command to propose. The caller then sends
+        `GetTimestamps`, which causes the window to be extended or an idle period to be stored.
         """
         leader_state = self.leader_state
         if leader_state is None or leader_state.window.is_low:
             return None
+        if now >= leader_state.next_period_at and self.versions.version >= TIMELINE_VERSION:
+            return None
         return leader_state.allocate_timestamps(count, now)
+
+    def _present_period(self, leader_state: CatalogLeaderState) -> PastTimestamp:
+        return self.timeline.present(leader_state, self.now, self.wall_clock(), is_only_node=len(self.nodes) == 1)
+
+    def _get_past_timestamp(self, message: GetPastTimestamp) -> Answer:
+        assert self.leader_state is not None, "only the leader serves queries"
+        present = self._present_period(self.leader_state)
+        past = self.timeline.past(self.leader_state, self.now, self.wall_clock())
+        return Answer(find_period(message.seconds, present, past, self.gc_bounds.min_start_ts))
 
     def _get_stale_timestamp(self, message: GetStaleTimestamp) -> Answer:
         assert self.leader_state is not None, "only the leader serves queries"
@@ -576,6 +608,7 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     BeginMerge: ClusterCatalog._apply_begin_merge,
     EndMerge: ClusterCatalog._apply_end_merge,
     ExtendWindow: ClusterCatalog._apply_extend_window,
+    StoreIdlePeriod: lambda catalog, command: catalog.timeline.apply(command, catalog.gc_bounds.safe_point),
     RaiseGcBounds: ClusterCatalog._apply_gc_bounds,
     PutDescriptors: ClusterCatalog._apply_put_descriptors,
     SetRestoreMarker: ClusterCatalog._apply_restore_marker,
@@ -585,6 +618,7 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
 _QUERIES: dict[type, Callable[[ClusterCatalog, Any], Answer | Wait]] = {
     GetTimestamps: ClusterCatalog._get_timestamps,
     GetStaleTimestamp: ClusterCatalog._get_stale_timestamp,
+    GetPastTimestamp: ClusterCatalog._get_past_timestamp,
     GetTimeline: ClusterCatalog._get_timeline,
     GetRoutes: ClusterCatalog._get_routes,
     NodeHeartbeat: ClusterCatalog._handle_heartbeat,

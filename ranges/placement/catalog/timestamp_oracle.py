@@ -35,6 +35,9 @@ class TimestampSamples:
         self._samples: deque[tuple[float, int]] = deque(maxlen=SAMPLES_MAX)
         self.next_sample_at = float("-inf")
 
+    def __len__(self) -> int:
+        return len(self._samples)
+
     def record(self, now: float, ts: int) -> None:
         """Record that `ts` is the next timestamp to be allocated."""
         self._samples.append((now, ts))

@@ -17,6 +17,7 @@ from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.metadata.range_index import RangeEntry
 from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings
+from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
 from argosy.ranges.placement.protocol.upgrade import NodeVersions
 
 CATALOG_START = b"\x00"
@@ -38,6 +39,7 @@ _TOKEN_PREFIX = b"\x00t"
 _RANGE_PREFIX = b"\x00d"
 _MERGE_PREFIX = b"\x00m"
 _MERGED_PREFIX = b"\x00x"
+_IDLE_PERIOD_PREFIX = b"\x00h"
 
 CatalogRow = tuple[bytes, bytes, bytes]
 
@@ -115,6 +117,20 @@ class CatalogStorage:
     def put_gc_bounds(self, bounds: GcBounds) -> None:
         """Write the bounds of garbage collection."""
         self._view.put(_GC_BOUNDS_KEY, EMPTY_SUFFIX, encode_plain((bounds.min_start_ts, bounds.safe_point)))
+
+    def idle_periods(self) -> Iterator[StoreIdlePeriod]:
+        """Yield the oracle's idle periods, ordered by timestamp."""
+        for key, _, value in self._view.scan(_IDLE_PERIOD_PREFIX, _prefix_end(_IDLE_PERIOD_PREFIX)):
+            yield StoreIdlePeriod(int.from_bytes(key[len(_IDLE_PERIOD_PREFIX) :]), *decode_plain(value))
+
+    def put_idle_period(self, period: StoreIdlePeriod) -> None:
+        """Write an idle period."""
+        value = encode_plain((period.start_ms, period.end_ms))
+        self._view.put(_IDLE_PERIOD_PREFIX + period.read_ts.to_bytes(8), EMPTY_SUFFIX, value)
+
+    def delete_idle_period(self, period: StoreIdlePeriod) -> None:
+        """Delete an idle period."""
+        self._view.delete(_IDLE_PERIOD_PREFIX + period.read_ts.to_bytes(8), EMPTY_SUFFIX)
 
     def restore_marker(self) -> bytes:
         """Return the marker of an unfinished restore, or empty bytes."""

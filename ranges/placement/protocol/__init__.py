@@ -7,6 +7,7 @@
 - `merge`: starting and ending merges.
 - `access`: users, their roles, and the requests that read and change them.
 - `backup`: the marker of an unfinished restore, and the oracle's samples.
+- `timeline`: the timestamps of past times.
 - `upgrade`: the cluster version, and the versions that nodes support.
 - `config`: limits, timeouts and scheduling thresholds.
 """

@@ -3,5 +3,6 @@
 encodings.py   the client encodings
 numbers.py     the text formats and ranges of numbers, including NaN and the infinities
 dates.py       the text formats of dates and times, and time zone names
+points_in_time.py  the text that names a time in the past
 zones.py       the abbreviations of time zones
 """

@@ -222,7 +222,10 @@ class StatementContext(SystemContext):
     def _read_last_values(self, sequences: Iterable[Relation]) -> Coro[None]:
         for each in sequences:
             counter = sequence_counter(each.source)
-            position = yield from self._state.session.counters.position(counter)
+            if self._state.transaction.state.read_only:  # The sequence of a past snapshot may be gone by now.
+                position = counter.decode((yield from self._state.transaction.get(counter.key)))
+            else:
+                position = yield from self._state.session.counters.position(counter)
             # An engine gives its unused values back by marking the first of them as the next one.
             previous = position.value - counter.increment
             was_drawn = position.value != counter.first and counter.minimum <= previous <= counter.maximum

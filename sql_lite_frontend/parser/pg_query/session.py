@@ -98,8 +98,10 @@ def _set(_: Translator, fields: Node) -> Tagged:
         items = [_text(each) for each in fields["args"]]
         value = ", ".join(map(quote_unless_plain, items) if name in _NAME_LISTS else items)
         return ast.Set(name, value, is_local), "SET"
-    if kind != "VAR_SET_MULTI" or name == "transaction snapshot":
-        raise unsupported("SET TRANSACTION SNAPSHOT" if kind == "VAR_SET_MULTI" else "SET FROM CURRENT")
+    if kind != "VAR_SET_MULTI":
+        raise unsupported("SET FROM CURRENT")
+    if name == "transaction snapshot":
+        return ast.SetTransaction(read_only=None, snapshot=_text(fields["args"][0])), "SET"
     return ast.SetTransaction(*_transaction_modes(fields["args"]), name != "transaction"), "SET"
 
 

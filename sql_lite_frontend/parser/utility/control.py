@@ -112,8 +112,10 @@ def _set(reader: TokenReader) -> ast.Set | ast.SetTransaction | ast.SetConstrain
         return ast.Set("default_transaction_read_only", "on" if read_only else "off")
     local = not reader.at("SESSION", "AUTHORIZATION") and reader.accept_any("SESSION", "LOCAL") == "LOCAL"
     if reader.accept("TRANSACTION"):
-        if reader.at_end or reader.at("SNAPSHOT"):
-            raise reader.error("expected a mode") if reader.at_end else reader.unsupported("SET TRANSACTION SNAPSHOT")
+        if reader.at_end:
+            raise reader.error("expected a mode")
+        if reader.accept("SNAPSHOT"):
+            return ast.SetTransaction(read_only=None, snapshot=_value(reader))
         return ast.SetTransaction(_transaction_modes(reader))
     name = _setting_name(reader)
     reader.accept_any("=", "TO")

@@ -46,12 +46,16 @@ class RollbackTo:
 
 @dataclass(frozen=True, slots=True)
 class SetTransaction:
-    """A SET TRANSACTION statement, with the modes that it has. SET SESSION CHARACTERISTICS is `for_session`."""
+    """A SET TRANSACTION statement, with the modes that it has. SET SESSION CHARACTERISTICS is `for_session`.
+
+    `snapshot` is the text of SET TRANSACTION SNAPSHOT, which has no other modes.
+    """
 
     read_only: bool | None
     isolation: str = ""
     deferrable: bool | None = None
     for_session: bool = False
+    snapshot: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
-from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Kind, OtherVersion
 from argosy.sql.parser.pg_query.script import parse_script
@@ -229,7 +229,9 @@ class Commands:
             self._transactions.set_access_mode(default if mode is None else mode == "on")
 
     def _set_transaction(self, _: Portal, statement: ast.SetTransaction) -> Coro[None]:
-        yield from ()
+        if statement.snapshot is not None:
+            yield from self._set_snapshot(statement.snapshot)
+            return
         if statement.for_session:
             state = self._transactions.state
             switch = {None: "", True: "on", False: "off"}
@@ -245,6 +247,16 @@ class Commands:
         if self._is_alone:
             self._state.warn("SET TRANSACTION can only be used in transaction blocks", "25P01")
         self._set_modes(statement.read_only, statement.isolation, statement.deferrable)
+
+    def _set_snapshot(self, text: str) -> Coro[None]:
+        snapshot = yield from self._transactions.set_snapshot(text)
+        self._objects.forget_mark()
+        timestamp = str(snapshot.transaction.timestamp)
+        time = "" if snapshot.time is None else self._state.shown_value(snapshot.time, TypeInfo(Type.TIMESTAMPTZ))
+        self._state.set_config("argosy.snapshot_time", time, True, self._transactions.state)
+        self._state.set_config("argosy.snapshot_timestamp", timestamp, True, self._transactions.state)
+        if time:
+            self._state.notify(f"reading as of {time} (timestamp {timestamp})")
 
     def _set_constraints(self, portal: Portal, _: ast.SetConstraints) -> Coro[None]:
         if self._is_alone:

@@ -1,12 +1,14 @@
 """The state machine of a session's transactions, and the one loop that runs a statement."""
 
 from contextlib import suppress
+from datetime import datetime
 from functools import partial
 from operator import attrgetter
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.text_formats.points_in_time import read_point_in_time
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.stored_code import NeedsCommit
 from argosy.sql.executor.transaction_state import DEFAULT_MODES, NO_WORK, SqlSavepoint, TransactionState
@@ -30,12 +32,23 @@ from argosy.sql.session.transactions.records import (
     Work,
 )
 from argosy.sql.session.versions import require_postgres_version
+from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.sql.storage.key_names import describe_key
+from argosy.txn.client.reads.past import Snapshot, open_snapshot
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import Aborted, ArgosyError, Deadlock, LockTimeout, PermissionDenied, Unavailable
+from argosy.txn.protocol.errors import (
+    Aborted,
+    ArgosyError,
+    BadInput,
+    Deadlock,
+    HistoryCollected,
+    LockTimeout,
+    PermissionDenied,
+    Unavailable,
+)
 
 T = TypeVar("T")
 
@@ -216,9 +229,36 @@ class Transactions:
         elif self.phase is Phase.IMPLICIT:
             self.phase = phase
 
+    def set_snapshot(self, text: str) -> Coro[Snapshot]:
+        """Execute SET TRANSACTION SNAPSHOT. The transaction is not fresh afterwards, so no retry reads the present."""
+        self.require_not_failed()
+        old = self.state
+        if old is None:
+            raise SqlError("25P01", "SET TRANSACTION SNAPSHOT needs an open transaction", hint="run BEGIN first")
+        if not self.is_fresh or old.savepoints or old.transaction.has_writes or old.transaction.has_locks:
+            raise SqlError("25001", "SET TRANSACTION SNAPSHOT must be called before any query")
+        database = self._engine.database
+        now = datetime.fromtimestamp(database.context.wall_clock(), self.session_state.settings.zone)
+        try:
+            snapshot = yield from open_snapshot(database, read_point_in_time(text, now))
+            if (yield from snapshot.transaction.get(VERSION_KEY)) is None and self._engine.database_id:
+                raise SqlError("3D000", "this database did not exist at that time")
+        except (BadInput, HistoryCollected, Aborted) as error:
+            raise SqlError("22023" if isinstance(error, BadInput) else "72000", str(error)) from error
+        except ArgosyError as error:
+            raise sql_error(error) from cause_of(error)
+        self._end_attempt(old)
+        self.state = state = self._new_state(snapshot.transaction, autocommit=False)
+        self.is_fresh = False
+        state.has_begun = True  # READ COMMITTED would take a new snapshot for each statement.
+        state.set_modes(old.modes)
+        state.set_local("transaction_read_only", "on")
+        return snapshot
+
     def _new_state(self, transaction: KvTransaction, autocommit: bool) -> TransactionState:
         engine = self._engine
-        catalog = CatalogDependency(engine.schemas, engine.catalog_version, engine.workspace.pace)
+        schemas = SchemaCache() if transaction.state.read_only else engine.schemas  # No plan of the past is kept.
+        catalog = CatalogDependency(schemas, engine.catalog_version, engine.workspace.pace)
         return TransactionState(
             transaction, autocommit, engine.sources, self.session_state, engine.workspace, engine.statistics, catalog
         )

@@ -28,7 +28,7 @@ def move_table(context: SchemaContext, old: str, new: str, location: int = -1) -
     """Give a table another stored name. Its indexes and sequences follow it into another schema. Raises 42P07."""
     table = yield from context.table(ast.TableName(old, old))
     yield from context.require_unused(new, location)
-    renamed = replace(_with_texts(table, without_qualifiers), name=new, primary_key_name=table.primary_key_constraint)
+    renamed = replace(with_texts(table, without_qualifiers), name=new, primary_key_name=table.primary_key_constraint)
     changes_schema = schema_of(old) != schema_of(new)
     for index in table.indexes if changes_schema else ():
         yield from choose_index_name(context, replace(renamed, indexes=()), index, location)
@@ -58,7 +58,7 @@ def rename_column(context: SchemaContext, table: Table, column: ast.Column, name
     columns = tuple(replace(each, name=new) if at == position else each for at, each in enumerate(table.columns))
     triggers = tuple(replace(each, condition=rename_in_text(each.condition, old, new)) for each in table.triggers)
     renamed = replace(table, columns=columns, triggers=triggers)
-    context.save(table, _with_texts(renamed, lambda text: rename_in_text(text, old, new)))
+    context.save(table, with_texts(renamed, lambda text: rename_in_text(text, old, new)))
 
     def follow(key: ForeignKey) -> ForeignKey:
         return replace(key, parent_columns=tuple(new if each == old else each for each in key.parent_columns))
@@ -68,7 +68,7 @@ def rename_column(context: SchemaContext, table: Table, column: ast.Column, name
     yield from keep_meanings(context, before, table.name, names)
 
 
-def _with_texts(table: Table, edit: Callable[[str], str]) -> Table:
+def with_texts(table: Table, edit: Callable[[str], str]) -> Table:
     """Apply `edit` to all stored expressions that read the table's columns."""
 
     def edit_index(index: Index) -> Index:

@@ -29,6 +29,7 @@ from argosy.runtime import remote
 CLIENT_REQUESTS = {
     *(
         "GetStaleTimestamp",
+        "GetPastTimestamp",
         "GetTimestamps",
         "GetRoutes",
         "ReadRequest",
@@ -120,7 +121,7 @@ NODE_REQUESTS = {
         "RaiseSafePoint",
         "CollectGarbage",
     ),
-    *("RaiseGcBounds", "RaiseWriteFloor", "BeginSurvey", "RemoveGarbage", "EndSurvey"),
+    *("StoreIdlePeriod", "RaiseGcBounds", "RaiseWriteFloor", "BeginSurvey", "RemoveGarbage", "EndSurvey"),
     *("DiskReport", "FindGarbage", "GetDigest", "ReportComparison", "PutNodeVersions"),
 }
 JOIN = JoinCluster(bytes(16), "127.0.0.1:1", (), CLUSTER_VERSIONS)

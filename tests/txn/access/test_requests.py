@@ -49,6 +49,7 @@ FOR_ANY_USER = {
     "GetClusterVersion",
     "GetTimestamps",
     "GetStaleTimestamp",
+    "GetPastTimestamp",
     "GetRoutes",
     "FindLeader",
     "PollWatches",

@@ -1,6 +1,7 @@
 """The routing and prefetching of a transaction's reads.
 
 - `snapshot_time`: the choice of a snapshot's timestamp.
+- `past`: snapshots as of a time.
 - `replica_selector`: follower reads from the nearest replica.
 - `read_ahead`: the pages of a long scan that are fetched early, from several ranges at once.
 - `activity`: notices the work that lasts long enough to need a hold.

@@ -50,7 +50,7 @@ class SnapshotTimestamps:
     def for_timestamp(self, read_ts: object, timeout: float) -> Coro[int]:
         """Round `read_ts` up to the maximum logical part. Raises BadInput if the result is not in the past."""
         if type(read_ts) is not int or not 0 < read_ts <= TIMESTAMP_MAX:
-            raise BadInput(f"`at` must be the timestamp of a transaction or snapshot, not {read_ts!r}")
+            raise BadInput(f"`at` must be the timestamp of a transaction or snapshot, or a time, not {read_ts!r}")
         rounded_ts = read_ts | LOGICAL_MAX
         if rounded_ts >= self._router.latest_ts // TIMESTAMP_STEP * TIMESTAMP_STEP:
             latest_ts = yield from self._router.get_timestamps(1, timeout)

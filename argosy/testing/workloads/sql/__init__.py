@@ -12,6 +12,7 @@
 - `triggers`: functions and triggers that keep a ledger.
 - `waiting_code`: stored code that waits for locks while the schema changes.
 - `shards`: hash-sharded keys and their conversion.
-- `connections`: the PostgreSQL sessions of the last seven, which also need the `postgres` extra.
+- `undo`: reads as of a time, and restored copies.
+- `connections`: the PostgreSQL sessions of the last eight, which also need the `postgres` extra.
 - `watchers`: the copies that `table_watches` and `waiting_code` keep.
 """

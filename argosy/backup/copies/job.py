@@ -1,0 +1,100 @@
+"""The job that restores a copy, and its choice of the source."""
+
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from typing import Protocol
+
+from argosy.backup.copies.sources import BackupSource, HistorySource, Source
+from argosy.backup.jobs import Job, Progress, ignore_progress
+from argosy.backup.manifest import BackupError, as_datetime
+from argosy.backup.repository import Repository, Secret
+from argosy.backup.selection import RestoreTarget, select_target
+from argosy.backup.storage.base import StrPath
+from argosy.txn.client.cluster_version import fetch_cluster_version
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.reads.past import PointInTime, Snapshot, age_of, open_snapshot
+from argosy.txn.protocol.errors import BadInput
+
+
+@dataclass(frozen=True, slots=True)
+class CopyInfo:
+    """The result of `restore_copy`, which wrote `rows` rows or keys as of `timestamp`.
+
+    `time` is the time that was really used, and may be None if `at` was a timestamp. `backup` is the number of the
+    backup, or None for the cluster's history. `notes` has a sentence for each thing that was left out or added.
+    """
+
+    rows: int
+    timestamp: int
+    time: datetime | None
+    backup: int | None
+    notes: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class SourceOptions:
+    """The arguments of `restore_copy` that choose the source."""
+
+    at: PointInTime | None
+    source: StrPath | None = None
+    backup: int | None = None
+    passphrase: Secret = field(default=None, repr=False)
+
+    def __post_init__(self) -> None:
+        if self.source is None and (self.backup is not None or self.passphrase is not None):
+            raise BadInput("`backup` and `passphrase` need `source`, the directory or URL of the backups")
+        if self.source is None and self.at is None:
+            raise BadInput("pass `at` to restore from the cluster's history, or `source` to restore from a backup")
+
+
+class Copy(Protocol):
+    """A table, a database or a key prefix in the key space `space`. `run` sets `rows` and `notes`."""
+
+    space: bytes
+    rows: int
+    notes: tuple[str, ...]
+
+    def run(self, core: KvDatabase, source: Source, on_commit: Callable[[], None]) -> Job[None]:
+        """Write the whole copy or nothing. `on_commit` is called just before the commit."""
+        ...
+
+
+def copy_job(core: KvDatabase, copy: Copy, options: SourceOptions, progress: Progress | None = None) -> Job[CopyInfo]:
+    """Open the source, and restore the copy from it."""
+    progress = progress or ignore_progress
+    database = core.with_keyspace(copy.space)
+    with ExitStack() as resources:
+        source = yield from _open_source(database, options, partial(progress, "restoring"), resources)
+        yield from copy.run(database, source, partial(progress, "committing", 0, 0))
+    return CopyInfo(copy.rows, source.timestamp, source.time, source.backup, copy.notes)
+
+
+def _open_source(
+    database: KvDatabase, options: SourceOptions, progress: Callable[[int, int], None], resources: ExitStack
+) -> Job[Source]:
+    at = options.at
+    if options.source is None:
+        snapshot: Snapshot = yield open_snapshot(database, at)
+        resources.callback(snapshot.transaction.rollback)
+        return HistorySource(snapshot, progress)
+    if isinstance(at, timedelta):
+        at = time_ago(at, database.context.wall_clock())
+    repository = Repository(options.source, options.passphrase)
+    target: RestoreTarget = yield partial(select_target, repository, at, options.backup)
+    needed = target.chain[-1].cluster_version
+    if needed > (version := (yield fetch_cluster_version(database))):
+        raise BackupError(
+            f"the backup is of cluster version {needed}, and this cluster has {version}; upgrade it first"
+        )
+    source = BackupSource(repository, target, database.keyspace, progress, resources)
+    if isinstance(at, datetime):
+        source.time = at.astimezone(UTC) - timedelta(seconds=target.precision)
+    return source
+
+
+def time_ago(age: timedelta, wall_time: float) -> datetime:
+    """Return the time that has this age at `wall_time`, but none before 1970. Raises BadInput."""
+    return as_datetime(max(0.0, wall_time - age_of(age, wall_time)))

@@ -1,0 +1,47 @@
+"""The restore of a key prefix: one transaction, which spills to a file if it is large (rule RC1)."""
+
+from collections.abc import Callable
+from functools import partial
+
+from argosy.backup.copies.sources import Source
+from argosy.backup.jobs import Job
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction, Row
+from argosy.txn.protocol.errors import BadInput
+
+PrefixSpan = tuple[bytes, bytes | None]  # a prefix, and the end of its keys or None
+
+
+class KeyCopy:
+    """The restore of the keys of one prefix under another, which must have no keys."""
+
+    space = USER_SPACE
+
+    def __init__(self, old: PrefixSpan, new: PrefixSpan) -> None:
+        self._old = old
+        self._new = new
+        self.rows = 0
+        self.notes: tuple[str, ...] = ()
+
+    def run(self, core: KvDatabase, source: Source, on_commit: Callable[[], None]) -> Job[None]:
+        """Write the copy. Raises BadInput if the new prefix has a key, and Aborted if it gets one meanwhile."""
+        transaction = core.begin()
+        try:
+            if existing := (yield transaction.scan(*self._new, limit=1)):
+                raise BadInput(f"the key {existing[0][0][:80]!r} exists; restore under a prefix that has no keys")
+            transaction.require_fresh_commit()
+            yield from source.read(*self._old, partial(self._write, transaction))
+            yield from source.finish(partial(self._write, transaction))
+            on_commit()
+            yield core.commit_resolving(transaction)
+        finally:
+            transaction.rollback()
+
+    def _write(self, transaction: KvTransaction, rows: list[Row]) -> Coro[None]:
+        """Write a page. Even an empty one renews the transaction's hold."""
+        yield from ()
+        transaction.state.activity.note()
+        transaction.write_many({self._new[0] + key.removeprefix(self._old[0]): value for key, value in rows})
+        self.rows += len(rows)

@@ -1,0 +1,127 @@
+"""The restore of a table or a database: one schema change, whose commit publishes all rows (rule RC1)."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from argosy.backup.copies.sources import Source
+from argosy.backup.jobs import Job
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import ArgosyError
+from argosy.node.base.spans import Span
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX
+from argosy.sql.base.errors import SEPARATOR, SqlError, shown
+from argosy.sql.base.system.qualified import is_temporary
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.session.loading import schema_context
+from argosy.sql.session.versions import require_postgres_version
+from argosy.sql.statements.restore.database import define_database
+from argosy.sql.statements.restore.past_catalog import PastCatalog, RestorePlan, StorageCopy
+from argosy.sql.statements.restore.table import define_table
+from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, missing_database, resolve_database
+from argosy.sql.storage.descriptors import Table
+from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, prefix_end, row_counter_key, table_prefix
+from argosy.sql.storage.relocation import relocated
+from argosy.sql.storage.unpublished.storage import LoadLimits
+from argosy.sql.watch.lookup import parse_table_name
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import Row
+from argosy.txn.protocol.errors import BadInput, BadType
+
+
+class SqlCopy:
+    """The restore of `table` within `database`, or without a table that of the database. Raises BadInput."""
+
+    space = SQL_SPACE
+
+    def __init__(self, table: str | None, database: str | None, to: object) -> None:
+        self._table = None if table is None else parse_table_name(table)
+        self._database = None if database is None else _checked_name(database)
+        self._name = _checked_name(to) if table is None else parse_table_name(to)
+        if self._table is not None and is_temporary(self._table):
+            raise BadInput("a temporary table cannot be restored")
+        for part in self._name.split(SEPARATOR) if self._name != self._table else ():
+            _checked_name(part)
+        self.load_limits = LoadLimits()
+        self.rows = 0
+        self.notes: tuple[str, ...] = ()
+
+    def run(self, core: KvDatabase, source: Source, on_commit: Callable[[], None]) -> Job[None]:
+        """Create and fill the copy. Raises the errors of the key-value API, with BadInput for those of SQL."""
+        try:
+            yield from self._run((yield self._create_engine(core)), source, on_commit)
+        except SqlError as error:
+            if isinstance(error.__cause__, ArgosyError):
+                raise error.__cause__ from None
+            raise BadInput(shown(error.message)) from error
+
+    def _create_engine(self, core: KvDatabase) -> Coro[PostgresEngine]:
+        database_id: int | None = DEFAULT_DATABASE_ID
+        if self._table is not None and self._database is not None:
+            database_id = yield from resolve_database(core.with_keyspace(SQL_SPACE), self._database)
+        if database_id is None:
+            raise missing_database(str(self._database))
+        engine = PostgresEngine(core.router, database_id)
+        engine.database.timeout = core.timeout
+        engine.load_limits = self.load_limits
+        return engine
+
+    def _run(self, engine: PostgresEngine, source: Source, on_commit: Callable[[], None]) -> Job[None]:
+        catalog = table_prefix(CATALOG_TABLE_ID)
+        scan = yield from source.open_catalog(catalog, prefix_end(catalog))
+        past = yield PastCatalog(scan).of_database(self._database)
+        session = engine.session()
+
+        def write(copy: StorageCopy | None, rows: list[Row]) -> Coro[None]:
+            return session.within(partial(self._write, copy, rows), writes=True)
+
+        session.begin()
+        try:
+            plan: RestorePlan = yield session.change_schema(partial(self._define, engine, past))
+            for copy in sorted(plan.copies, key=lambda each: each.source.storage_id):
+                for start, end in _spans(copy.source):
+                    yield from source.read(start, end, partial(write, copy))
+            yield from source.finish(partial(write, None))
+            on_commit()
+            yield session.commit()
+        except BaseException as error:
+            session.rollback()
+            if not isinstance(error, GeneratorExit):
+                with suppress(ArgosyError):  # Garbage collection reclaims what this leaves.
+                    yield session.clean_up()
+            raise
+        self.notes = tuple(map(shown, plan.notes))
+
+    def _define(self, engine: PostgresEngine, past: PastCatalog, state: TransactionState) -> Coro[RestorePlan]:
+        yield from require_postgres_version(engine)
+        yield from state.current_schema()
+        context = schema_context(state, engine)
+        if self._table is None:
+            return (yield from define_database(context, past, self._name))
+        return (yield from define_table(context, past, self._table, self._name))
+
+    def _write(self, copy: StorageCopy | None, rows: list[Row], state: TransactionState) -> Coro[None]:
+        """Write a page of one of the `_spans`. Even an empty page renews the transaction's hold."""
+        state.transaction.state.activity.note()
+        if copy is not None and rows:
+            state.transaction.write_many(relocated(copy.source, copy.storage_id, rows))
+            yield from state.transaction.checkpoint()
+            if rows[0][0].startswith(copy.source.prefix):
+                self.rows += len(rows)
+
+
+def _spans(table: Table) -> list[Span]:
+    """Return the spans of a table's key counter, rows and index entries, in order. Dropped indexes lie between them."""
+    counter = row_counter_key(table.storage_id)
+    prefixes = sorted(map(table.index_prefix, (table.primary_index, *table.indexes)))
+    return [(counter, counter + b"\x00"), *((each, prefix_end(each)) for each in prefixes)]
+
+
+def _checked_name(name: object) -> str:
+    if not isinstance(name, str):
+        raise BadType(f"the name of a database must be a str, not {type(name).__name__}")
+    if not name.isprintable() or not 0 < len(name.encode()) <= NAME_BYTES_MAX:
+        raise BadInput(f"{name[:80]!r} is not a valid name; use 1 to {NAME_BYTES_MAX} bytes of printable characters")
+    return name

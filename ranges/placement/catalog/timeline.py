@@ -1,0 +1,82 @@
+"""The mapping from past times to timestamps (rules O5 and O6).
+
+The leader's own samples cover its term. Stored periods, which are coarser, cover earlier terms and restarts.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
+from argosy.node.protocol.messages import Done
+from argosy.node.protocol.state_machine import ApplyResult
+from argosy.ranges.base.timestamp import LOGICAL_BITS
+from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
+from argosy.ranges.placement.metadata.format import CatalogStorage
+from argosy.ranges.placement.protocol.timeline import PastTimestamp, StoreIdlePeriod
+
+STORE_INTERVAL_SECONDS: Final = 5.0
+PERIODS_MAX: Final = 2_048
+
+
+class Timeline:
+    """The stored idle periods of the oracle. `_periods` mirrors their rows, in the order of their timestamps."""
+
+    def __init__(self, storage: CatalogStorage) -> None:
+        self._storage = storage
+        self._periods = list(storage.idle_periods())
+
+    def apply(self, period: StoreIdlePeriod, safe_point: int) -> ApplyResult:
+        """Store a period. Remove those below the safe point, and at the limit the one that leaves the least gap."""
+        periods = self._periods
+        if not periods or periods[-1].read_ts < period.read_ts:
+            periods.append(period)
+            self._storage.put_idle_period(period)
+        while len(periods) > 1 and periods[0].read_ts < safe_point:
+            self._storage.delete_idle_period(periods.pop(0))
+        if len(periods) > PERIODS_MAX:
+            gaps = [after.start_ms - before.end_ms for before, after in zip(periods, periods[2:], strict=False)]
+            older_gaps = gaps[: PERIODS_MAX // 2]  # Recent times keep their precision.
+            self._storage.delete_idle_period(periods.pop(1 + older_gaps.index(min(older_gaps))))
+        return ApplyResult(Done())
+
+    def present(self, leader: CatalogLeaderState, now: float, wall_time: float, is_only_node: bool) -> PastTimestamp:
+        """Return the idle period that lasts until now. It may have no length."""
+        idle_seconds = 0.0
+        if leader.timestamp_samples:
+            idle_seconds = now - leader.timestamp_samples.next_sample_at
+        elif is_only_node and self._periods:
+            # A later write would follow another period in this node's log. In a cluster, that period could be lost.
+            idle_seconds = wall_time - self._periods[-1].end_ms / 1000 - STORE_INTERVAL_SECONDS
+        return PastTimestamp(max(0.0, idle_seconds), end_age=0.0, read_ts=(leader.window.next << LOGICAL_BITS) - 1)
+
+    def past(self, leader: CatalogLeaderState, now: float, wall_time: float) -> Iterator[PastTimestamp]:
+        """Yield the leader's own periods and then the stored ones, each newest first."""
+        for start_age, end_age, read_ts in reversed(leader.timestamp_samples.idle_periods(now)):
+            yield PastTimestamp(start_age, end_age, read_ts)
+        for each in reversed(self._periods):
+            yield PastTimestamp(wall_time - each.start_ms / 1000, wall_time - each.end_ms / 1000, each.read_ts)
+
+
+def find_period(
+    seconds: float, present: PastTimestamp, past: Iterator[PastTimestamp], safe_point: int
+) -> PastTimestamp:
+    """Answer `GetPastTimestamp`."""
+    found = present
+    for each in past:
+        if found.start_age >= seconds:
+            break
+        if safe_point <= each.read_ts <= found.read_ts and each.start_age > found.start_age:
+            found = each
+    return found
+
+
+def stored_form(present: PastTimestamp, wall_time: float) -> StoreIdlePeriod:
+    """Return the command that stores the result of `Timeline.present`."""
+    end_ms = max(0, int(wall_time * 1000) + 1)
+    return StoreIdlePeriod(present.read_ts, start_ms=max(0, end_ms - int(present.start_age * 1000)), end_ms=end_ms)
+
+
+def propose_period(period: StoreIdlePeriod) -> Coro[None]:
+    """Propose a period once. Its loss only makes the timeline coarser."""
+    yield Send(LOCAL_NODE, PD_GROUP_ID, 0, period, STORE_INTERVAL_SECONDS)

@@ -1,0 +1,48 @@
+"""The messages that map a past time to a timestamp (rules O5 and O6)."""
+
+from math import inf
+from typing import ClassVar, Final
+
+from argosy.node.base.codec import Message, UInt
+from argosy.node.base.permissions import Permission
+from argosy.node.protocol.tags import Tag
+from argosy.ranges.placement.protocol.requests import PdCommand, PdQuery, require
+
+TIMELINE_VERSION: Final = 13  # the cluster version that has these messages
+
+
+class StoreIdlePeriod(PdCommand, Message, frozen=True, tag=Tag.STORE_IDLE_PERIOD):
+    """A command that stores a period without allocations, in milliseconds since 1970. The reply is Done.
+
+    `read_ts` lies just below the next allocation.
+    """
+
+    read_ts: UInt
+    start_ms: UInt
+    end_ms: UInt
+    since: ClassVar[int] = TIMELINE_VERSION
+
+    def check(self) -> None:
+        """Raise ValueError if the times are out of order."""
+        require(self.start_ms <= self.end_ms, "a period must not end before its start")
+
+
+class GetPastTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_PAST_TIMESTAMP):
+    """A query for the newest idle period that began at least `seconds` ago. The reply is PastTimestamp."""
+
+    seconds: float
+    permission: ClassVar[Permission] = "user"
+    since: ClassVar[int] = TIMELINE_VERSION
+
+    def check(self) -> None:
+        """Raise ValueError if the age is out of range."""
+        require(0 <= self.seconds < inf, "the age of a snapshot must be finite and not negative")
+
+
+class PastTimestamp(Message, frozen=True, tag=Tag.PAST_TIMESTAMP):
+    """An idle period, with ages in seconds. If none is old enough, it is the oldest one that can still be read."""
+
+    start_age: float
+    end_age: float
+    read_ts: int
+    since: ClassVar[int] = TIMELINE_VERSION

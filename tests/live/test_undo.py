@@ -1,0 +1,61 @@
+"""Follows the guide in docs/undo.md on real processes."""
+
+import shlex
+import signal
+import subprocess
+import sys
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from argosy import dbapi
+from argosy.bench.harness.cluster import wait_for
+from tests.docs.test_examples import PAGES, SHELL_BLOCK
+from tests.live.test_dev import Dev
+
+GUIDE = PAGES["docs/undo.md"].partition("## Naming a time")[0].split("\n## ")[1:]
+SUMMARY = "SELECT count(*), sum(id * customer), sum(length(note)) FROM orders"
+
+
+def time_with_all_writes(db):
+    written = datetime.now(UTC)
+
+    def usable_time():
+        with db.snapshot(timedelta(0)) as snapshot:
+            return snapshot.time > written and datetime.now(UTC)
+
+    return wait_for("a time after the writes", usable_time)
+
+
+def command(line, time):
+    return [sys.executable, "-m", *shlex.split(line.replace("10 minutes ago", str(time)))]
+
+
+def follow(section, time):
+    lines = "".join(SHELL_BLOCK.findall(section)).splitlines()
+    return "".join(subprocess.check_output(command(each, time), text=True) for each in lines)
+
+
+@pytest.mark.parametrize(("rows", "nodes"), [(100, 1), pytest.param(1_000_000, 3, marks=pytest.mark.long)])
+def test_the_guide_recovers_a_table(tmp_path, monkeypatch, rows, nodes):
+    dev = Dev(tmp_path / "dev", "--nodes", str(nodes))
+    try:
+        addresses, _ = dev.ready()
+        monkeypatch.setenv("ARGOSY_ADDRESS", addresses)
+        with closing(dbapi.connect(addresses.split(","), autocommit=True)) as connection:
+            connection.execute("BEGIN")
+            connection.execute("CREATE TABLE orders (id serial PRIMARY KEY, customer int, note text)")
+            connection.execute("CREATE INDEX by_customer ON orders (customer)")
+            values = ((each % 997, f"order {each}") for each in range(rows))
+            connection.executemany("INSERT INTO orders (customer, note) VALUES (?, ?)", values)
+            connection.execute("COMMIT")
+            expected = connection.execute(SUMMARY).fetchall()
+            assert len(GUIDE) == 2
+            for section in GUIDE:
+                output = follow(section, time_with_all_writes(connection.database))
+                assert f"restored {rows} rows from the history as of 2" in output.replace(",", "")
+                assert connection.execute(SUMMARY).fetchall() == expected
+            assert connection.execute("SELECT min(id) FROM orders WHERE customer = 7").fetchall() == [(8,)]
+    finally:
+        dev.stop(signal.SIGTERM)

@@ -1,0 +1,46 @@
+"""Tests of the stored mapping from times to timestamps (rules O5 and O6)."""
+
+from datetime import timedelta
+from unittest.mock import Mock
+
+import pytest
+
+import argosy.testing
+from argosy.ranges.placement.catalog import timeline
+from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_past_times_outlast_a_crash_of_all_nodes(nodes):
+    with argosy.testing.cluster(nodes=nodes, seed=1) as cluster:
+        db = cluster.database
+        times = {}
+        for value in (b"first", b"second"):
+            db["key"] = value
+            cluster.run_for(8)
+            times[value] = cluster.now
+            cluster.run_for(4)
+        db["key"] = b"last"
+        for node in cluster.nodes:
+            cluster.crash(node)
+        cluster.run_for(20)
+        if nodes == 1:  # Only a single node knows that nothing happened while it was down.
+            times[b"last"] = cluster.now - 10
+        for node in cluster.nodes:
+            cluster.restart(node)
+        del db["key"]
+        for value, time in times.items():
+            with db.snapshot(timedelta(seconds=cluster.now - time)) as past:
+                assert past["key"] == value
+
+
+def test_stored_periods_are_thinned_and_expire(monkeypatch):
+    monkeypatch.setattr(timeline, "PERIODS_MAX", 8)
+    rows = []
+    stored = timeline.Timeline(Mock(idle_periods=list, put_idle_period=rows.append, delete_idle_period=rows.remove))
+    for number in (*range(1, 41), 40, 3):
+        stored.apply(StoreIdlePeriod(number, number, number), safe_point=0)
+    kept = [each.read_ts for each in rows]
+    assert (len(kept), kept[0], kept[4:]) == (8, 1, [37, 38, 39, 40])
+    stored.apply(StoreIdlePeriod(41, 41, 41), safe_point=40)
+    assert [each.read_ts for each in rows] == [40, 41]

@@ -173,6 +173,16 @@ def test_a_restore_holds_back_garbage_collection(db, pg, monkeypatch):
     wait_for("the release", lambda: not held())
 
 
+def test_a_restored_table_gets_the_owner_and_the_grants_of_a_new_one(db, pg):
+    pg("CREATE USER ann")
+    pg("CREATE TABLE t (id serial); GRANT DELETE ON t TO ann; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO ann")
+    db.restore_copy(table="t", to="u", at=present(db))
+    pg("CREATE TABLE w (id serial)")
+    restored, created = pg("SELECT relowner, relacl::text FROM pg_class WHERE relname IN ('u', 'w') ORDER BY relname")
+    assert restored == created
+    assert "ann=r/" in restored[1]
+
+
 def test_only_a_use_of_the_new_name_aborts_a_restore(db, pg):
     def before_commit(action):
         return {"at": present(db), "progress": lambda stage, *_: stage == "committing" and action()}

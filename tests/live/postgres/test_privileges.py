@@ -230,3 +230,25 @@ def test_psql_shows_roles_and_grants(served):
     assert not shown.stderr
     for each in ("hr|Create role, Create DB", "reader=r/owner", "orders|table|owner", "shop|own|", "ann=c/own"):
         assert each in shown.stdout
+
+
+def test_past_and_restored_copies_obey_the_present_grants(served):
+    with served.connect(dbname="store") as root, served.connect("guest", dbname="store") as guest:
+        root.execute("CREATE TABLE past AS SELECT 1 AS n")
+        before_grant = storage_of(served.db, "store", "orders").timestamp
+        root.execute("GRANT SELECT ON past TO guest")
+        while_granted = storage_of(served.db, "store", "orders").timestamp
+
+        def read_at(timestamp):
+            with guest.transaction(force_rollback=True):
+                guest.execute(f"SET TRANSACTION SNAPSHOT '{timestamp}'")
+                return fails(guest, "SELECT * FROM past")
+
+        root.execute("TRUNCATE past")
+        assert read_at(before_grant) is read_at(while_granted) is None
+        root.execute("REVOKE SELECT ON past FROM guest")
+        assert wait_for("the revoke", lambda: read_at(while_granted)) == "42501"
+        served.db.restore_copy(table="past", database="store", to="copied", at=while_granted)
+        assert fails(guest, "SELECT * FROM copied") == "42501"
+        root.execute("GRANT SELECT ON copied TO guest")
+        assert guest.execute("SELECT * FROM copied").fetchall() == [(1,)]

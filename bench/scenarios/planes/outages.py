@@ -69,7 +69,7 @@ class Outages:
 
     def run(self, database: KvDatabase) -> Coro[None]:
         """Run the faults beside the probes."""
-        yield from _move_range_apart(database, set(self._slots))
+        yield from move_range_apart(database, set(self._slots))
         yield from database.bulk_load((key, VALUE) for key in (b"a", b"b", b"constant"))
         snapshot = yield from database.snapshot()
         self._probes = [
@@ -143,7 +143,8 @@ class Outages:
             yield Sleep(INTERVAL_SECONDS)
 
 
-def _move_range_apart(database: KvDatabase, nodes: set[int]) -> Coro[None]:
+def move_range_apart(database: KvDatabase, nodes: set[int]) -> Coro[None]:
+    """Move the only range to those of `nodes` that have no member of the placement driver."""
     router = database.router
     deadline = router.now() + START_SECONDS_MAX
     while router.now() < deadline:

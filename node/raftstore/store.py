@@ -16,6 +16,7 @@ from argosy.node.base.config import (
     DISK_STALL_WARNING_SECONDS,
     FLUSH_LOAD,
     INBOX_REQUESTS_MAX,
+    PD_GROUP_ID,
     NodeSettings,
 )
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
@@ -425,6 +426,8 @@ class Store(StoreContext):
         monitor = disk_monitor_of(self.state)
         if load < AMPLE_ROOM_LOAD and (monitor is None or not monitor.write_stall_reason()):
             self.has_ample_room = True
+            return None
+        if request.group_id == PD_GROUP_ID:  # Its commands are small, and a single node must lose none (rule O6).
             return None
         command: CommandRequest = request.message  # type: ignore[assignment]
         stall_reason = command_rejection_reason(self.state, request.group_id, command)

@@ -44,3 +44,34 @@ def test_stored_periods_are_thinned_and_expire(monkeypatch):
     assert (len(kept), kept[0], kept[4:]) == (8, 1, [37, 38, 39, 40])
     stored.apply(StoreIdlePeriod(41, 41, 41), safe_point=40)
     assert [each.read_ts for each in rows] == [40, 41]
+
+
+def test_full_memtables_do_not_make_a_write_seem_older_after_a_restart(monkeypatch):
+    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+        db = cluster.database
+        db["key"] = b"kept"
+        cluster.run_for(20)
+        wanted = cluster.now - 5
+        (node,) = cluster._ready_cluster.cluster.nodes
+        with monkeypatch.context() as patch:
+            patch.setattr(type(node.store.state), "load", lambda _: 1.0)
+            db.get("key")
+            cluster.run_for(0.5)
+        del db["key"]
+        cluster.crash(1)
+        cluster.restart(1)
+        with db.snapshot(timedelta(seconds=cluster.now - wanted)) as past:
+            assert past.get("key") == b"kept"
+
+
+def test_an_idle_node_stores_no_periods_and_a_full_disk_stops_no_reads(monkeypatch):
+    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+        cluster.database["key"] = b"value"
+        cluster.run_for(1)
+        with monkeypatch.context() as patch:
+            patch.setattr(timeline.Timeline, "apply", Mock(side_effect=AssertionError))
+            cluster.run_for(30)
+        cluster.full_disk(1)
+        for _ in range(20):
+            assert cluster.database["key"] == b"value"
+            cluster.run_for(timeline.STORE_INTERVAL_SECONDS)

@@ -248,7 +248,8 @@ class TransactionState:
         return environment if self.session_functions is None else replace(environment, session=self.session_functions)
 
     def notify(self, channel: str, payload: str) -> None:
-        """Send a notification at the commit. Raises 22023 or 54000."""
+        """Send a notification at the commit. Raises 22023, 25006 or 54000."""
+        self.require_present("notify")
         self.outbox = self.outbox or NotificationOutbox()
         self.outbox.notify(channel, payload, self.on_undo)
 
@@ -284,12 +285,16 @@ class TransactionState:
         if not self.has_ended:  # An interrupted statement may unwind only after the next transaction has begun.
             self.session.use_local_settings(modes.settings)
 
+    def require_present(self, action: str) -> None:
+        """Raise 25006 after SET TRANSACTION SNAPSHOT."""
+        if self.transaction.state.read_only:
+            message = f"cannot {action} in a transaction that reads the past"
+            raise SqlError("25006", message, hint="end the transaction first")
+
     def require_writable(self, name: str = "") -> None:
         """Raise 25006 if the transaction is read-only, unless `name` is that of a temporary table or sequence."""
-        if self.transaction.state.read_only:
-            raise SqlError(
-                "25006", "cannot write in a transaction that reads the past", hint="end the transaction first"
-            )
+        if self.transaction.state.read_only:  # The check here saves every write a call.
+            self.require_present("write")
         if self.session.settings.read_only and not is_temporary(name):
             raise SqlError("25006", "cannot write in a read-only transaction", hint="use BEGIN READ WRITE")
 

@@ -143,6 +143,8 @@ def _use_channel(statement: Listen | Notify, engine: EngineResources, state: Tra
 def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionState) -> Coro[None]:
     """Execute LOCK TABLE. A view stands for its tables."""
     transaction, mode, names = state.transaction, TABLE_MODES[statement.mode], list[str]()
+    if mode:
+        state.require_present("lock a table")
     for each in statement.tables:
         names.append((yield from state.resolve(schema, each)).name)
     if (access := (yield from limited_access(schema, state))) is not None:

@@ -23,6 +23,7 @@ def maintain(statement: Maintenance, state: TransactionState) -> Coro[None]:
     tables = yield from _named_tables(statement.tables, (yield from state.current_schema()), state)
     if not statement.analyzes:
         return
+    state.require_present("analyze")
     access = yield from limited_access((yield from state.current_schema()), state)
     for table in tables if statement.tables else (yield from _all_tables(state)):
         if is_temporary(table.name) and schema_of(table.name) != state.session.temporary_schema:

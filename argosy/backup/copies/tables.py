@@ -17,7 +17,6 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.versions import require_postgres_version
-from argosy.sql.statements.privileges.tracking import keeping_records
 from argosy.sql.statements.restore.database import define_database
 from argosy.sql.statements.restore.past_catalog import PastCatalog, RestorePlan, StorageCopy
 from argosy.sql.statements.restore.table import define_table
@@ -100,8 +99,8 @@ class SqlCopy:
         yield from state.current_schema()
         context = schema_context(state, engine)
         if self._table is None:
-            return (yield from define_database(context, past, self._name))
-        return (yield from keeping_records(context, define_table(context, past, self._table, self._name)))
+            return (yield from define_database(context, past, str(self._database), self._name))
+        return (yield from define_table(context, past, self._table, self._name))
 
     def _write(self, copy: StorageCopy | None, rows: list[Row], state: TransactionState) -> Coro[None]:
         """Write a page of one of the `_spans`. Even an empty page renews the transaction's hold."""

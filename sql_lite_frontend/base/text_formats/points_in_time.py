@@ -8,7 +8,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import parse_interval, total_micros
 
 _TIMESTAMP = re.compile(r"[0-9]{1,19}")
-_TIME_OF_DAY = re.compile(r"[0-9]{2}:")
+_AGE = re.compile(r"([a-z]|:[0-9.]+)\s*ago$", re.IGNORECASE)  # A number without a unit would count as seconds.
+_TIME_OF_DAY = re.compile(r"[0-9]{1,2}:")
 
 
 def read_point_in_time(text: str, now: datetime) -> int | datetime | timedelta:
@@ -17,9 +18,10 @@ def read_point_in_time(text: str, now: datetime) -> int | datetime | timedelta:
     if _TIMESTAMP.fullmatch(text):
         return int(text)
     with suppress(SqlError, ValueError, OverflowError):
-        if text.lower().endswith("ago"):
+        if _AGE.search(text):
             return timedelta(microseconds=-total_micros(parse_interval(text)))
-        time = datetime.fromisoformat(f"{now.date()} {text}" if _TIME_OF_DAY.match(text) else text)
+        hour, _, rest = text.partition(":")
+        time = datetime.fromisoformat(f"{now.date()} {hour:0>2}:{rest}" if _TIME_OF_DAY.match(text) else text)
         return time if time.tzinfo else time.replace(tzinfo=now.tzinfo)
     examples = "2030-01-31T14:05:00Z, 14:05 or '10 minutes ago'"
     raise SqlError("22023", f"{text[:80]!r} is neither a timestamp nor a time such as {examples}")

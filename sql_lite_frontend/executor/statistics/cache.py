@@ -81,7 +81,8 @@ class StatisticsCache:
             if not is_due and entry.record is not None and entry.record.statistics is statistics:
                 continue
             is_missing = entry.statistics_for(table) is None and not entry.has_failed
-            if entry.refreshing is None and (is_due or is_missing):
+            # A sample has the present rows, which the descriptor of a past snapshot may be unable to decode.
+            if entry.refreshing is None and (is_due or is_missing) and not transaction.state.read_only:
                 yield from self._try_refresh(entry, table, transaction)
             elif entry.refreshing is not None and is_missing:
                 yield from Wait(entry.refreshing, PATIENCE_SECONDS)

@@ -4,4 +4,5 @@ past_catalog.py  the catalog that the restore reads, and the work that the descr
 table.py         the copy of one table, with its sequences
 types.py         the types of that table
 database.py      the copy of a database
+owners.py        the owners and grants of a copy
 """

@@ -4,6 +4,7 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.system.qualified import sibling_name
+from argosy.sql.statements.restore.owners import own_database
 from argosy.sql.statements.restore.past_catalog import PastCatalog, RestorePlan, with_copied_counter
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage import key_encoding as keys
@@ -25,14 +26,15 @@ _COPIED_SECTIONS: Final = (
 )  # fmt: skip
 
 
-def define_database(context: SchemaContext, past: PastCatalog, name: str) -> Coro[RestorePlan]:
+def define_database(context: SchemaContext, past: PastCatalog, old_name: str, name: str) -> Coro[RestorePlan]:
     """Create the database `name` with the objects of a past one. Raises 42P04 or 54000."""
     transaction = context.transaction
     # The backup of another cluster can have ids that this one would give to later objects.
     yield from skip_ids(transaction, int.from_bytes((yield from past.get_shared(keys.NEXT_ID_KEY)) or b""))
     yield from create_database(name, EMPTY_TEMPLATES[0], transaction, context.rng)
-    prefix = catalog_prefix((yield from created_databases(transaction))[name])
-    plan = RestorePlan()
+    database_id = (yield from created_databases(transaction))[name]
+    prefix = catalog_prefix(database_id)
+    plan = RestorePlan(keeps_name=name == old_name)
     for section in _COPIED_SECTIONS:
         for key, value in (yield from past.section(section)):
             if is_temporary_key(key):
@@ -46,4 +48,5 @@ def define_database(context: SchemaContext, past: PastCatalog, name: str) -> Cor
                 sequence = yield from with_copied_counter(context, past, decode_descriptor(Sequence, value))
                 value = encode_descriptor(sequence)
             transaction.put(prefix + key, value)
+    yield from own_database(context, past, plan, database_id)
     return plan

@@ -9,7 +9,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog_writes import allocate_id
-from argosy.sql.storage.databases import DEFAULT_NAMES, catalog_prefix, name_key
+from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, DEFAULT_NAMES, catalog_prefix, name_key
 from argosy.sql.storage.descriptors import Sequence, Table
 from argosy.sql.storage.key_encoding import new_counter_id, prefix_end, sequence_counter_key, table_prefix
 from argosy.txn.client.transaction import Row
@@ -18,10 +18,15 @@ Scan = Callable[[bytes, bytes], Coro[list[Row]]]
 
 
 class PastCatalog(NamedTuple):
-    """The catalog whose keys follow `prefix`. `scan` reads stored keys of the SQL key space."""
+    """The catalog of one database. `scan` reads stored keys of the SQL key space."""
 
     scan: Scan
-    prefix: bytes = b""
+    database_id: int = DEFAULT_DATABASE_ID
+
+    @property
+    def prefix(self) -> bytes:
+        """The bytes that precede the database's own keys."""
+        return catalog_prefix(self.database_id) if self.database_id else b""
 
     def of_database(self, name: str | None) -> Coro["PastCatalog"]:
         """Return the catalog of a database, or for None that of the default one. Raises 3D000."""
@@ -30,7 +35,7 @@ class PastCatalog(NamedTuple):
         stored = yield from self.get_shared(name_key(name))
         if stored is None:
             raise SqlError("3D000", f'database "{name}" did not exist at that time')
-        return PastCatalog(self.scan, catalog_prefix(decode_plain(stored)[1]))
+        return PastCatalog(self.scan, decode_plain(stored)[1])
 
     def get(self, key: bytes) -> Coro[bytes | None]:
         """Return the value of one of the database's own keys."""
@@ -56,8 +61,13 @@ class StorageCopy(NamedTuple):
 
 @dataclass(slots=True)
 class RestorePlan:
-    """The storage to fill, and sentences for the user about the differences between the copy and its source."""
+    """The storage to fill, and sentences for the user about the differences between the copy and its source.
 
+    A copy `keeps_name` if it takes the place of its source. `past_ids` maps the new ids of objects to their old ones.
+    """
+
+    keeps_name: bool
+    past_ids: dict[int, int] = field(default_factory=dict)
     copies: list[StorageCopy] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 

@@ -9,14 +9,16 @@ from itertools import count
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import qualified_name, schema_of, sibling_name
-from argosy.sql.planner.stored.defaults import default_sequence, nextval_text, used_sequences
 from argosy.sql.statements.alter.renaming import with_texts
 from argosy.sql.statements.namespaces.creation import new_name, schema_exists
+from argosy.sql.statements.privileges.tracking import keeping_records
 from argosy.sql.statements.reflection.definitions import add_constraint
+from argosy.sql.statements.restore.owners import own_table
 from argosy.sql.statements.restore.past_catalog import PastCatalog, RestorePlan, with_copied_counter
 from argosy.sql.statements.restore.types import with_present_types
 from argosy.sql.statements.schema.context import SchemaContext
-from argosy.sql.statements.schema.source_text import without_qualifiers
+from argosy.sql.statements.schema.source_text import rename_sequence, sequence_names, without_qualifiers
+from argosy.sql.storage.catalog_searches import table_with_primary_key
 from argosy.sql.storage.catalog_writes import allocate_id, put_sequence, put_table
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 from argosy.sql.storage.descriptors import Column, Index, Sequence, Table
@@ -26,18 +28,24 @@ from argosy.sql.storage.key_encoding import TABLES_PREFIX, index_key, sequence_k
 def define_table(context: SchemaContext, past: PastCatalog, old_name: str, name: str) -> Coro[RestorePlan]:
     """Create the table `name` as a copy of a past one. Both are stored names. Raises 42P01, 42P07 or 3F000."""
     source = yield from _find_table(past, old_name)
+    plan = yield from keeping_records(context, _put_descriptors(context, past, source, name))
+    yield from own_table(context, past, plan)
+    return plan
+
+
+def _put_descriptors(context: SchemaContext, past: PastCatalog, source: Table, name: str) -> Coro[RestorePlan]:
     name = yield from new_name(context, qualified_name(name))
     yield from context.require_unused(name, -1)
-    plan = RestorePlan()
+    plan = RestorePlan(keeps_name=name == source.name)
     table = yield from plan.add_table(context, source)
     table = replace(table, id=table.storage_id, name=name, foreign_keys=(), triggers=(), triggers_disabled=False)
-    keeps_names = name == source.name
-    if not keeps_names:
+    plan.past_ids[table.id] = source.id
+    if not plan.keeps_name:
         table = replace(with_texts(table, without_qualifiers), primary_key_name="")
-    table = yield from with_present_types(context, table, plan.notes)
-    table = yield from _with_index_names(context, table, keeps_names)
-    for sequence in dict.fromkeys(used_sequences(table)):
-        table = yield from _with_sequence(context, past, table, sequence, keeps_names)
+    table = yield from with_present_types(context, table, plan)
+    table = yield from _with_index_names(context, table, plan.keeps_name)
+    for sequence in dict.fromkeys(_sequences(table)):
+        table = yield from _with_sequence(context, past, table, sequence, plan)
     put_table(table, context.transaction, context.rng)
     for key in source.foreign_keys:
         own_key = replace(key, parent=name) if key.parent == source.name else key
@@ -57,21 +65,39 @@ def _find_table(past: PastCatalog, name: str) -> Coro[Table]:
     return decode_table(similar[0])
 
 
+def _is_taken(context: SchemaContext, name: str) -> Coro[bool]:
+    """Return whether a table, a view, a sequence, an index or a primary key has a stored name."""
+    transaction = context.transaction
+    return bool(
+        (yield from context.schema.kind_of(transaction, name))
+        or (yield from transaction.get(index_key(name)))
+        or (yield from table_with_primary_key(transaction, name))
+    )
+
+
 def _with_index_names(context: SchemaContext, table: Table, keeps_names: bool) -> Coro[Table]:
+    numbers = count(1)
+    while not table.has_hidden_key and (
+        yield from _is_taken(context, sibling_name(table.name, table.primary_key_constraint))
+    ):
+        table = replace(table, primary_key_name=table.constraint_name((), "pkey", next(numbers)))
     named: dict[str, Index] = {}
     for index in table.indexes:
         name = index.name if keeps_names else ""
         numbers = count()
-        while (
-            not name or name in named or (yield from context.transaction.get(index_key(sibling_name(table.name, name))))
-        ):
+        while not name or name in named or (yield from _is_taken(context, sibling_name(table.name, name))):
             name = table.constraint_name(index.columns, "key" if index.constraint else "idx", next(numbers))
         named[name] = replace(index, name=name)
     return replace(table, indexes=tuple(named.values()))
 
 
+def _sequences(table: Table) -> list[str]:
+    """Return the sequences that a table owns, or that any part of a default draws from."""
+    return [name for each in table.columns for name in (each.sequence, *sequence_names(each.default_text)) if name]
+
+
 def _with_sequence(
-    context: SchemaContext, past: PastCatalog, table: Table, old_name: str, keeps_names: bool
+    context: SchemaContext, past: PastCatalog, table: Table, old_name: str, plan: RestorePlan
 ) -> Coro[Table]:
     """Copy a sequence that the table owns, or one that it draws from and that is gone."""
     transaction = context.transaction
@@ -79,20 +105,20 @@ def _with_sequence(
     stored = yield from past.get(sequence_key(old_name))
     if stored is None or (not owners and (yield from context.schema.sequence(transaction, old_name))):
         return table
-    keeps_name = (keeps_names or not owners) and (yield from schema_exists(context, schema_of(old_name)))
+    keeps_name = (plan.keeps_name or not owners) and (yield from schema_exists(context, schema_of(old_name)))
     name = old_name if keeps_name else ""
-    taken = {"", table.name, *used_sequences(table)} - {old_name}
+    taken = {"", table.name, *_sequences(table)} - {old_name}
     numbers = count()
-    while name in taken or (yield from context.schema.kind_of(transaction, name)):
+    while name in taken or (yield from _is_taken(context, name)):
         name = sibling_name(table.name, table.constraint_name(owners, "seq", next(numbers)))
     sequence = yield from with_copied_counter(context, past, decode_descriptor(Sequence, stored))
     sequence_id = yield from allocate_id(transaction)
+    plan.past_ids[sequence_id] = sequence.id
     sequence = replace(sequence, id=sequence_id, name=name, owner_id=table.id if owners else 0)
     put_sequence(sequence, transaction, context.rng)
 
     def follow(column: Column) -> Column:
-        if column.default_text and default_sequence(column) == old_name:
-            column = replace(column, default_text=nextval_text(name))
+        column = replace(column, default_text=rename_sequence(column.default_text, old_name, name))
         return replace(column, sequence=name) if column.sequence == old_name else column
 
     return replace(table, columns=tuple(map(follow, table.columns)))

@@ -10,6 +10,7 @@ from argosy.sql.base.datatypes.user_types import Composite, Domain, TypeDescript
 from argosy.sql.base.system.qualified import bare_name, schema_of, sibling_name
 from argosy.sql.planner.stored.enums import NamedType, load_types
 from argosy.sql.statements.namespaces.creation import schema_exists
+from argosy.sql.statements.restore.past_catalog import RestorePlan
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.types.enums import put_type
 from argosy.sql.statements.types.uses import updated_table
@@ -21,7 +22,7 @@ PastType = Enumeration | Composite | Domain
 _NO_ID = -1
 
 
-def with_present_types(context: SchemaContext, table: Table, notes: list[str]) -> Coro[Table]:
+def with_present_types(context: SchemaContext, table: Table, plan: RestorePlan) -> Coro[Table]:
     """Return the table with types of the present catalog. A type that is gone, or does not fit, is created."""
     present: dict[int, DataType] = {}  # by past id, which in another cluster may be the id of something else
     while (past := _next_type(table, present)) is not None:
@@ -30,7 +31,8 @@ def with_present_types(context: SchemaContext, table: Table, notes: list[str]) -
         found = yield from _find(context, past.name)
         if found is None or not _fits(found.declared, wanted):
             found = yield from _create(context, table, wanted)
-            notes.append(f"type {found.name} was created, with the definition that {past.name} had")
+            plan.past_ids[found.id] = past.id
+            plan.notes.append(f"type {found.name} was created, with the definition that {past.name} had")
             table = updated_table(table, EnumType(_NO_ID, past.name, ()), found)  # This changes only the texts.
         elif isinstance(found, TypeDescriptor) and found.is_row_type:
             context.transaction.put(row_type_use_key(found.id), b"")

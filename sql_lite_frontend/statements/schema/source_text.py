@@ -2,13 +2,14 @@
 
 from collections.abc import Iterable, Mapping
 
-from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.lexical import quote_identifier, quote_text, quote_unless_plain
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import tokenize
 from argosy.sql.parser.pg_query.schema.tokens import Token, tokens_of
 from argosy.sql.parser.stored import embed_postgres, postgres_source
 from argosy.sql.parser.utility.trees import find_nodes
+from argosy.sql.planner.stored.defaults import nextval_sequence
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
 from argosy.sql.planner.stored.views import parse_view_query
 
@@ -73,6 +74,22 @@ def replace_whole_names(text: str, replacements: Mapping[int, str]) -> str:
 def rename_column(text: str, old: str, new: str) -> str:
     """Rename a column in a stored expression, which may be empty."""
     return text and rename_at(text, [offset for each, offset in _columns(text) if each.name == old], new)
+
+
+def sequence_names(text: str) -> list[str]:
+    """Return the names of the sequences from which a stored expression, which may be empty, draws."""
+    calls = find_nodes(parse_stored_expression(text), ast.Call) if text else []
+    return list(filter(None, map(nextval_sequence, calls)))
+
+
+def rename_sequence(text: str, old: str, new: str) -> str:
+    """Make a stored expression, which may be empty, draw from another sequence."""
+    if old not in sequence_names(text):
+        return text
+    prefix = len(EXPRESSION_PREFIX) if postgres_source(text) is None else 0
+    calls = tuple(each for each in find_nodes(parse_stored_expression(text), ast.Call) if nextval_sequence(each) == old)
+    offsets = [each.location - prefix for each in find_nodes(calls, ast.Constant)]
+    return replace_whole_names(text, dict.fromkeys(offsets, quote_text(quote_unless_plain(new))))
 
 
 def without_qualifiers(text: str) -> str:

@@ -10,6 +10,7 @@ from argosy import dbapi
 from argosy.backup.copies import tables
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.text_formats.points_in_time import read_point_in_time
 from argosy.sql.integrity.check import SqlCheck
 from argosy.sql.storage.key_encoding import DROPPED_PREFIX, LEASES_PREFIX, prefix_end
 from argosy.sql.storage.login_settings import LoginSettings
@@ -173,14 +174,81 @@ def test_a_restore_holds_back_garbage_collection(db, pg, monkeypatch):
     wait_for("the release", lambda: not held())
 
 
-def test_a_restored_table_gets_the_owner_and_the_grants_of_a_new_one(db, pg):
-    pg("CREATE USER ann")
-    pg("CREATE TABLE t (id serial); GRANT DELETE ON t TO ann; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO ann")
-    db.restore_copy(table="t", to="u", at=present(db))
-    pg("CREATE TABLE w (id serial)")
-    restored, created = pg("SELECT relowner, relacl::text FROM pg_class WHERE relname IN ('u', 'w') ORDER BY relname")
-    assert restored == created
-    assert "ann=r/" in restored[1]
+OWNED = """
+CREATE USER shop; CREATE USER ann; CREATE USER bob; CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE t (id serial, m mood);
+ALTER TYPE mood OWNER TO shop; ALTER TABLE t OWNER TO shop; GRANT SELECT ON t, t_id_seq TO ann;
+ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO bob;
+"""
+RIGHTS = """
+SELECT pg_get_userbyid(relowner), relacl::text FROM pg_class WHERE relname IN ('{0}', '{0}_id_seq') ORDER BY relname
+"""
+
+
+def test_a_restored_table_has_its_owner_and_under_its_own_name_its_grants(db, pg):
+    pg(OWNED)
+    rights = pg(RIGHTS.format("t"))
+    pg("CREATE USER gone; GRANT DELETE ON t TO gone")
+    before = present(db)
+    pg("DROP TABLE t; DROP TYPE mood; DROP USER gone")
+    db.restore_copy(table="t", to="t", at=before)
+    assert pg(RIGHTS.format("t")) == rights
+    assert pg("SELECT pg_get_userbyid(typowner) FROM pg_type WHERE typname = 'mood'") == [("shop",)]
+    assert "the grants on table t were left out" in db.restore_copy(table="t", to="u", at=before).notes
+    assert pg(RIGHTS.format("u")) == [("shop", None)] * 2
+
+
+def test_a_restored_database_has_its_owners_and_admits_no_new_user(db, pg, tmp_path):
+    connecting = "SELECT r FROM unnest(ARRAY['ann', 'bob', 'shop']) r WHERE has_database_privilege(r, '{}', 'CONNECT')"
+    pg("CREATE DATABASE shop")
+    with connect(db, "shop") as shop:
+        shop(OWNED + "ALTER DATABASE shop OWNER TO shop; REVOKE ALL ON DATABASE shop FROM PUBLIC")
+        shop("GRANT CONNECT ON DATABASE shop TO ann")
+        rights = shop(RIGHTS.format("t"))
+    db.backup(tmp_path)
+    pg("DROP DATABASE shop")
+    for name, users in {"shop": [("ann",), ("shop",)], "copy": [("shop",)]}.items():
+        db.restore_copy(database="shop", to=name, source=tmp_path)
+        with connect(db, name) as client:
+            client("CREATE USER unrelated; DROP USER unrelated")  # This client has no gateway that follows the users.
+            assert client(RIGHTS.format("t")) == rights
+            assert client(connecting.format(name)) == users
+    with argosy.open(":memory:") as other:
+        other.restore_copy(database="shop", to="shop", source=tmp_path)
+        with connect(other, "shop") as client:
+            client("CREATE USER shop; CREATE USER ann; CREATE USER bob")
+            client("REASSIGN OWNED BY CURRENT_USER TO shop")
+            assert client(RIGHTS.format("t")) == [("shop", None)] * 2
+            assert client(connecting.format("shop")) == [("shop",)]
+
+
+def test_a_read_of_the_past_leaves_the_statistics_alone(db, pg):
+    query = "SELECT attname, n_distinct FROM pg_stats WHERE tablename = 't' ORDER BY 1"
+    pg("CREATE TABLE t AS SELECT n, n % 3 AS m, 0 AS gone FROM generate_series(1, 1100) n; CREATE INDEX ON t (m)")
+    before = present(db)
+    pg("ALTER TABLE t DROP gone; UPDATE t SET m = m + 1")
+    pg("ANALYZE t")
+    statistics = pg(query)
+    pg(f"BEGIN; SET TRANSACTION SNAPSHOT '{before}'; SELECT count(*) FROM t a JOIN t b USING (n) WHERE a.m = 1; COMMIT")
+    assert pg(query) == statistics != []
+
+
+def test_a_copy_takes_free_names_and_draws_from_its_own_sequences(db, pg):
+    pg("CREATE SEQUENCE s; CREATE TABLE t (k text PRIMARY KEY DEFAULT 's' || nextval('s'::regclass), n serial UNIQUE)")
+    pg("ALTER SEQUENCE s OWNED BY t.k; INSERT INTO t DEFAULT VALUES")
+    before = present(db)
+    pg("ALTER TABLE t RENAME TO broken; CREATE TABLE u_n_key (n int); CREATE INDEX u_n_seq ON u_n_key (n)")
+    for name in ("t", "u"):
+        db.restore_copy(table="t", to=name, at=before)
+        assert pg(f"INSERT INTO {name} DEFAULT VALUES RETURNING *") == [("s2", 2)]
+    assert pg("SELECT relname FROM pg_class GROUP BY relname, relnamespace HAVING count(*) > 1") == []
+
+
+def test_an_hour_may_have_one_digit_and_an_age_needs_a_unit():
+    now = datetime(2030, 1, 31, 12, tzinfo=UTC)
+    assert read_point_in_time("9:05", now) == now.replace(hour=9, minute=5)
+    assert read_point_in_time("10m ago", now) == read_point_in_time("0:10 ago", now) == timedelta(minutes=10)
+    with pytest.raises(SqlError, match="neither"):
+        read_point_in_time("10 ago", now)
 
 
 def test_only_a_use_of_the_new_name_aborts_a_restore(db, pg):
@@ -246,6 +314,8 @@ def test_a_postgres_transaction_reads_the_past_with_its_schema(db, pg, has_defau
         client("COMMIT")
     for write in ("DELETE FROM t", "SELECT nextval('t_id_seq')", "SET transaction_read_only = off; DROP TABLE t"):
         assert state_of(client, f"{begin}; {write}") == "25006"
+    for effect in ("NOTIFY news", "LOCK t", "ANALYZE t"):
+        assert state_of(client, f"{begin}; {effect}") == "25006"
     assert state_of(client, f"SELECT 1; {begin}") == "25001"
     assert state_of(client, "SET TRANSACTION SNAPSHOT '1'") == "25P01"
     for text, state in {"1 day ago": "72000", "soon": "22023", "9999-01-01": "22023", "0": "22023"}.items():

@@ -252,3 +252,24 @@ def test_past_and_restored_copies_obey_the_present_grants(served):
         assert fails(guest, "SELECT * FROM copied") == "42501"
         root.execute("GRANT SELECT ON copied TO guest")
         assert guest.execute("SELECT * FROM copied").fetchall() == [(1,)]
+
+
+def test_a_restored_database_is_closed_until_connect_is_granted(served):
+    def read_as(user):
+        with (
+            client(served, user, f"{user}-{next(numbers)}") as db,
+            db.watch_table("orders", snapshot=True, database="twin") as watch,
+        ):
+            return next(watch)
+
+    numbers = iter(range(3))
+    served.db.restore_copy(database="store", to="twin", at=storage_of(served.db, "store", "orders").timestamp)
+    assert is_denied(lambda: read_as("owner"))
+    with served.connect(dbname="twin") as root:
+        root.execute("GRANT CONNECT ON DATABASE twin TO owner, guest")
+        assert not is_denied(lambda: read_as("owner"))
+        assert is_denied(lambda: read_as("guest"))
+    with served.connect("owner", dbname="twin") as owner:
+        owner.execute("INSERT INTO orders (n) VALUES (-77)")
+    with served.connect(dbname="argosy") as root:
+        root.execute("DROP DATABASE twin")

@@ -6,7 +6,7 @@ from typing import Final
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Wait
 from argosy.node.protocol.messages import Done
 from argosy.ranges.placement.protocol.access import AccessRules, GetAccessRules
-from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
+from argosy.ranges.routing.router import Router
 
 VALID_SECONDS: Final = 10.0  # longer than an election in the placement driver, which must not interrupt clients
 POLL_TIMEOUT_SECONDS: Final = 3.0
@@ -41,20 +41,15 @@ class RulesFollower:
     def run(self) -> Coro[None]:
         """Poll forever. The placement driver holds each poll until the rules change, or for half a second."""
         router = self._router
-        confirmed_at = -inf
         while True:
             sent_at = router.now()
             query = GetAccessRules(self._version if self.is_current() else -1)
-            # The router doubles its timeout with each attempt. That suits a slow link, but would delay the news of a
-            # removed user while the poll waits for a node that is down.
-            is_recent = sent_at < confirmed_at + VALID_SECONDS / 2
-            reply = yield from router.call_pd(query, RPC_TIMEOUT_SECONDS if is_recent else POLL_TIMEOUT_SECONDS)
+            reply = yield from router.call_pd(query, POLL_TIMEOUT_SECONDS)
             if type(reply) is AccessRules:
                 self.rules, self._version = reply, reply.version
             elif type(reply) is not Done:
                 yield Sleep(RETRY_SECONDS)
                 continue
-            confirmed_at = sent_at
             self._valid_until = sent_at + VALID_SECONDS if self._version else inf
             confirmed, self._confirmed = self._confirmed, Signal()
             confirmed.set()

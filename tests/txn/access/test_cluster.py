@@ -238,7 +238,7 @@ def test_node_without_current_rules_refuses(cluster):
     assert type(ask(cluster, 3, "reader")) is Denied
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, 1, 2, 33])
 def test_admins_that_remove_each_other_under_faults_leave_one(seed):
     rng, names = Random(seed), ("a", "b", "c")
 
@@ -263,7 +263,7 @@ def test_admins_that_remove_each_other_under_faults_leave_one(seed):
             cluster.restart(node)
             left = {user.name for user in run(editing.read_rules(router, 10.0)).users}
             assert left and removed and not left & removed
-            cluster.run_for(1)
+            cluster.run_for(VALID_SECONDS)
             for name in removed:
                 with pytest.raises(PermissionDenied):
                     database_of(cluster, name).get("k")

@@ -24,7 +24,7 @@ from tests.simulator import (
     upgrade_scenario,
     zone_scenarios,
 )
-from tests.simulator.faults import test_relays
+from tests.simulator.faults import test_grants, test_relays
 from tests.simulator.storage import test_collection, test_many_spans, test_sampling, test_slow_reads
 from tests.txn.gc import test_survey
 
@@ -34,6 +34,7 @@ SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
 SCENARIOS["many-spans"] = test_many_spans.run_spans
 SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
+SCENARIOS["grants"] = test_grants.run_grants
 SCENARIOS["relays"] = test_relays.run_with_relays
 SCENARIOS["surveys"] = test_collection.run_with_slow_surveys
 SCENARIOS["survey-pages"] = test_survey.run_interleavings

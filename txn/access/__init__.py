@@ -8,6 +8,7 @@ The placement driver stores the users (`ranges/placement/protocol/access.py`). A
 - `follower`: a copy of the rules that follows their changes, and knows when it is too old.
 - `privileges`: the records of the owners and grants of SQL objects.
 - `grants`: the tables and sequences that those records open to a role.
+- `sql_spans`: the span that those grants permit around a key.
 - `grants_follower`: a node's copy of the records.
 - `acting`: requests on behalf of a user, for the holder of a node certificate.
 - `editing`: reading and changing the rules.

@@ -1,5 +1,6 @@
 """A node's decisions on the requests of users, and its filter of the replies to them."""
 
+from functools import partial
 from hashlib import blake2b
 from typing import Any, Final
 
@@ -13,7 +14,8 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.access import GetAccessRules, SetAccessRules
 from argosy.txn.access.follower import RulesFollower
 from argosy.txn.access.grants_follower import GrantsFollower
-from argosy.txn.access.rights import Rights, client_spans, gateway_spans, unrecorded_spans
+from argosy.txn.access.rights import Rights
+from argosy.txn.access.sql_spans import SqlSpans
 from argosy.txn.activity.messages import MemberList
 from argosy.txn.contention.lock_messages import ListLocks
 from argosy.txn.leases.requests import GrantLease
@@ -38,9 +40,8 @@ class NodeAuthority:
         self.audit = audit
         self._rules = follower.rules
         self.grants = grants
-        self._databases = grants.databases
-        self._unrecorded = unrecorded_spans(self._databases)
-        self._rights: dict[Sender, Rights] = {}  # those of recent senders, under `_rules` and `_databases`
+        self._spans = SqlSpans()
+        self._rights: dict[Sender, Rights] = {}  # those of recent senders, under `_rules` and `_spans`
 
     def is_current(self) -> bool:
         """Return whether the rules are recent enough to decide by."""
@@ -61,10 +62,9 @@ class NodeAuthority:
 
     def rights(self, sender: Sender) -> Rights | None:
         """Return a sender's present rights, or None if it may not connect."""
-        if self._rules is not self.follower.rules or self._databases is not self.grants.databases:
+        if self._rules is not self.follower.rules or self._spans.databases is not self.grants.databases:
             self._rules = self.follower.rules
-            self._databases = self.grants.databases
-            self._unrecorded = unrecorded_spans(self._databases)
+            self._spans.update(self.grants.databases)
             self._rights = {}
         rights = self._rights.get(sender)
         if rights is not None and (not rights.depends_on_grants or self.grants.is_current()):
@@ -76,10 +76,8 @@ class NodeAuthority:
         if user.sql is not None and rights.depends_on_grants:
             if not self.grants.is_current():
                 return rights
-            if sender.is_sql_gateway:
-                rights = Rights(user, gateway_spans(self._databases, self._rules, user.sql.id, self._unrecorded))
-            else:
-                rights = Rights(user, client_spans(self._databases, self._rules, user.sql.id))
+            find = self._spans.for_gateway if sender.is_sql_gateway else self._spans.for_client
+            rights = Rights(user, partial(find, self._rules, user.sql.id))
         self._rights[sender] = rights
         return rights
 
@@ -132,7 +130,7 @@ class UserCaller:
         action = rights.refused_action(access)
         if not action:
             return None
-        if may_change:
+        if may_change and not (type(message) is GrantLease and rights.first_lease_id):
             return UNDECIDED
         if type(message) is GrantLease:
             if not rights.first_lease_id:
@@ -160,13 +158,10 @@ class UserCaller:
         if rights.is_admin:
             return reply
         if kind is PollResponse:
-            if (
-                rights.depends_on_grants
-                and self._authority.grants.databases
-                and not self._authority.grants.is_current()
-            ):
-                return NotLeader(0, 0)
             answers = [(request_id, self._filter_changes(rights, answer)) for request_id, answer in reply.answers]
+            is_unsure = rights.depends_on_grants and self._authority.grants.has_lapsed()
+            if is_unsure and any(type(answer) is Denied for _, answer in answers):
+                return NotLeader(0, 0)
             return reply.replace(answers=tuple(answers))
         if kind in (MemberList, HoldTerms):
             return reply.replace(user=rights.number)

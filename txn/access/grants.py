@@ -28,17 +28,21 @@ class DatabaseGrants:
         self.storage = _storage_of(self._relations.values())
         # The results by role id, under the users of `_rules_version`. They outlast the changes of other databases.
         self._rules_version = 0
+        self._memberships: dict[int, frozenset[int]] = {}
         self._for_clients: dict[int, Storage | None] = {}
         self._for_gateways: dict[int, Storage] = {}
 
     def _use_rules(self, rules: AccessRules) -> None:
         if rules.version != self._rules_version:
             self._rules_version = rules.version
+            self._memberships.clear()
             self._for_clients.clear()
             self._for_gateways.clear()
 
     def _roles(self, rules: AccessRules, role_id: int) -> frozenset[int]:
-        return roles_of(rules, role_id, self.records[p.DATABASE].owner)
+        if role_id not in self._memberships:
+            self._memberships[role_id] = roles_of(rules, role_id, self.records[p.DATABASE].owner)
+        return self._memberships[role_id]
 
     def for_client(self, rules: AccessRules, role_id: int) -> Storage | None:
         """Return the rights of a client that runs its own SQL, or None if it may not connect."""

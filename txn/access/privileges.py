@@ -124,13 +124,13 @@ def roles_of(
 ) -> frozenset[int]:
     """Return a role, those of which it is a member, and EVERYONE. The result is empty if no user has the id."""
     found: set[int] = set()
+    roles = {user.sql.id: user.sql for user in rules.users if user.sql is not None}
     pending = [role_id]
     while pending:
-        user = rules.find_role(pending.pop())
-        if user is not None and user.sql is not None and user.sql.id not in found:
-            found |= {user.sql.id, EVERYONE}
-            if user.sql.inherits or not only_inherited:
-                pending += user.sql.member_of
+        if (role := roles.pop(pending.pop(), None)) is not None:
+            found |= {role.id, EVERYONE}
+            if role.inherits or not only_inherited:
+                pending += role.member_of
     return frozenset(found | {DATABASE_OWNER} if database_owner in found else found)
 
 

@@ -9,5 +9,6 @@
 - `programs`: the interface of the programs that a range runs over its values.
 - `validation`: checks on the fields of incoming messages.
 - `drop_markers`: the keys that name dropped SQL storage.
+- `catalog_log`: the keys in which two versions of a SQL catalog differ.
 - `reclaiming`: the writes that a full disk must still accept.
 """

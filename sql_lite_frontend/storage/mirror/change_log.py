@@ -5,65 +5,42 @@ read outside the transaction and causes no conflict of its own. The log may lack
 """
 
 from collections.abc import Sequence
-from typing import NamedTuple
 
-from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.sql.storage.key_encoding import CHANGE_LOG_KEY, VERSION_BYTES, VERSION_KEY, prefix_end
 from argosy.sql.storage.mirror.sections import KINDS
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.catalog_log import Change, decode_log
 
 RECORD_BYTES_MAX = 64 << 10
 HISTORY_BYTES_MAX = 4 << 10  # for the records before the newest one
 
 
-class Change(NamedTuple):
-    """A record of the log: the mirrored keys of `version` and `parent` are equal, except for `keys`."""
-
-    version: bytes
-    parent: bytes | None
-    keys: tuple[bytes, ...]
-
-    @property
-    def size(self) -> int:
-        """The approximate size in bytes."""
-        return 2 * VERSION_BYTES + sum(map(len, self.keys))
+def _size(change: Change) -> int:
+    return 2 * VERSION_BYTES + sum(map(len, change.keys))
 
 
 def read_log(database: KvDatabase) -> Coro[list[Change]]:
     """Return the records, newest first."""
-    stored = yield from database.get(CHANGE_LOG_KEY)
-    return [] if stored is None else [Change(*each) for each in decode_plain(stored)]
+    return decode_log((yield from database.get(CHANGE_LOG_KEY)))
 
 
 def log_change(transaction: KvTransaction, parent: bytes | None, log: Sequence[Change]) -> None:
     """Record the writes of a transaction that is about to replace the version `parent`, in front of `log`."""
     version = transaction.state.writes[transaction.range_key(VERSION_KEY)]
     change = Change(version, parent, tuple(key for kind in KINDS for key in own_writes(transaction, kind.prefix)))
-    if change.size > RECORD_BYTES_MAX:
+    if _size(change) > RECORD_BYTES_MAX:
         return
     records = [tuple(change)]
     size = 0
     for each in log:
-        size += each.size
+        size += _size(each)
         if size > HISTORY_BYTES_MAX:
             break
         records.append(tuple(each))
     transaction.put(CHANGE_LOG_KEY, encode_plain(tuple(records)))
-
-
-def keys_between(log: Sequence[Change], one: bytes | None, other: bytes | None) -> list[bytes] | None:
-    """Return the keys in which two versions can differ, or None if the log does not connect them."""
-    for version, ancestor in ((one, other), (other, one)):
-        keys: list[bytes] = []
-        for change in log:
-            if change.version == version:
-                keys += change.keys
-                version = change.parent
-                if version == ancestor:
-                    return keys
-    return None
 
 
 def own_writes(transaction: KvTransaction, prefix: bytes) -> dict[bytes, bytes | None]:

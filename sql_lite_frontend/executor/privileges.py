@@ -4,14 +4,14 @@ from collections.abc import Iterator
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
+from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.query.locking import locked_names
-from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX
 from argosy.sql.planner.stored.views import parse_view_query
-from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.catalog import Column, Schema, Sequence, Table
 from argosy.sql.storage.mirror.change_log import own_writes
 from argosy.sql.storage.mirror.sections import PRIVILEGES
 from argosy.sql.storage.privileges import Access, FindRecord, database_id_of, record_key
@@ -58,7 +58,8 @@ def access_under(rules: AccessRules, find: FindRecord, state: TransactionState) 
 def read_records(state: TransactionState) -> Coro[FindRecord]:
     """Return the records of the session's database. A limited user gets the present ones, however old its snapshot is.
 
-    An object that has been dropped since the snapshot keeps its owner, and loses its grants.
+    An object that has been dropped since the snapshot keeps its owner, and loses its grants. A view may have had
+    another query then, so it keeps its owner too, and has only the grants of both times.
     """
     transaction = state.transaction
     database_id = database_id_of(transaction)
@@ -70,9 +71,15 @@ def read_records(state: TransactionState) -> Coro[FindRecord]:
 
     def find(object_id: int) -> Record | None:
         key = record_key(database_id, object_id)
-        if (entry := present.get(key)) is not None:
-            return entry.descriptor
-        return None if (entry := own.get(key)) is None else entry.descriptor._replace(acl=None)
+        then = own.get(key)
+        now = present.get(key)
+        if now is None:
+            return None if then is None else then.descriptor._replace(acl=None)
+        record = now.descriptor
+        if record.kind != "view" or (then is not None and then.descriptor == record):
+            return record
+        old = record._replace(owner=p.NO_OWNER, acl=()) if then is None else then.descriptor
+        return old._replace(acl=tuple(each for each in record.items if old.allows((each.grantee,), each.letter)))
 
     return find
 
@@ -97,6 +104,14 @@ def require_on_table(table: Table, letters: str, schema: Schema, state: Transact
         access.require_named(access.record("table", table), letters)
 
 
+def without_hidden_key(error: SqlError, table: Table, state: TransactionState) -> SqlError:
+    """Return a violation whose detail shows a key of `table`. It loses that if the session may not read the table."""
+    access = state.catalog.checked_access()
+    if access is not None and not access.allows(access.record("table", table), p.SELECT):
+        del error.fields["detail"]
+    return error
+
+
 def check_statement(statement: object, schema: Schema, state: TransactionState) -> Coro[None]:
     """Raise 42501 unless the session may run a statement, which has stored names and still names its views."""
     access = yield from limited_access(schema, state)
@@ -104,9 +119,6 @@ def check_statement(statement: object, schema: Schema, state: TransactionState) 
         return
     for name, letter in dict.fromkeys(_needs(statement)):
         yield from check_relation(name, letter, access, schema, state)
-    for insert in find_nodes(statement, ast.Insert):
-        if (table := (yield from schema.table(state.transaction, insert.table.name))) is not None:
-            yield from check_defaults(insert, table, schema, state)
 
 
 def check_relation(name: str, letters: str, access: Access, schema: Schema, state: TransactionState) -> Coro[None]:
@@ -139,20 +151,14 @@ def _is_being_created(table: Table, state: TransactionState) -> bool:
     return table.storage_id == table.id and state.transaction.is_unpublished(table.prefix)
 
 
-def check_defaults(insert: ast.Insert, table: Table, schema: Schema, state: TransactionState) -> Coro[None]:
-    """Raise 42501 unless the session may use the sequences of the defaults. An identity column needs no privilege."""
-    access = yield from limited_access(schema, state)
-    if access is None:
-        return
-    names = [each.name for each in (table.visible_columns if insert.columns == () else insert.columns or ())]
-    given = set(names)
-    for row in insert.rows:
-        given &= {name for name, cell in zip(names, row, strict=False) if not isinstance(cell, ast.Default)}
-    for column in table.visible_columns:
-        if column.name not in given and column.identity in ("", "serial") and (name := default_sequence(column)):
-            sequence = yield from schema.sequence(state.transaction, name)
-            if sequence is not None and not column.autoincrement:
-                access.require(access.record("sequence", sequence), p.USAGE + p.UPDATE)
+def check_default(column: Column, sequence: Sequence, access: Access) -> None:
+    """Raise 42501 unless a default may draw from a sequence. That of an identity column needs no privilege.
+
+    Neither does a column's own sequence before it has a record, as during ADD COLUMN.
+    """
+    is_identity = column.identity not in ("", "serial") or column.autoincrement
+    if column.sequence != sequence.name or not (is_identity or access.find(sequence.id) is None):
+        access.require(access.record("sequence", sequence), p.USAGE + p.UPDATE)
 
 
 def _needs(statement: object) -> Iterator[tuple[str, str]]:

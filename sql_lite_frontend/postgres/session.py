@@ -61,7 +61,7 @@ class PostgresSession:
         """Apply the `options` of the startup packet. `backend` has the user's rights, by default an admin's."""
         backend = backend or Backend()
         self._engine, self._objects = engine, NamedObjects()
-        self.state = state = PostgresState(engine, user, backend.is_admin, options, backend_pid, login)
+        self.state = state = PostgresState(engine, user, backend, options, backend_pid, login)
         self.backend = state.backend = replace(
             backend,
             user=user,

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError, shown
 from argosy.sql.base.rows import Value
+from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.transaction_state import TransactionState
@@ -20,6 +21,7 @@ from argosy.sql.postgres.settings.definitions import (
     READ_ONLY,
     admin_only_warning,
     display_name,
+    require_permitted,
     require_settable,
     standard_value,
     startup_settings,
@@ -55,13 +57,13 @@ class PostgresState(SessionState):
         self,
         engine: PostgresEngine,
         user: str,
-        is_admin: bool,
+        rights: Backend,
         options: Mapping[str, str],
         process_id: int,
         login: LoginSettings,
     ) -> None:
         """Apply the settings of the database, and then the options of the startup packet. Raises SqlError."""
-        settings = DEFAULTS | {"session_authorization": user, "is_superuser": "on" if is_admin else "off"}
+        settings = DEFAULTS | {"session_authorization": user, "is_superuser": "on" if rights.is_admin else "off"}
         if login.postgres_defaults:
             settings["default_transaction_isolation"] = "read committed"
         super().__init__(engine.counters, Locker(engine.database, login.postgres_defaults, process_id))
@@ -74,14 +76,14 @@ class PostgresState(SessionState):
         self.temporary = TemporarySchema(engine, self.on_commit)
         self.notices: list[Notice] = []
         self.reset_values = self.settings.session
-        self._is_admin = True  # The settings of the database apply to every user.
+        self._rights = Backend()  # The settings of the database apply to every user.
         for name, value in login.database_settings:
             try:
                 self.set_config(name, value, False, None)
             except SqlError:
                 if name not in ADMIN_ONLY:  # Earlier releases have stored any value for these.
                     raise
-        self._is_admin = is_admin
+        self._rights = rights
         for name, value in startup_settings(options):
             self.set_config(name, value, False, None)
         self.reset_values = self.settings.session
@@ -131,7 +133,8 @@ class PostgresState(SessionState):
         """Check a value and assign it, or reset the setting for None. Returns the standard spelling of the value."""
         name = name.lower()
         require_settable(name)
-        if name in ADMIN_ONLY and not self._is_admin:
+        require_permitted(name, value, self._rights)
+        if name in ADMIN_ONLY and not self._rights.is_admin:
             self.warn(admin_only_warning(name))
             return self.settings.value(name)
         if value is None:
@@ -152,7 +155,8 @@ class PostgresState(SessionState):
         if name in ("role", "session_authorization") or name.startswith("transaction_"):
             raise SqlError("0A000", f"ALTER ROLE cannot set {name}", hint="set it in the session instead")
         require_settable(name)
-        if name in ADMIN_ONLY and not self._is_admin:
+        require_permitted(name, value, self._rights)
+        if name in ADMIN_ONLY and not self._rights.is_admin:
             raise SqlError("42501", f'permission denied to set parameter "{name}"')
         return None if value is None else standard_value(name, value, self.user, has_levels=True)
 

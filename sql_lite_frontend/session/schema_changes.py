@@ -91,7 +91,7 @@ def _change(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaCon
         return (yield from _dispatch(parsed, params, context))
     yield from tracker.authorize(parsed.statement)
     count = yield from _dispatch(parsed, params, context)
-    yield from tracker.finish()
+    yield from tracker.finish(parsed.statement)
     return count
 
 

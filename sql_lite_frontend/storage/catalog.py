@@ -39,6 +39,7 @@ from argosy.sql.storage.key_encoding import (
 from argosy.sql.storage.mirror.refresh import CatalogMirror
 from argosy.sql.storage.privileges import Access
 from argosy.sql.storage.routines import Overloads, Routine
+from argosy.txn.access.privileges import SELECT
 from argosy.txn.client.transaction import KvTransaction, Row, ScanPage
 
 __all__ = ["Check", "Column", "ForeignKey", "Index", "Sequence", "Table", "View", "decode_table", "encode_table"]
@@ -177,8 +178,13 @@ class SchemaCache:
         return self.of((yield from transaction.get(VERSION_KEY)))
 
     def known_tables(self) -> list[Table]:
-        """Return the cached tables, starting with those of the newest version."""
-        return [table for schema in reversed(self._versions.values()) for table in schema.tables.values() if table]
+        """Return the cached tables whose keys an error may show, starting with those of the newest version."""
+        return [
+            table
+            for schema in reversed(self._versions.values())
+            for table in schema.tables.values()
+            if table and (schema.access is None or schema.access.allows(schema.access.record("table", table), SELECT))
+        ]
 
     def retire(self, schema: Schema) -> None:
         """Stop caching for a schema that a statement still uses although its transaction has changed the catalog."""

@@ -27,6 +27,7 @@ from argosy.sql.storage.key_encoding import (
 from argosy.sql.storage.mirror.change_log import log_change, own_writes
 from argosy.sql.storage.mirror.refresh import Overlay
 from argosy.sql.storage.mirror.sections import Kind, Section, Terms
+from argosy.sql.storage.privileges import Access
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.committer import conflict_error
 from argosy.txn.client.context import Revalidation
@@ -102,6 +103,7 @@ class CatalogDependency(Revalidation):
         self._version: bytes | None = None
         self.version_ts = 0
         self._used: dict[Schema, None] = {}
+        self._earlier_access: Access | None = None  # that of the schemas that have left `_used`
         self._outdated: tuple[bytes | None, ...] = ()
         self._overlays: dict[Kind[object], Overlay] = {}
 
@@ -117,6 +119,10 @@ class CatalogDependency(Revalidation):
         schema = self._schemas.of(state.writes.get(self.key, self._version))
         self._used[schema], self.newest = None, schema
         return schema
+
+    def checked_access(self) -> Access | None:
+        """Return the newest rights under which the attempt's plans were checked, or None if none needed a check."""
+        return next((each.access for each in reversed(self._used) if each.access), self._earlier_access)
 
     def open(self, table: Table) -> TableHandle:
         """Return the handle of a table. Unless the table is open already, it must come from the `current` schema."""
@@ -183,6 +189,7 @@ class CatalogDependency(Revalidation):
             if version is None and state.writes:  # The database was dropped, but its catalog is not purged yet.
                 raise conflict_error(self.key)
             self._outdated += tuple(each.version for each in self._used)
+            self._earlier_access = self.checked_access()
             self._used = {}
             self.replace_outdated_version(transaction)
             if transaction.range_key(CHANGE_LOG_KEY) in state.writes:  # The record names the wrong parent (rule SC1).

@@ -13,7 +13,8 @@ from functools import partial
 from itertools import groupby
 from typing import NamedTuple
 
-from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.node.base.codec import decode_plain_as, encode_plain
+from argosy.node.base.errors import Malformed
 from argosy.sql.base.errors import SqlError
 from argosy.sql.storage.key_encoding import NOTIFICATIONS_PREFIX, new_version
 from argosy.txn.client.transaction import KvTransaction
@@ -95,6 +96,15 @@ class NotificationOutbox:
 
 
 def read_messages(suffixes: Iterable[bytes]) -> Iterator[Message]:
-    """Decode the sorted keys that were deleted at one timestamp, without the prefix of their span."""
+    """Decode the sorted keys that were deleted at one timestamp, without the prefix of their span.
+
+    Any client that may notify can delete arbitrary keys there, so malformed messages are left out.
+    """
     for message_id, keys in groupby(suffixes, lambda key: key[:_ID_BYTES]):
-        yield Message(message_id, *decode_plain(b"".join([key[_ID_BYTES + _POSITION_BYTES :] for key in keys])))
+        data = b"".join([key[_ID_BYTES + _POSITION_BYTES :] for key in keys])
+        try:
+            process_id, notifications = decode_plain_as(data, tuple[int, tuple[tuple[str, str], ...]])
+        except Malformed:
+            continue
+        if 0 <= process_id < 1 << 32 and not any("\0" in payload for _, payload in notifications):
+            yield Message(message_id, process_id, notifications)

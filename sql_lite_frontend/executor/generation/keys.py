@@ -8,6 +8,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.keys import decode_integer
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
+from argosy.sql.executor.privileges import check_default
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.planner.plan import GeneratedValue
 from argosy.sql.storage.catalog import Schema, Sequence, Table
@@ -83,14 +84,17 @@ class KeyGenerator:
     def _counter(self) -> Coro[Counter]:
         if not self._generated.sequence:
             return row_counter(self._table, self._state.transaction.start_ts)
-        return sequence_counter(
-            (yield from require_sequence(self._generated.sequence, self._schema, self._state.transaction))
-        )
+        sequence = yield from require_sequence(self._generated.sequence, self._schema, self._state.transaction)
+        if self._schema.access is not None:
+            check_default(self._table.columns[self._generated.position], sequence, self._schema.access)
+        return sequence_counter(sequence)
 
     def _next_values(self, count: int) -> Coro[list[int]]:
         """Draw from the column's sequence, whatever the table holds."""
         session = self._state.session
         sequence = yield from require_sequence(self._generated.sequence, self._schema, self._state.transaction)
+        if self._schema.access is not None:
+            check_default(self._table.columns[self._generated.position], sequence, self._schema.access)
         values: list[int] = []
         while len(values) < count:
             values += yield from self._state.take_values(sequence_counter(sequence), count - len(values))

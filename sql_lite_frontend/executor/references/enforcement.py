@@ -11,6 +11,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
+from argosy.sql.executor.privileges import without_hidden_key
 from argosy.sql.executor.references.links import Link, Value, table_links
 from argosy.sql.executor.references.uniqueness import UniqueCheck, check_again
 from argosy.sql.executor.spill.stored_rows import StoredRows
@@ -18,7 +19,6 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import ForeignKey, Schema
 from argosy.sql.storage.catalog_searches import table_with_id
 from argosy.sql.storage.key_encoding import prefix_end
-from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.revalidation import ALL_KEYS
 from argosy.txn.client.transaction import KvTransaction, ScanPage
@@ -55,15 +55,17 @@ def check_or_defer(checks: Iterable[Check], state: TransactionState) -> Coro[Non
 
 
 def refuse_children(
-    link: Link, values: Collection[Value], transaction: SqlTransaction, from_parent: bool, is_part: bool = False
+    link: Link, values: Collection[Value], state: TransactionState, from_parent: bool, is_part: bool = False
 ) -> Coro[None]:
     """Raise 23503 if a child has one of `values`. READ COMMITTED first waits for a transaction that is deleting it."""
+    transaction = state.transaction
     child = link.child
     found, locked = list[bytes](), set[bytes]()
 
     def refuse(rows: Rows) -> Coro[None]:
         found.append(link.child_key(rows[0]))
-        raise (link.still_referenced if from_parent else link.missing_parent)(link.value_of(rows[0]))
+        error = (link.still_referenced if from_parent else link.missing_parent)(link.value_of(rows[0]))
+        raise without_hidden_key(error, link.parent if from_parent and link.parent else child, state)
 
     while True:
         try:
@@ -103,7 +105,7 @@ def _run_group(checks: list[Check], state: TransactionState, is_part: bool) -> C
         if state.is_read_committed and not lock:  # A load of unpublished storage may have too many parents to lock.
             state.kept_reads = ALL_KEYS
         if orphaned := (yield from link.without_parent(list(distinct), transaction, lock, known)):
-            yield from refuse_children(link, orphaned, transaction, from_parent and bool(link.parent), is_part)
+            yield from refuse_children(link, orphaned, state, from_parent and bool(link.parent), is_part)
 
 
 def _fetch_parents(

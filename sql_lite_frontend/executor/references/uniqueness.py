@@ -12,6 +12,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LOOKUP_SPANS
 from argosy.sql.executor.locks import is_escalated, lock_keys, locks_writes, reading_after_locks
+from argosy.sql.executor.privileges import without_hidden_key
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_searches import table_with_id
@@ -113,5 +114,5 @@ def _check(
     if not duplicates:
         return []
     if at_commit or not state.modes.defers(index.name, index.initially_deferred):
-        raise unique_violation(table, index, next(iter(duplicates.values())))
+        raise without_hidden_key(unique_violation(table, index, next(iter(duplicates.values()))), table, state)
     return [UniqueCheck(table.id, index.id, tuple(duplicates))]

@@ -1,5 +1,6 @@
 """The locks of the whole cluster, as pg_locks shows them."""
 
+import re
 from collections.abc import Iterator
 
 from argosy.node.base.coroutine import Coro, Gather, Send
@@ -31,6 +32,7 @@ _ROW_NAMES = {
 _MODE_NAMES = {bit: name for name, bit in TABLE_MODES.items() if bit and name != "access exclusive"} | {
     bit: _ROW_NAMES[name] for name, bit in ROW_MODES.items()
 }
+_ADVISORY_NAME = re.compile(rb"(\d{1,9}/)?-?\d{1,20}(,-?\d{1,20})?")  # A client can take a lock of any other name too.
 _TABLE_MARK_END = table_lock_key(0)[1:]
 _WRITERS_END = writers_key(index_prefix(0, PRIMARY_INDEX_ID))[1:]
 
@@ -65,7 +67,7 @@ def _advisory(entries: list[tuple[bytes, bytes, int]], prefix_length: int) -> It
         is_granted = not any(map(sharing.is_excluded_by, older.setdefault(name, [])))
         older[name].append(stored[ENTRY_HEADER.size :])
         database, _, numbers = name.rpartition(b"/")
-        if all(each.lstrip(b"-").isdigit() for each in (database or b"0", *numbers.split(b","))):
+        if _ADVISORY_NAME.fullmatch(name):
             mode, identity = "share" if sharing.is_shared else "exclusive", tuple(map(int, numbers.split(b",")))
             yield ShownLock(
                 "advisory", mode, process_id_of(sharing.party), is_granted, b"", int(database or 0), identity

@@ -78,7 +78,7 @@ class EventRunner:
                 for group in log.groups():
                     values = [each[: len(link.positions)] for each in group]
                     is_part = len(group) < sum(map(len, log.parts))
-                    yield from refuse_children(link, values, state.transaction, from_parent=True, is_part=is_part)
+                    yield from refuse_children(link, values, state, from_parent=True, is_part=is_part)
             elif link.action(is_delete) not in ("no action", "restrict"):
                 self._action_count += 1
                 if self._action_count > ACTIONS_MAX:

@@ -9,6 +9,7 @@ from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.executor.locks import announce_write, escalate, is_escalated, is_lockable, lock_current, locks_writes
+from argosy.sql.executor.privileges import without_hidden_key
 from argosy.sql.executor.references.uniqueness import unique_violation
 from argosy.sql.executor.spill.key_map import KeyMap
 from argosy.sql.executor.transaction_state import TransactionState
@@ -193,7 +194,7 @@ class RowStore:
     def _violation(self, key: bytes, value: bytes) -> SqlError:
         table = self._table
         index = next(each for each in (table.primary_index, *table.indexes) if key.startswith(table.index_prefix(each)))
-        return unique_violation(table, index, value)
+        return without_hidden_key(unique_violation(table, index, value), table, self._state)
 
     def _lock(self) -> Coro[None]:
         """Lock the rows that change, and the unique keys that appear or go. A row's lock covers its other entries."""

@@ -246,6 +246,7 @@ class Alter:
     target: ast.TableName
     actions: tuple[Action, ...]
     if_exists: bool = False
+    ignored_safeguards: tuple[str, ...] = ()  # options such as `security_invoker`
 
 
 @dataclass(frozen=True, slots=True)

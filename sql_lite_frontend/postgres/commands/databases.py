@@ -7,7 +7,13 @@ from argosy.sql.base.system.backend import Backend
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.utility.postgres_ast import AlterDatabase, CreateDatabase, DropDatabase
-from argosy.sql.postgres.settings.definitions import ADMIN_ONLY, admin_only_warning, require_settable, standard_value
+from argosy.sql.postgres.settings.definitions import (
+    ADMIN_ONLY,
+    admin_only_warning,
+    require_permitted,
+    require_settable,
+    standard_value,
+)
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.versions import require_postgres_version
@@ -69,6 +75,7 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
         raise SqlError("0A000", f"ALTER DATABASE cannot set {setting}", hint="set it in the session instead")
     if setting:
         require_settable(setting)
+        require_permitted(setting, value, backend)
     if setting in ADMIN_ONLY and not backend.is_admin:
         state.session.warn(admin_only_warning(setting))
         return

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.settings import BOOLEANS, DURATION, DURATION_UNITS, SETTINGS, checked_value, seconds_of
-from argosy.sql.base.system.backend import SERVER_VERSION
+from argosy.sql.base.system.backend import SERVER_VERSION, Backend
 from argosy.sql.base.system.extensions import TRIGRAM_THRESHOLDS
 from argosy.sql.base.system.qualified import path_items
 from argosy.sql.base.text_formats.dates import find_zone
@@ -248,6 +248,13 @@ def tracking_of(setting: Callable[[str], str]) -> Tracking:
 def admin_only_warning(name: str) -> str:
     """Return the warning for another user's change. Earlier releases have ignored some, so it is no error."""
     return f'only an admin can set parameter "{name}", so it is unchanged'
+
+
+def require_permitted(name: str, value: str | None, rights: Backend) -> None:
+    """Raise 42501 if a user that writes only through grants would turn off the triggers and foreign keys of others."""
+    if name == "session_replication_role" and value is not None and rights.role_id and not rights.can_write:
+        hint = "the owner of a table can use ALTER TABLE ... DISABLE TRIGGER ALL"
+        raise SqlError("42501", f'permission denied to set parameter "{name}"', hint=hint)
 
 
 def require_settable(name: str) -> None:

@@ -13,6 +13,7 @@ from argosy.sql.executor.builder import compile_plan, prepare
 from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.keys import KeyGenerator
 from argosy.sql.executor.generation.session_functions import with_calls
+from argosy.sql.executor.privileges import limited_access
 from argosy.sql.executor.references.uniqueness import check_written
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.store import RowStore
@@ -66,6 +67,7 @@ def _copy_rows(context: SchemaContext, compiled: Executable) -> Coro[None]:
     assert isinstance(insert, Insert), "the copy has the plan of an INSERT"
     table = insert.table
     source = compiled.factory((yield from compiled.start(state.transaction, (), state)))
+    yield from limited_access(context.schema, state)  # The generators check their sequences by it.
     generators = [KeyGenerator(table, each, context.schema, state) for each in insert.generated]
     change = RowChange(table, insert)
     store = RowStore(table, state)

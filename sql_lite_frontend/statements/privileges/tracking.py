@@ -7,7 +7,9 @@ from collections.abc import Iterable
 from typing import Final, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import TEMPORARY_PREFIX, is_temporary
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.executor.privileges import is_limited, read_access
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces, routines
@@ -23,6 +25,7 @@ from argosy.sql.statements.privileges.objects import (
     schema_id_of,
     schema_record,
 )
+from argosy.sql.statements.routines.functions import find_function
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.catalog_searches import table_with_primary_key
@@ -92,10 +95,21 @@ class Tracker:
         for key in find_nodes(statement, ast.ForeignKeyDef):
             if (parent := (yield from self._relation(key.parent.name))) is not None:
                 self._access.require_named(parent, p.REFERENCES)
+        for like in statement.likes if isinstance(statement, changes.CreateTableLike) else ():
+            if (source := (yield from self._relation(like.source.name))) is not None:
+                self._access.require_named(source, p.SELECT)
+        if isinstance(statement, changes.Reindex) and statement.target is None:
+            whole = (yield from self._schema(statement.name)) if statement.kind == "schema" else self._access.database
+            if whole is not None:
+                self._access.require_owner(whole)
+                self.changes_dependents = True
+            return
         if isinstance(statement, changes.CreateTableAs):
             name = statement.table.name
             self._require_creation(Record(0, "table", name, schema_id=(yield from schema_id_of(self._context, name))))
-        is_drop = isinstance(statement, changes.Drop | ast.DropSequence | enums_and_extensions.DropEnum)
+        is_drop = isinstance(
+            statement, changes.Drop | ast.DropSequence | enums_and_extensions.DropEnum | routines.DropFunction
+        )
         targets = [each for each in (yield from self._targets(statement)) if each is not None]
         for each in targets:
             self._require_change(each, is_drop)
@@ -115,6 +129,14 @@ class Tracker:
             case namespaces.DropSchema() | namespaces.AlterSchema():
                 names = statement.names
                 find = self._schema
+            case namespaces.SetSchema():
+                is_type = statement.kind not in p.RELATION_KINDS
+                names = [(yield from self._context.find(TYPES if is_type else RELATIONS, statement.name))]
+                find = self._type if is_type else self._relation
+            case routines.AlterFunction():
+                return (yield from self._functions([statement.signature]))
+            case routines.DropFunction():
+                return (yield from self._functions(statement.signatures))
             case enums_and_extensions.AlterEnum():
                 return [(yield from self._type(statement.name))]
             case enums_and_extensions.DropEnum():
@@ -143,6 +165,16 @@ class Tracker:
         found = yield from find_object(self._context, TYPES, name)
         return None if found is None else self._access.record(*found)
 
+    def _functions(self, signatures: Iterable[routines.Signature]) -> Coro[list[Record | None]]:
+        """Return the records of some functions, or none unless all are found. `finish` then checks every change."""
+        found: list[Record | None] = []
+        for each in signatures:
+            try:
+                found.append(self._access.record("function", (yield from find_function(self._context, each))))
+            except SqlError:
+                return []
+        return found
+
     def _require_change(self, record: Record, is_drop: bool) -> None:
         access = self._access
         if self._table_privilege and record.kind == "table":
@@ -159,7 +191,7 @@ class Tracker:
         else:
             access.require(access.schema(record.schema_id), p.CREATE)
 
-    def finish(self) -> Coro[None]:
+    def finish(self, statement: object = None) -> Coro[None]:
         """Check what the change has done, and update the records. After 42501, the caller must undo the change."""
         transaction = self._context.transaction
         if own_writes(transaction, keys.EXTENSIONS_PREFIX) != self._earlier_extensions:
@@ -179,6 +211,8 @@ class Tracker:
                 if not self.changes_dependents:
                     self._require_change(self._access.record(*each), is_drop=True)
                 self._store.delete(each.descriptor.id)
+        if isinstance(statement, namespaces.DropSchema) and PUBLIC in statement.names:  # It has no descriptor.
+            self._store.put((yield from schema_record(self._context, PUBLIC))._replace(acl=None, defaults=()))
 
     def _on_write(self, new: Owned, old: Owned | None) -> Coro[None]:
         access = self._access

@@ -4,14 +4,18 @@ import shutil
 import subprocess
 from contextlib import closing
 
+import psycopg
 import pytest
 
 import argosy
 import argosy.dbapi
 from argosy.bench.harness.cluster import wait_for
+from argosy.node.base.codec import encode_plain
 from argosy.node.transport.certificates import create_certificate
 from argosy.ranges.placement.protocol.access import Grant
 from argosy.sql.executor import privileges as checks
+from argosy.sql.storage.key_encoding import NOTIFICATIONS_PREFIX
+from argosy.sql.watch.lookup import sql_database
 from argosy.txn.access import editing
 from argosy.txn.recipes.names import BACKUP_LOCK
 from tests.argosy.runtime.test_remote import address_of
@@ -273,3 +277,84 @@ def test_a_restored_database_is_closed_until_connect_is_granted(served):
         owner.execute("INSERT INTO orders (n) VALUES (-77)")
     with served.connect(dbname="argosy") as root:
         root.execute("DROP DATABASE twin")
+
+
+def test_grant_on_a_view_does_not_open_its_earlier_query(served):
+    with served.connect(dbname="store") as root, served.connect("guest", dbname="store") as guest:
+        root.execute("CREATE VIEW narrowed AS SELECT n FROM orders")
+        while_wide = storage_of(served.db, "store", "orders").timestamp
+        root.execute("CREATE OR REPLACE VIEW narrowed AS SELECT n FROM orders WHERE n < 0")
+        root.execute("GRANT SELECT ON narrowed TO guest")
+        assert guest.execute("TABLE narrowed").fetchall() == []
+        guest.execute(f"BEGIN; SET TRANSACTION SNAPSHOT '{while_wide}'")
+        assert fails(guest, "TABLE narrowed") == "42501"
+
+
+def test_safeguards_that_are_not_supported_say_so(served):
+    warnings = []
+    with served.connect(dbname="store") as root:
+        root.add_notice_handler(lambda each: warnings.append(each.message_primary))
+        root.execute("CREATE VIEW invoked AS SELECT 1; ALTER VIEW invoked SET (security_invoker = on)")
+        assert "security_invoker is not supported" in warnings[0]
+        for each in (
+            "CREATE FUNCTION f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1'",
+            "CREATE POLICY p ON orders USING (true)",
+            "ALTER TABLE orders ENABLE ROW LEVEL SECURITY",
+            "GRANT SELECT (n) ON orders TO guest",
+        ):
+            assert fails(root, each) == "0A000"
+
+
+def test_conflict_does_not_show_the_key_of_an_unreadable_table(served):
+    with served.connect(dbname="store") as root, served.connect("guest", dbname="store") as guest:
+        root.execute("CREATE TABLE blind (k text PRIMARY KEY, n int); INSERT INTO blind VALUES ('hush', 1)")
+        root.execute("GRANT UPDATE ON blind TO guest")
+        root.execute("BEGIN; SELECT * FROM blind FOR UPDATE")
+        with pytest.raises(psycopg.errors.LockNotAvailable) as caught:
+            guest.execute("SET lock_timeout = 50; UPDATE blind SET n = 2")
+        assert "hush" not in str(caught.value)
+        root.execute("DROP TABLE blind")
+
+
+def test_malformed_notifications_do_not_disturb_listeners(served):
+    with served.connect("reader", dbname="store") as reader, client(served, "writer") as db:
+        reader.execute("LISTEN news")
+        store = db.runner.run(sql_database(db._core, "store"))
+        messages = [7, (-1, (("news", ""),)), (1, (("news", "\0"),)), (1, (("news", "sound"),))]
+        for data in (b"\xff", *map(encode_plain, messages)):
+            db.runner.run(store.delete(NOTIFICATIONS_PREFIX + bytes(20) + data))
+        assert [each.payload for each in reader.notifies(timeout=30, stop_after=1)] == ["sound"]
+
+
+def test_lock_with_an_odd_name_does_not_disturb_pg_locks(served):
+    name = f"sql/advisory/{storage_of(served.db, 'store', 'orders').database_id}/--1"
+    with served.connect("outsider", dbname="argosy") as other, client(served, "writer") as db, db.lock(name):
+        assert other.execute("SELECT * FROM pg_locks WHERE locktype = 'advisory'").fetchall() == []
+
+
+def test_grants_cover_sharded_keys_and_gin_indexes(served):
+    with served.connect(dbname="argosy") as root:
+        root.execute("CREATE TABLE spread (id int PRIMARY KEY, tags int[]) WITH (bucket_count = 4)")
+        root.execute("CREATE INDEX ON spread USING gin (tags); GRANT ALL ON spread TO writer")
+    with served.connect("writer", dbname="argosy") as writer:
+        writer.execute("INSERT INTO spread SELECT n, ARRAY[n] FROM generate_series(1, 500) AS n; ANALYZE spread")
+        assert writer.execute("SELECT id FROM spread WHERE tags @> '{7}'").fetchall() == [(7,)]
+    with client(served, "writer") as granted, client(served, "guest") as other:
+        for query in ("SELECT id FROM spread ORDER BY id LIMIT 1", "SELECT sum(id) FROM spread WHERE id * id = 1"):
+            with closing(argosy.dbapi.connect(granted, autocommit=True)) as connection:
+                assert connection.execute(query).fetchall() == [(1,)]
+            with (
+                closing(argosy.dbapi.connect(other, autocommit=True)) as connection,
+                pytest.raises(argosy.dbapi.ProgrammingError, match="permission denied"),
+            ):
+                connection.execute(query)
+
+
+def test_system_tables_show_no_verifier_and_no_sample(served):
+    with served.connect("guest", dbname="store") as guest:
+        for each in ("(rolpassword) FROM pg_authid", "(passwd) FROM pg_shadow", "(*) FROM pg_statistic"):
+            assert guest.execute(f"SELECT count{each}").fetchone() == (0,)
+
+
+def test_login_cannot_turn_off_triggers(served):
+    assert "denied to set" in served.refusal("writer", dbname="store", options="-c session_replication_role=replica")

@@ -42,17 +42,23 @@ def alter_table(translator: Translator, node: Node) -> Tagged:
         raise unsupported(tag, target.location)
     actions: list[changes.Action] = []
     owner = None
+    safeguards: list[str] = []
     lists = items(tokens_of(translator.text, target.location))
     for command, tokens in zip((each["AlterTableCmd"] for each in node["cmds"]), lists, strict=True):
         if kind in ("table", "index") and (sharding := _set_bucket_count(command, tokens)):
             actions.append(sharding)
         elif command["subtype"] == "AT_ChangeOwner":
             owner = role_name(command["newowner"])
+        elif command["subtype"] == "AT_SetRelOptions":
+            options = (each["DefElem"]["defname"] for each in command["def"]["List"]["items"])
+            safeguards += [each for each in options if each in ("security_barrier", "security_invoker")]
         elif command["subtype"] not in NO_EFFECT:
             if kind != "table":
                 raise _unsupported_action(tag, command, tokens)
             actions.append(_action(translator, target, command, tokens))
-    statement: changes.Alter | ast.AlterSequence = changes.Alter(kind, target, tuple(actions), if_exists)
+    statement: changes.Alter | ast.AlterSequence = changes.Alter(
+        kind, target, tuple(actions), if_exists, tuple(safeguards)
+    )
     if kind == "sequence":
         statement = ast.AlterSequence(target, (), if_exists)
     return statement if owner is None else WithOwner(statement, owner), tag

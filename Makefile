@@ -24,7 +24,7 @@ help:
 	@echo "make chaos FAULTS=etcd  Check histories through the etcd gateways under kills. Options: SEED=, KILLS=20."
 	@echo "make mutants        Check that the simulator finds injected bugs (about 45 minutes; PART=raft for less)."
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
-	@echo "make bench-full     Run the same benchmarks and the long ones (about an hour)."
+	@echo "make bench-full     Run the same benchmarks and the long ones (about 90 minutes)."
 	@echo "make figures        Rewrite the tables and plots of the manual from the results of make bench-full."
 	@echo "make wheel          Build a faster, compiled Argosy as a wheel in dist/. Needs a C compiler. Option: OPTIMIZE=0 to 3."
 	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
@@ -125,7 +125,7 @@ bench: $(READY)
 	$(BIN)/python -m argosy.bench suite $(if $(OUTPUT),--output $(OUTPUT))
 
 bench-full: $(READY)
-	$(BIN)/python -m argosy.bench suite --full --minutes 90 $(if $(OUTPUT),--output $(OUTPUT))
+	$(BIN)/python -m argosy.bench suite --full --minutes 120 $(if $(OUTPUT),--output $(OUTPUT))
 
 # Copies the results of `make bench-full` into the manual, and rewrites its tables and plots from them.
 figures: $(READY)

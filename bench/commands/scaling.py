@@ -63,7 +63,7 @@ share_option = click.option(
     "--runs", default=3, type=click.IntRange(1), help="Report the mean of this many runs. The sizes take turns."
 )
 @click.option(
-    "--settle", default=60.0, type=SECONDS_TYPE, help="Give insert and tpcc-auto this many seconds to balance."
+    "--settle", default=90.0, type=SECONDS_TYPE, help="Give insert and tpcc-auto this many seconds to balance."
 )
 @seed_option
 @json_option

@@ -2,7 +2,7 @@
 
     python -m tests.docs.figures REPORT_DIRECTORY
 
-The results and two plots are copied into docs/. In each page, the text between `<!-- figures: NAME -->` and
+The results and the plots are copied into docs/. In each page, the text between `<!-- figures: NAME -->` and
 `<!-- end -->` is then replaced with the output of `TABLES[NAME]`.
 """
 
@@ -21,7 +21,8 @@ from argosy.bench.suite.suite import RESULTS_FILE
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "docs/benchmarks.jsonl"
 PAGES = (ROOT / "README.md", ROOT / "docs/benchmarks.md")
-PLOTS = ("scaling.png", "elasticity.png")
+PLOTS = ("scaling.png", "elasticity.png", "planes.png")
+PAUSES = ("leader_pause_seconds", "quorum_pause_seconds")
 REGION = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 ONE, HUNDRED = {"connections": 64, "ranges": 1}, {"connections": 64, "ranges": 100}
 READ_COMMITTED, SERIALIZABLE = {"isolation": "read committed"}, {"isolation": "serializable"}
@@ -107,6 +108,11 @@ def verdict(middle, lowest, highest):
     return f"{text}, but runs disagree" if lowest < 1 < highest and factor != "1.0" else text
 
 
+def marked(label, row):
+    """Mark the label of a row that was added to the results after their run. Such a row names its own commit."""
+    return f"{label} †" if "commit" in row else str(label)
+
+
 def table(headings, lines):
     rendered = ["| " + " | ".join(line) + " |\n" for line in (headings, *lines)]
     return "".join([rendered[0], "|---" * len(headings) + "|\n", *rendered[1:]])
@@ -140,12 +146,14 @@ def machine(rows):
     versions, hardware = about["versions"], about["machine"]
     postgres = postgres_name(rows).removeprefix("postgresql-")
     text = (
-        f"All figures on this page come from one run of `make bench-full`, while nothing else ran on a virtual machine "
+        f"The figures on this page come from one run of `make bench-full`, while nothing else ran on a virtual machine "
         f"with {hardware['cores']} cores ({hardware['processor']}) and {hardware['memory_gib']:.0f} GiB of memory. It "
         f"measured Argosy {versions['argosy']} under Python {versions['python']}, beside etcd {versions['etcd']}, "
         f"PostgreSQL {postgres} and SQLite {versions['sqlite3']}. The build was {versions['build']}. "
         f"`docs/{RESULTS.name}` holds the results, and `make figures` writes the tables and plots from them."
     )
+    if later := sorted({row["commit"] for row in rows if "commit" in row}):
+        text += f" Rows marked † were measured separately, on a later version ({', '.join(later)})."
     return textwrap.fill(text, 120) + "\n"
 
 
@@ -169,21 +177,35 @@ def latency(rows):
 def scaling(rows):
     lines = []
     labels = {"put": "Puts", "get": "Gets", "transfer": "Transfers", "ycsb-A": "YCSB A", "tpcc": "Derived from TPC-C"}
+    labels |= {"tpcc-auto": "The same, placed by the cluster", "insert": "Inserts with a serial key, likewise"}
     for operation, label in labels.items():
         fields = {"operation": f"scaling-{operation}"}
         rates = {row["shape"]["nodes"]: row["per_second"] for row in matching(rows, "scaling", peer="argosy", **fields)}
         cells = [number(rates[size]) if size in rates else "" for size in SIZES]
-        lines.append((label, *cells, ratio(find(rows, "scaling", ratio="9/3 nodes", **fields))))
+        growth = find(rows, "scaling", ratio="9/3 nodes", **fields)
+        lines.append((marked(label, growth), *cells, ratio(growth)))
     return table(("Per second", "1 node", *(f"{size} nodes" for size in SIZES[1:]), "9 against 3"), lines)
 
 
 def simulated(rows):
     lines = [
-        (str(row["shape"]["nodes"]), number(row["per_second_per_node"]), f"{row['cores_of_placement_driver']:.2f}")
+        (
+            marked(f"{row['shape']['nodes']:,}", row),
+            number(row["per_second_per_node"]),
+            f"{row['cores_of_placement_driver']:.2f}",
+        )
         for row in matching(rows, "simulated")
         if "cores_of_placement_driver" in row
     ]
     return table(("Simulated nodes", "Puts per second per node", "Cores that the placement driver uses"), lines)
+
+
+def planes(rows):
+    lines = [
+        (marked(row["shape"]["probe"].capitalize(), row), *(f"{row[name]:.1f} s" for name in PAUSES))
+        for row in matching(rows, "planes", operation="planes-outage")
+    ]
+    return table(("Longest pause of", "Leader killed", "Second member killed, and restarted after 4 s"), lines)
 
 
 def resilience(rows):
@@ -216,7 +238,9 @@ def bulk(rows):
     return table(("Work", "Rows per second", "MiB per second"), lines)
 
 
-TABLES = {each.__name__: each for each in (summary, headlines, machine, latency, scaling, simulated, resilience, bulk)}
+TABLES = {
+    each.__name__: each for each in (summary, headlines, machine, latency, scaling, simulated, planes, resilience, bulk)
+}
 
 
 def filled(text, rows):

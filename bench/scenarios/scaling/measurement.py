@@ -42,7 +42,7 @@ class ScalingParams:
     seconds: float = 3.0
     runs: int = 3
     seed: int = 1
-    settle: float = 60.0  # The seconds of load in which a cluster that places its own ranges is not yet measured.
+    settle: float = 90.0  # The seconds of load in which a cluster that places its own ranges is not yet measured.
 
     def total_inflight(self, workload: str, nodes: int) -> int:
         """Return the number of concurrent steps for a cluster of `nodes` nodes."""

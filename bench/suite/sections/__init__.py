@@ -29,6 +29,7 @@ SECTION_MODULES = {
     "analytics": "embedded",
     "overload": "resilience",
     "takeover": "resilience",
+    "many-ranges": "resilience",
     "elasticity": "scaling",
     "planes": "scaling",
     "simulated": "scaling",

@@ -4,7 +4,7 @@ from functools import partial
 
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.scenarios.local import takeover
-from argosy.bench.scenarios.resilience import events, failover, overload
+from argosy.bench.scenarios.resilience import events, failover, many_ranges, overload
 from argosy.bench.suite.section import LATENCY_COLUMNS, RUNS, RowBatches, Section
 
 FULL_TRIALS = 10
@@ -16,6 +16,9 @@ OUTAGE_COLUMNS = {
     "seconds_min": "min",
     "seconds_max": "max",
 }
+
+RANGE_COUNTS = (100, 10_000)
+LOAD_SECONDS = 10.0
 
 
 def _run_events(seed: int, progress: ProgressFn) -> RowBatches:
@@ -33,6 +36,11 @@ def _run_overload(seed: int, progress: ProgressFn) -> RowBatches:
 
 def _run_takeover(seed: int, progress: ProgressFn) -> RowBatches:
     yield takeover.run(FULL_TRIALS, progress)
+
+
+def _run_many_ranges(seed: int, progress: ProgressFn) -> RowBatches:
+    for count in RANGE_COUNTS:
+        yield list(many_ranges.run(count, LOAD_SECONDS, progress))
 
 
 SECTIONS = (
@@ -100,6 +108,19 @@ SECTIONS = (
         OUTAGE_COLUMNS,
         20.0,
         _run_takeover,
+        full_only=True,
+    ),
+    Section(
+        "many-ranges",
+        "Three nodes with many ranges",
+        (
+            "Each range holds one key, and 256 clients write and read them all. The kill lasts until every range has "
+            "answered a read. The restart lasts until the node has nine tenths of its share of the leaders, and the "
+            "join until a fourth node has as much of its share of the replicas.",
+        ),
+        {"operation": "step", "ranges": "ranges", "seconds": "seconds", "per_second": "puts per second"},
+        300.0,
+        _run_many_ranges,
         full_only=True,
     ),
 )

@@ -24,7 +24,7 @@ from argosy.bench.suite.section import (
 
 SIZES = (1, 3, 6, 9)  # The idle clusters use some CPU too, so more sizes would saturate a machine with two cores.
 SHORT_SCALING = ScalingParams(SIZES, workloads=("put", "get"), etcd_workloads=("put",), seconds=1.0)
-FULL_SCALING = ScalingParams(SIZES, workloads=(*ScalingParams().workloads, *sql.WORKLOADS), runs=5)
+FULL_SCALING = ScalingParams(SIZES, sql_sizes=(3, 9), workloads=(*ScalingParams().workloads, *sql.WORKLOADS), runs=5)
 
 
 def _run_scaling(params: ScalingParams, seed: int, progress: ProgressFn) -> RowBatches:

@@ -476,9 +476,10 @@ def _awaits_split(raft: "Raft", message: m.RaftMessage) -> bool:
 
     An uninitialized replica is usually the right side of a split that this node is about to apply. If it answered at
     once, the leader would send it a needless snapshot, so it waits until its first timer expires. That is not the case
-    if the leader probes from an entry of its own term, because it has then added this member since its election.
+    if the leader probes from an entry of its own term, because it has then added this member since its election. The
+    first entry is an exception: a split creates it in term 1, which is also the term of the first leader.
     """
-    if type(message) is m.Append and message.prev.term == message.term:
+    if type(message) is m.Append and message.prev.term == message.term and message.prev.index > 1:
         return False
     uninitialized = not raft.configuration.voters and not raft.leader
     return uninitialized and raft.settings.uninitialized_waits and raft.now < raft.deadline < inf

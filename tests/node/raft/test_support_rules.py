@@ -414,12 +414,12 @@ def elect_supported(raft: Raft) -> None:
 def test_uninitialized_replica_ignores_leader_until_first_timeout() -> None:
     """A split is probably about to initialize the replica, and a reply would only cause a needless snapshot."""
     raft = make_raft(configuration=m.Configuration(0, 1, ()), leases=True)
-    append = m.Append(2, EntryId(1, 1), [], 0)
+    append = m.Append(1, EntryId(1, 1), [], 0)
     raft.receive(2, append)
     assert raft.ready() is None and raft.term == 0
     raft.step(m.Tick(raft.deadline))
     assert [type(each) for _, each in deliver(raft, 2, append).messages_after_append] == [m.AppendReject]
-    assert deliver(raft, 2, m.Heartbeat(2, 0, 0)).messages, "the replica keeps answering the leader"
+    assert deliver(raft, 2, m.Heartbeat(1, 0, 0)).messages, "the replica keeps answering the leader"
 
 
 def test_uninitialized_replica_answers_at_once_if_the_leader_has_just_added_it() -> None:

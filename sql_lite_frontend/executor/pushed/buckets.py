@@ -14,8 +14,14 @@ from argosy.sql.storage.descriptors import KeyEncoder
 from argosy.sql.storage.key_encoding import MAX_BYTE
 
 
-class BucketScan(Operator, Protocol):
-    """A forward scan of one bucket."""
+class BucketScan(Protocol):
+    """An operator that scans one bucket forwards. It cannot derive from `Operator`, which is compiled."""
+
+    exhausted: bool
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the next batch of rows, or None at the end."""
+        ...
 
     @property
     def position(self) -> bytes:

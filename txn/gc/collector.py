@@ -102,14 +102,19 @@ class NodeCollector:
         store = self._store()
         backlog: dict[int, _Backlog] = {}
         dead_shares: dict[RangeStateMachine, float] = {}
-        for machine in led_ranges(store) if self.safe_point else ():
+        for replica in store.replicas.by_group.values() if self.safe_point else ():
+            machine = replica.machine
+            if not isinstance(machine, RangeStateMachine):
+                continue
             statistics = machine.mvcc.statistics
             if not statistics.may_have_expired(self.safe_point):
                 continue
             summary = statistics.summary()
             waiting = self._backlog.get(machine.group_id) or _Backlog()
             backlog[machine.group_id] = waiting
-            if (
+            if machine.leader_state is None:  # A follower counts too, or each election would start the wait again.
+                waiting.due_since = None
+            elif (
                 summary.size <= SMALL_RANGE_BYTES
                 or summary.size <= summary.dead_bytes * SCANNED_BYTES_PER_DEAD_BYTE * waiting.safe_points
                 or summary.oldest_intent <= self.safe_point

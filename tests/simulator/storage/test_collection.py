@@ -125,6 +125,19 @@ def test_little_garbage_waits_until_it_is_worth_a_scan(harness):
     assert not harness.exact(b"b").dead_bytes
 
 
+def test_new_leader_does_not_start_the_wait_again(harness):
+    harness.write(b"b", 1)
+    for _ in range(3):
+        harness.advance()
+    leader = harness.leader(harness.replicas(b"b")[0].group_id)
+    leader.crash()
+    harness.advance()
+    harness.world.run(collector.CHECK_SECONDS)
+    leader.restart()
+    harness.world.run(SETTLE_SECONDS)
+    assert not harness.exact(b"b").dead_bytes
+
+
 def test_worker_collects_by_itself_in_an_older_cluster(harness, monkeypatch):
     monkeypatch.setattr(RaiseGcBounds, "since", 1_000)
     harness.write(b"b", 1)

@@ -5,6 +5,7 @@ from argosy.sql.integrity.check import SqlCheck
 from tests.compat.dataset8 import connect
 
 FIRST_FORMAT = 14
+USERS = [{"name": "auditor", "roles": [], "has_password": False}]
 SCHEMA = """
 CREATE TABLE events (id serial PRIMARY KEY WITH (bucket_count = 16), name text UNIQUE WITH (bucket_count = 3), n int);
 CREATE INDEX ON events (n) WITH (bucket_count = 256);

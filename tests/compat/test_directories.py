@@ -56,9 +56,9 @@ def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
         dataset.verify(db, *expected)
 
 
-@pytest.mark.parametrize(  # No release has written formats 9 and 10, whose clusters are slow to check.
+@pytest.mark.parametrize(  # No release has written these formats, whose clusters are slow to check.
     "version",
-    [pytest.param(each, marks=[pytest.mark.long] * (each in (9, 10))) for each in archives.recorded_formats()],
+    [pytest.param(each, marks=[pytest.mark.long] * (each in (9, 10, 12, 13))) for each in archives.recorded_formats()],
 )
 @pytest.mark.parametrize("ending", [pytest.param("stopped", marks=pytest.mark.long), "killed"])
 def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
@@ -69,7 +69,8 @@ def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
         assert set(dataset.SPLIT_KEYS) <= {each["start"] for each in cluster.retry("ranges")}
         rules, is_recent = cluster.retry("rules"), version >= dataset7.FIRST_FORMAT
         assert (rules["merge_bytes"], rules["balance_load"]) == (0, is_recent)
-        assert cluster.retry("auth", "status")["users"] == (dataset7.USERS if is_recent else [])
+        sql_roles = dataset14.USERS if version >= dataset14.FIRST_FORMAT else []
+        assert cluster.retry("auth", "status")["users"] == sql_roles + (dataset7.USERS if is_recent else [])
         with argosy.connect(cluster.address) as db:
             if version >= dataset14.FIRST_FORMAT:
                 dataset14.verify(db)

@@ -76,7 +76,7 @@ def keeping_records(context: SchemaContext, change: Coro[T]) -> Coro[T]:
 
 
 class Tracker:
-    """One schema change. It `changes_dependents`, whoever owns them, once the user is known to own its targets."""
+    """One schema change. With `changes_dependents`, it may also change the dependent objects of other owners."""
 
     def __init__(self, context: SchemaContext, access: Access) -> None:
         self._context = context

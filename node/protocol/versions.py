@@ -14,7 +14,8 @@ from argosy.node.protocol.messages import Busy, Refused
 from argosy.node.protocol.tags import Tag
 
 FIRST_VERSION: Final = 1
-OPERATIONS_VERSION: Final = 7  # the cluster version that has session lists and leader preferences
+POSTGRES_VERSION: Final = 2  # the cluster version that has the types and the stored texts of PostgreSQL's dialect
+OPERATIONS_VERSION: Final = 7  # the one that has session lists and leader preferences
 APPLICATIONS_VERSION: Final = 8  # the one that has composite types, domains and notifications
 ROUTINES_VERSION: Final = 9  # the one that has schemas, temporary tables, functions and triggers
 NORMALIZED_KEYS_VERSION: Final = 10  # the one that has normalized keys for jsonb, and the collations of columns

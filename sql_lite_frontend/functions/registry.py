@@ -11,6 +11,7 @@ from functools import cached_property, partial
 from itertools import product
 from typing import Literal, TypeVar
 
+from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.rows import Value
@@ -51,6 +52,7 @@ class Function:
     # The name in a plan. A function needs one if the other dialect gives its name another meaning for the same types,
     # because an index on an expression is matched by name.
     label: str = ""
+    since: int = FIRST_VERSION  # the cluster version from which a stored expression or a view can call it
 
     def __post_init__(self) -> None:
         is_pure = not (self.volatile or self.context)
@@ -127,6 +129,7 @@ class SpecialFunction:
     _: KW_ONLY
     postgres: str | None = None
     volatile: bool = False  # Each call has an effect.
+    since: int = FIRST_VERSION  # the cluster version from which a stored expression or a view can call it
 
     @cached_property
     def signatures(self) -> dict[Dialect, list[Signature]]:

@@ -40,7 +40,6 @@ class EngineResources:
         self.statistics = StatisticsCache(self.now, lambda: self.workspace)
         self.rng = router.rng
         self.ended_leases: list[bytes] = []  # unpublished storage that may have to be reclaimed
-        self.cluster_version = 0  # the highest that a schema change has seen
         self.load_limits = LoadLimits()
         self.sources = SYSTEM_SOURCES
         self._statement_cache = StatementCache()

@@ -4,11 +4,9 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import APPLICATIONS_VERSION, ROUTINES_VERSION
+from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.system.extensions import EXTENSIONS
-from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.executor.generation.restarts import lock_restarted_counters
 from argosy.sql.executor.locks import (
     TABLE_MODES,
@@ -22,9 +20,6 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema import privileges
 from argosy.sql.parser.schema.changes import CreateTableAs
-from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, CreateType, TypeChange
-from argosy.sql.parser.schema.namespaces import CreateSchema
-from argosy.sql.parser.schema.routines import CreateFunction, CreateTrigger
 from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify
 from argosy.sql.session.explain import execute_explain
 from argosy.sql.session.loading import schema_context
@@ -34,12 +29,12 @@ from argosy.sql.session.schema_changes import change_schema
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
 from argosy.sql.statements.maintenance import maintain
+from argosy.sql.statements.schema.requirements import require_storable_writes
 from argosy.sql.statements.schema.spelling import respelled_text
 from argosy.sql.statements.schema.writers import lock_changed_tables
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
-from argosy.sql.storage.versions import needs_postgres_version
 from argosy.txn.access.privileges import DELETE, INSERT, MAINTAIN, SELECT, TRUNCATE, UPDATE
 
 
@@ -100,26 +95,14 @@ def _execute_schema_change(
     parsed: CachedStatement, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
 ) -> Coro[Result]:
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
-    is_new = (
-        context.rules.needs_postgres_version or isinstance(parsed.statement, TypeChange) or creates_non_finite(parsed)
-    )
-    if is_new or needs_postgres_version(parsed.statement):
-        since = EXTENSIONS[parsed.statement.name].since if isinstance(parsed.statement, CreateExtension) else 0
-        if isinstance(parsed.statement, CreateType):
-            since = APPLICATIONS_VERSION
-        yield from require_postgres_version(engine, since)
-    if isinstance(parsed.statement, CreateFunction | CreateTrigger):
-        yield from require_postgres_version(engine, ROUTINES_VERSION)
-    if isinstance(parsed.statement, CreateSchema) and parsed.statement.name != PUBLIC:
-        yield from require_postgres_version(engine, ROUTINES_VERSION)
+    if context.rules.needs_postgres_version or creates_non_finite(parsed):
+        yield from require_postgres_version(engine)
     if context.rules.ignores_case:
         text = yield from respelled_text(context, parsed.statement, parsed.text)
         parsed = parsed if text == parsed.text else engine.parse(text)
     yield from state.catalog.follow_changes(state.transaction)
-    context.loading.stores_new_types = False
     count = yield from change_schema(parsed, params, context)
-    if context.loading.stores_new_types:
-        yield from require_postgres_version(engine, APPLICATIONS_VERSION)
+    yield from require_storable_writes(context)
     if state.is_read_committed:
         yield from lock_changed_tables(context)
         yield from lock_written_descriptors(context.transaction)

@@ -1,16 +1,15 @@
 """The wait for cluster version 2, before which the cluster could return to a release that misreads newer bytes.
 
-Those are the descriptors of sql_lite_frontend/storage/versions.py, and NaN and infinity in any REAL column.
+Those are NaN and infinity in any REAL column. Descriptors have sql_lite_frontend/statements/schema/requirements.py.
 """
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SqlError
+from argosy.node.protocol.versions import POSTGRES_VERSION
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.session.resources import EngineResources
-from argosy.sql.storage.versions import POSTGRES_VERSION
-from argosy.txn.client.cluster_version import fetch_cluster_version
+from argosy.sql.storage.versions import require_version
 
 _NON_FINITE = "non_finite"
 
@@ -24,9 +23,4 @@ def creates_non_finite(parsed: CachedStatement) -> bool:
 
 def require_postgres_version(engine: EngineResources, since: int = 0) -> Coro[None]:
     """Raise 0A000 unless the cluster has reached version 2, and also `since`."""
-    version = max(POSTGRES_VERSION, since)
-    if engine.cluster_version < version:
-        engine.cluster_version = yield from fetch_cluster_version(engine.database)
-    if engine.cluster_version < version:
-        message = f"this statement needs cluster version {version}, and it is {engine.cluster_version}"
-        raise SqlError("0A000", message, hint="finish the upgrade of all nodes; see `argosy upgrade status`")
+    return require_version(engine.database, max(POSTGRES_VERSION, since))

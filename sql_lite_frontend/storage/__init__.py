@@ -3,7 +3,7 @@
 descriptors.py          the descriptors of tables, views and sequences
 routines.py             those of functions and triggers
 descriptor_encoding.py  their stored form
-versions.py             which descriptors need a later cluster version
+versions.py             the refusal of what needs a later cluster version
 catalog.py              reads of the catalog, the catalog version and the schema cache
 catalog_dependency.py   what a transaction needs of the catalog to commit
 catalog_searches.py     the searches of the catalog by index that statements share

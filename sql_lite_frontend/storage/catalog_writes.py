@@ -24,7 +24,6 @@ from argosy.sql.storage.key_encoding import (
     view_key,
 )
 from argosy.sql.storage.transaction import loading_of
-from argosy.sql.storage.versions import has_application_type
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 
@@ -71,7 +70,7 @@ def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
         if column.declared in OID_ALIASES.values():
             message = f"a table column of type {str(column.declared).lower()} is not supported"
             raise SqlError("0A000", message, hint=f"make column {column.name} an oid or a text")
-    _note_types(table, transaction)
+        refuse_bits(column)
     transaction.put(table_key(table.name), encode_table(table))
     for each in table.indexes:
         transaction.put(index_key(sibling_name(table.name, each.name)), table.name.encode())
@@ -84,13 +83,6 @@ def refuse_bits(column: Typed) -> None:
     """Raise 0A000 for a column or a field of type bit, which has no stored form."""
     if isinstance(column.declared, Bit):
         raise SqlError("0A000", "type bit is supported only in expressions", hint="store an integer, text or bytea")
-
-
-def _note_types(owner: Table | View, transaction: KvTransaction) -> None:
-    for column in owner.columns:
-        refuse_bits(column)
-    if any(map(has_application_type, owner.columns)) and (loading := loading_of(transaction)):
-        loading.stores_new_types = True
 
 
 def delete_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
@@ -107,7 +99,8 @@ def delete_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
 
 def put_view(view: View, transaction: KvTransaction, rng: Rng) -> None:
     """Write a view's descriptor."""
-    _note_types(view, transaction)
+    for column in view.columns:
+        refuse_bits(column)
     transaction.put(view_key(view.name), encode_descriptor(view))
     bump_catalog_version(transaction, rng)
 

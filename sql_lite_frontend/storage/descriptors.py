@@ -1,17 +1,26 @@
 """The descriptors of tables, columns, indexes, constraints, views and sequences.
 
-A new field needs a default, and nothing else: descriptors are stored by field name, without the fields that have their
-default (sql_lite_frontend/storage/descriptor_encoding.py). A field's name is therefore part of the stored format.
+A new field needs a default, and in `since` the cluster version that allows any other value. Descriptors are stored by
+field name, without the fields that have their default (sql_lite_frontend/storage/descriptor_encoding.py). A field's
+name is therefore part of the stored format.
 
 Expressions and queries are stored as SQL text, which shows its dialect (sql_lite_frontend/parser/stored.py).
 """
 
 from collections.abc import Callable
 from collections.abc import Sequence as Items
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import NamedTuple, TypeVar
 
+from argosy.node.protocol.versions import (
+    APPLICATIONS_VERSION,
+    NORMALIZED_KEYS_VERSION,
+    PLANS_VERSION,
+    POSTGRES_VERSION,
+    ROUTINES_VERSION,
+    SHARDED_KEYS_VERSION,
+)
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
 from argosy.sql.base.datatypes.definition import Converter, DataType
 from argosy.sql.base.datatypes.pg_types import data_type
@@ -67,9 +76,9 @@ class Column:
     manual_key: bool = False
     generated: str = ""
     default_source: str = ""
-    domain: DataType | None = None
-    inherits_default: bool = False
-    collation: str = ""
+    domain: DataType | None = field(default=None, metadata={"since": APPLICATIONS_VERSION})
+    inherits_default: bool = field(default=False, metadata={"since": APPLICATIONS_VERSION})
+    collation: str = field(default="", metadata={"since": NORMALIZED_KEYS_VERSION})
 
     @property
     def full_type(self) -> TypeInfo:
@@ -133,13 +142,13 @@ class Index:
     inputs: tuple[int, ...] = ()
     included: tuple[int, ...] = ()
     comment: str = ""
-    nulls_not_distinct: bool = False
-    method: str = ""
+    nulls_not_distinct: bool = field(default=False, metadata={"since": POSTGRES_VERSION})
+    method: str = field(default="", metadata={"since": POSTGRES_VERSION})
     operator_classes: tuple[str, ...] = ()
-    deferral: str = ""
-    normalized: tuple[int, ...] = ()
-    term_classes: tuple[str, ...] = ()
-    bucket_count: int = 0
+    deferral: str = field(default="", metadata={"since": POSTGRES_VERSION})
+    normalized: tuple[int, ...] = field(default=(), metadata={"since": NORMALIZED_KEYS_VERSION})
+    term_classes: tuple[str, ...] = field(default=(), metadata={"since": PLANS_VERSION})
+    bucket_count: int = field(default=0, metadata={"since": SHARDED_KEYS_VERSION})
 
     @property
     def is_inert(self) -> bool:
@@ -273,10 +282,10 @@ class Table:
     foreign_keys: tuple[ForeignKey, ...] = ()
     comment: str = ""
     short_names: bool = False
-    triggers_disabled: bool = False
-    triggers: tuple[Trigger, ...] = ()
-    normalized_key: tuple[int, ...] = ()
-    bucket_count: int = 0
+    triggers_disabled: bool = field(default=False, metadata={"since": POSTGRES_VERSION})
+    triggers: tuple[Trigger, ...] = field(default=(), metadata={"since": ROUTINES_VERSION})
+    normalized_key: tuple[int, ...] = field(default=(), metadata={"since": NORMALIZED_KEYS_VERSION})
+    bucket_count: int = field(default=0, metadata={"since": SHARDED_KEYS_VERSION})
 
     def __post_init__(self) -> None:
         """Give the table its first storage id, and ids to the columns that have none."""
@@ -498,6 +507,8 @@ class Namespace:
     id: int
     name: str
     comment: str = ""
+
+    since = ROUTINES_VERSION
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass
 
+from argosy.node.protocol.versions import ROUTINES_VERSION
+
 INPUT_MODES, OUTPUT_MODES = "ibv", "obt"
 
 
@@ -33,6 +35,8 @@ class Routine:
     strict: bool = False
     settings: tuple[tuple[str, ...], ...] = ()
     comment: str = ""
+
+    since = ROUTINES_VERSION
 
     @property
     def input_oids(self) -> tuple[int, ...]:

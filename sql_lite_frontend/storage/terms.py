@@ -10,6 +10,7 @@ from hashlib import blake2b
 from itertools import zip_longest
 from typing import NamedTuple
 
+from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.keys import encode_bytes, encode_integer, encode_string
@@ -35,6 +36,7 @@ class OperatorClass(NamedTuple):
     accepts: Callable[[Type], bool]
     terms: Callable[[Value], Iterable[bytes]]
     queries: Mapping[str, Callable[[Value], TermQuery]]
+    since: int = PLANS_VERSION  # the cluster version from which an index can have its terms
 
 
 def _shorten(term: bytes) -> bytes:

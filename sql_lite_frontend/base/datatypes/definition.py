@@ -9,6 +9,7 @@ from datetime import UTC, tzinfo
 from enum import IntEnum
 from typing import Literal, NamedTuple
 
+from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.text_formats.encodings import Encoding, decode_text, encode_text
@@ -73,6 +74,8 @@ class DataType:
     catalog: CatalogEntry
     names = ""  # its names in Argosy's dialect, separated by commas
     postgres_only = False  # Argosy's dialect reads its name as a wider type, and writes this one with `PG_` in front.
+    since = FIRST_VERSION  # the cluster version from which a descriptor can mention the type, even in a cast
+    rows_since = FIRST_VERSION  # the one from which a table's column can have the type, if that came later
 
     # -- storage, which only a plain type defines
     value_class: type | None = None  # the Python class of its values, unless another type has it. They must be ordered.

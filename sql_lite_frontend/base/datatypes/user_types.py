@@ -11,6 +11,7 @@ from functools import cached_property, partial
 from struct import Struct
 from typing import NamedTuple
 
+from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.base.datatypes.builtin.arrays import NULL_FIELD, checked_receiver, with_length
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
 from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue, format_record, malformed_record, parse_record
@@ -244,6 +245,8 @@ class TypeDescriptor:
     declared: DataType
     comment: str = ""
     is_row_type: bool = False
+
+    since = APPLICATIONS_VERSION
 
 
 def nested_types(declared: DataType | None) -> Iterator[Enumeration | Composite | Domain]:

@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from argosy.node.protocol.versions import APPLICATIONS_VERSION, FIRST_VERSION, OPERATIONS_VERSION
+from argosy.node.protocol.versions import APPLICATIONS_VERSION, OPERATIONS_VERSION, POSTGRES_VERSION
 
 
 class Extension(NamedTuple):
@@ -11,7 +11,7 @@ class Extension(NamedTuple):
     oid: int
     version: str
     description: str
-    since: int = FIRST_VERSION
+    since: int = POSTGRES_VERSION
 
 
 TRIGRAM_THRESHOLDS = {

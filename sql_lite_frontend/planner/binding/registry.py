@@ -8,6 +8,7 @@ shell's list of functions and its completion all read the registry.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.functions import aggregate, session, windows
@@ -22,7 +23,7 @@ SetBinder = Callable[[Arguments, Site], SetCall]
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """A function or an operator with type rules of its own. `volatile` and `internal` are as in a `Function`.
+    """A function or an operator with type rules of its own. `volatile`, `internal` and `since` are as in a `Function`.
 
     The arguments of `bind` may still be UNKNOWN or NULL. If it returns None, the later forms with that name are tried,
     and then the overloads. A set-returning function has `bind_rows`, for the places where it is allowed.
@@ -33,11 +34,14 @@ class Form:
     volatile: bool = False
     internal: bool = False
     bind_rows: SetBinder | None = None
+    since: int = FIRST_VERSION
 
 
-def form(bind: FormBinder, *names: str, volatile: bool = False, internal: bool = False) -> Form:
+def form(
+    bind: FormBinder, *names: str, volatile: bool = False, internal: bool = False, since: int = FIRST_VERSION
+) -> Form:
     """Return the entry of a scalar function or an operator that `bind` binds."""
-    return Form(names, bind, volatile, internal)
+    return Form(names, bind, volatile, internal, since=since)
 
 
 class Registry:
@@ -70,6 +74,11 @@ class Registry:
         return any(each.volatile for each in self._entries(name)) or (
             name in self.special and self.special[name].volatile
         )
+
+    def since(self, name: str) -> int:
+        """Return the first cluster version that has a function or an operator with this name."""
+        special = [self.special[name].since] if name in self.special else []
+        return min([each.since for each in self._entries(name)] + special, default=FIRST_VERSION)
 
     def public_names(self) -> list[str]:
         """Return the sorted names of the functions that users call."""

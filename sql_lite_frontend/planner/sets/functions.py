@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
+from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row
@@ -26,9 +27,9 @@ def _refuse(_: Arguments, site: Site) -> Expression:
     raise misplaced(site)
 
 
-def set_function(bind: SetBinder, name: str) -> Form:
+def set_function(bind: SetBinder, name: str, since: int = FIRST_VERSION) -> Form:
     """Return the entry of a set-returning function. The fields of a call must be nullable."""
-    return Form((name,), _refuse, bind_rows=bind)
+    return Form((name,), _refuse, bind_rows=bind, since=since)
 
 
 def result_field(name: str, kind: PgType) -> Field:
@@ -51,7 +52,13 @@ def convert_to_signature(args: Arguments, signatures: Iterable[str], site: Site)
 
 
 def define_set(
-    name: str, signatures: Sequence[str], columns: dict[str, str], function: RowFunction, strict: bool = True
+    name: str,
+    signatures: Sequence[str],
+    columns: dict[str, str],
+    function: RowFunction,
+    strict: bool = True,
+    *,
+    since: int = FIRST_VERSION,
 ) -> Form:
     """Return the entry of a function with fixed types. A signature and the values of `columns` are type names."""
 
@@ -59,7 +66,7 @@ def define_set(
         fields = tuple(result_field(column, named_type(kind)) for column, kind in columns.items())
         return SetCall(name, convert_to_signature(args, signatures, site)[0], fields, function, strict)
 
-    return set_function(bind, name)
+    return set_function(bind, name, since)
 
 
 def _only_array(args: Arguments, site: Site) -> Expression:

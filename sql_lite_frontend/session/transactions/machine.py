@@ -106,7 +106,7 @@ class Transactions:
             elif self.is_fresh and work.params is not None and self._rules.retries_blocks:
                 yield from self._prepare_first(work)
             while True:
-                if work.writes and self._engine.cluster_version < self._rules.write_version:
+                if work.writes and self._engine.database.context.cluster_version < self._rules.write_version:
                     yield from require_postgres_version(self._engine)
                 state = self.state or self._begin_alone(work)
                 body = partial(work.storage.run, work.body) if is_alone and work.storage else work.body

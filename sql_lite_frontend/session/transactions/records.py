@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from enum import IntEnum, auto
 from typing import Final, Generic, NamedTuple, TypeVar
 
+from argosy.node.protocol.versions import POSTGRES_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.session_state import DrawnValues
 from argosy.sql.executor.transaction_state import Modes
 from argosy.sql.session.loading import Body, StorageAttempts
-from argosy.sql.storage.versions import POSTGRES_VERSION
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted

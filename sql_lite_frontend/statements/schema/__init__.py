@@ -2,6 +2,7 @@
 
 index_definition.py  the descriptor of a new index
 key_forms.py    the choice of the key columns that are normalized
+requirements.py  the cluster version that a descriptor needs
 context.py      the state and the helpers that all of them share
 storage.py      new storage for a table or an index, and filling it
 spelling.py     names that are written in another case than they were defined in

@@ -6,13 +6,14 @@ The choice is made whenever an index is empty and about to be filled, and holds 
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import FINALIZE_ADVICE, NORMALIZED_KEYS_VERSION, PLANS_VERSION, SHARDED_KEYS_VERSION
+from argosy.node.protocol.versions import FINALIZE_ADVICE, NORMALIZED_KEYS_VERSION
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import bind_index_expressions
 from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.schema.requirements import require_storable
 from argosy.sql.storage.descriptors import Index, Table
 from argosy.sql.storage.terms import GIN, OPERATOR_CLASSES, is_unbuilt, supported_classes
 from argosy.txn.client.cluster_version import has_cluster_version
@@ -20,10 +21,11 @@ from argosy.txn.client.cluster_version import has_cluster_version
 
 def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
     """Return an index without entries, with the form of its future keys. One that was normalized stays so."""
-    if index.bucket_count:
-        yield from _require_shardable(context, index)
+    if index.bucket_count and index.method:
+        raise SqlError("0A000", f"a {index.method} index cannot be hash-sharded", hint="leave out bucket_count")
+    yield from require_storable(context, index)
     if classes := supported_classes(table, index):
-        can_build = yield from has_cluster_version(context.transaction.database, PLANS_VERSION, 0.0)
+        can_build = yield from has_cluster_version(context.transaction.database, _terms_version(classes), 0.0)
         return replace(index, term_classes=classes if can_build else ())
     if index.method:
         return replace(index, term_classes=())
@@ -47,11 +49,8 @@ def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[In
     return replace(typed, normalized=offsets)
 
 
-def _require_shardable(context: SchemaContext, index: Index) -> Coro[None]:
-    if index.method:
-        raise SqlError("0A000", f"a {index.method} index cannot be hash-sharded", hint="leave out bucket_count")
-    if not (yield from has_cluster_version(context.transaction.database, SHARDED_KEYS_VERSION, 0.0)):
-        raise SqlError("0A000", f"bucket_count needs cluster version {SHARDED_KEYS_VERSION}", hint=FINALIZE_ADVICE)
+def _terms_version(classes: tuple[str, ...]) -> int:
+    return max(OPERATOR_CLASSES[each].since for each in classes if each)
 
 
 def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:
@@ -70,7 +69,8 @@ def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:
 def inert_index_warning(table: Table, index: Index) -> str:
     """Return the warning for an index that `with_key_form` has left without entries."""
     if is_unbuilt(table, index):
-        reason = f"building it needs cluster version {PLANS_VERSION}; {FINALIZE_ADVICE}, then REINDEX it"
+        version = _terms_version(supported_classes(table, index))
+        reason = f"building it needs cluster version {version}; {FINALIZE_ADVICE}, then REINDEX it"
     elif index.method == GIN:
         reason = f"a query can use a gin index only with the operator classes {', '.join(OPERATOR_CLASSES)}"
     else:

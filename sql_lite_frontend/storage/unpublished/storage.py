@@ -58,7 +58,6 @@ class UnpublishedStorage:
         self.limits = limits
         self.scanned_tables: set[bytes] = set()
         self.changed_tables: list[Table] = []
-        self.stores_new_types = False  # whether a descriptor has a type that needs cluster version 8
         self.locks_tables = False
         self.follows_scan = False  # whether an earlier attempt of the statement was aborted after it had read a table
         self._inner = inner

@@ -1,8 +1,11 @@
 """The fixture for tests of PostgreSQL's dialect. It shares its tables with `run`, a session of the other dialect."""
 
+from contextlib import contextmanager
+
 import pytest
 
 from argosy.sql.postgres.engine import PostgresEngine
+from argosy.txn.client import cluster_version
 from tests.sql.support.postgres_client import PostgresClient
 
 
@@ -17,3 +20,23 @@ def pg(run, postgres_engine):
     client = PostgresClient(postgres_engine, run.wait)
     yield client
     client.wait(client.session.close())
+
+
+@pytest.fixture
+def at_version(pg, run):
+    """Return a context manager in which the sessions of both dialects see an earlier cluster version."""
+
+    @contextmanager
+    def pretend(version):
+        def fetch(_):
+            yield from ()
+            return version
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(cluster_version, "fetch_cluster_version", fetch)
+            for engine in (pg.engine, run.engine):
+                patch.setattr(engine.database.context, "cluster_version", version)
+                patch.setattr(engine.database.context, "version_known_at", engine.database.context.version_known_at)
+            yield
+
+    return pretend

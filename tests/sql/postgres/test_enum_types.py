@@ -6,7 +6,7 @@ import pytest
 
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.session import versions
+from argosy.txn.client import cluster_version
 
 SECTIONS = Path(__file__).with_name("enum_types.txt").read_text().split("\n== ")[1:]
 SCHEMA = """
@@ -103,7 +103,7 @@ def test_the_other_dialect_waits_for_the_cluster_version(run, monkeypatch):
         yield from ()
         return 1
 
-    monkeypatch.setattr(run.session.engine, "cluster_version", 0)
-    monkeypatch.setattr(versions, "fetch_cluster_version", first_version)
+    monkeypatch.setattr(run.session.engine.database.context, "cluster_version", 0)
+    monkeypatch.setattr(cluster_version, "fetch_cluster_version", first_version)
     with pytest.raises(SqlError, match="needs cluster version 2"):
         run("CREATE PG_ENUM other ('a')")

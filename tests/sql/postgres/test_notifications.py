@@ -5,9 +5,9 @@ from itertools import count
 import pytest
 
 from argosy.sql.postgres import listening
-from argosy.sql.session import versions
 from argosy.sql.storage import notifications
 from argosy.sql.storage.key_encoding import NOTIFICATIONS_END, NOTIFICATIONS_PREFIX
+from argosy.txn.client import cluster_version
 from argosy.txn.protocol.errors import HistoryCollected
 
 MARKS = count()
@@ -126,8 +126,8 @@ def test_notifications_need_cluster_version_8(pg, postgres_engine, monkeypatch):
         yield from ()
         return 7
 
-    monkeypatch.setattr(postgres_engine, "cluster_version", 7)
-    monkeypatch.setattr(versions, "fetch_cluster_version", version_7)
+    monkeypatch.setattr(postgres_engine.database.context, "cluster_version", 7)
+    monkeypatch.setattr(cluster_version, "fetch_cluster_version", version_7)
     for text in ("LISTEN a", "NOTIFY a", "SELECT pg_notify('a', '')"):
         assert "needs cluster version 8" in pg.error(text).message
     pg("UNLISTEN *")

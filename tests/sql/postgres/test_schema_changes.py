@@ -8,8 +8,8 @@ import pytest
 from argosy.node.base.codec import decode_plain
 from argosy.sql.base.errors import SqlError
 from argosy.sql.planner.stored.expressions import parse_stored_expression
-from argosy.sql.session import versions
 from argosy.sql.storage.key_encoding import table_key
+from argosy.txn.client import cluster_version
 
 SECTIONS = Path(__file__).with_name("schema_changes.txt").read_text().split("\n== ")[1:]
 SCHEMA = """
@@ -91,8 +91,8 @@ def test_new_descriptors_have_a_new_format_and_wait_for_the_cluster_version(run,
     engine, statement = run.session.engine, f"CREATE TABLE t ({column})"
     if version == 5:
         with monkeypatch.context() as old:
-            old.setattr(engine, "cluster_version", 0)
-            old.setattr(versions, "fetch_cluster_version", first_version)
+            old.setattr(engine.database.context, "cluster_version", 0)
+            old.setattr(cluster_version, "fetch_cluster_version", first_version)
             with pytest.raises(SqlError, match="needs cluster version 2"):
                 run(statement)
     run(statement)
@@ -113,9 +113,9 @@ def test_nan_cannot_be_stored_before_the_cluster_version(pg, run, monkeypatch):
         return 1
 
     run("CREATE TABLE t (r REAL, non_finite TEXT)")
-    monkeypatch.setattr(versions, "fetch_cluster_version", first_version)
+    monkeypatch.setattr(cluster_version, "fetch_cluster_version", first_version)
     for engine in (pg.engine, run.session.engine):
-        monkeypatch.setattr(engine, "cluster_version", 0)
+        monkeypatch.setattr(engine.database.context, "cluster_version", 0)
     for text in ("INSERT INTO t VALUES ('NaN')", "BEGIN; COPY t FROM STDIN"):
         assert "needs cluster version 2" in pg.error(text).message
     insert = "INSERT INTO t (r) VALUES (NON_FINITE('nan'))"

@@ -4,12 +4,10 @@ from collections import Counter
 
 import pytest
 
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE, bucket_start
 from argosy.sql.base.errors import SqlError
 from argosy.sql.integrity.check import SqlCheck
-from argosy.sql.statements.schema import key_forms
 from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.key_encoding import encode_value, index_prefix
 from tests.sql.support.distortion import distort_plans
@@ -74,14 +72,14 @@ def test_an_invalid_count_is_refused(sql, value):
         assert caught.value.state == "22023"
 
 
-def test_gin_indexes_and_earlier_cluster_versions_are_refused(pg, monkeypatch):
+def test_gin_indexes_and_earlier_cluster_versions_are_refused(pg, at_version):
     pg("CREATE TABLE t (a int UNIQUE, j jsonb); CREATE INDEX g ON t USING gin (j)")
     for head in ("CREATE INDEX ON t USING gin (j) WITH", "ALTER INDEX g SET"):
         assert pg.error(f"{head} (bucket_count = 2)").state == "0A000"
-    monkeypatch.setattr(key_forms, "SHARDED_KEYS_VERSION", VERSION_MAX)
     creations = ("CREATE TABLE u (a int) WITH", "CREATE INDEX ON t (a) WITH", "ALTER TABLE t ADD PRIMARY KEY (a) WITH")
     for head in (*creations, "ALTER TABLE t SET", "ALTER INDEX t_a_key SET"):
-        assert "needs cluster version" in pg.error(f"{head} (bucket_count = 2)").message
+        with at_version(12):
+            assert "needs cluster version" in pg.error(f"{head} (bucket_count = 2)").message
 
 
 @pytest.mark.parametrize("key", ["INTEGER PRIMARY KEY", "SERIAL PRIMARY KEY", "SERIAL"])

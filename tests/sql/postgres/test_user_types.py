@@ -6,10 +6,10 @@ import pytest
 
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.session import versions
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.dump.outline import outline_dump
 from argosy.sql.statements.reflection.objects import read_catalog
+from argosy.txn.client import cluster_version
 
 SECTIONS = Path(__file__).with_name("user_types.txt").read_text().split("\n== ")[1:]
 
@@ -57,8 +57,8 @@ def test_the_types_need_cluster_version_8(pg, monkeypatch, statement):
         return 7
 
     pg("CREATE TABLE t (id int)")
-    monkeypatch.setattr(versions, "fetch_cluster_version", version_7)
-    monkeypatch.setattr(pg.engine, "cluster_version", 7)
+    monkeypatch.setattr(cluster_version, "fetch_cluster_version", version_7)
+    monkeypatch.setattr(pg.engine.database.context, "cluster_version", 7)
     assert "cluster version 8" in pg.error(statement).message
     assert pg.error("SELECT FROM u").state == "42P01"
 

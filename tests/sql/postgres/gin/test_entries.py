@@ -2,12 +2,10 @@
 
 import pytest
 
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.base.arrays import Array
 from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.integrity.check import check_databases
 from argosy.sql.statements import index
-from argosy.sql.statements.schema import key_forms
 from argosy.sql.storage import index_entries
 from argosy.txn.protocol.errors import Unavailable
 from tests.sql.support.damage import store_rows
@@ -111,11 +109,10 @@ def test_the_check_finds_missing_and_stray_terms(pg):
     assert not damage(pg)
 
 
-def test_an_index_from_an_earlier_version_waits_for_reindex(pg, run, lookups, monkeypatch):
+def test_an_index_from_an_earlier_version_waits_for_reindex(pg, run, lookups, at_version):
     query = "SELECT count(*) FROM t WHERE a @> '{1}'"
     unbuilt = "SELECT indexrelid::regclass::text FROM pg_index WHERE indcheckxmin"
-    with monkeypatch.context() as patch:
-        patch.setattr(key_forms, "PLANS_VERSION", VERSION_MAX)
+    with at_version(11):
         pg("CREATE TABLE t (a int[]); CREATE INDEX i ON t USING gin (a)")
         assert "needs cluster version" in pg.notices()[0]
         pg("REINDEX INDEX i")

@@ -12,13 +12,13 @@ from argosy.node.base.coroutine import CoroutineRunner, Sleep
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.stacks import ThreadStack
 from argosy.sql.postgres.engine import PostgresEngine
-from argosy.sql.session import versions
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.dump.outline import outline_dump
 from argosy.sql.statements.reflection.objects import read_catalog
 from argosy.sql.storage.descriptor_encoding import TUPLE_FORMAT, encode_table
+from argosy.txn.client import cluster_version
 from argosy.txn.client.context import MemoryLimits
 from tests.sql.shell.conftest import ShellHarness
 from tests.sql.support.postgres_client import PostgresClient
@@ -115,8 +115,8 @@ def test_functions_need_cluster_version_9(pg, monkeypatch):
         return 8
 
     with monkeypatch.context() as patch:
-        patch.setattr(versions, "fetch_cluster_version", version_8)
-        patch.setattr(pg.engine, "cluster_version", 8)
+        patch.setattr(cluster_version, "fetch_cluster_version", version_8)
+        patch.setattr(pg.engine.database.context, "cluster_version", 8)
         assert "cluster version 9" in pg.error("CREATE FUNCTION f() RETURNS int RETURN 1").message
 
 

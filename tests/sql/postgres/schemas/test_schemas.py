@@ -10,10 +10,10 @@ from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.temporary import remove_abandoned
-from argosy.sql.session import versions
 from argosy.sql.storage.descriptor_encoding import QUALIFIED_FORMAT
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.namespaces import RELATIONS, TYPES
+from argosy.txn.client import cluster_version
 from argosy.txn.recipes.lock import Contender
 from tests.compat.dataset8 import connect
 
@@ -141,8 +141,8 @@ def test_schemas_need_cluster_version_9(pg, monkeypatch, statement):
         yield from ()
         return 8
 
-    monkeypatch.setattr(versions, "fetch_cluster_version", version_8)
-    monkeypatch.setattr(pg.engine, "cluster_version", 8)
+    monkeypatch.setattr(cluster_version, "fetch_cluster_version", version_8)
+    monkeypatch.setattr(pg.engine.database.context, "cluster_version", 8)
     error = pg.error(statement)
     assert (error.state, "cluster version 9" in error.message) == ("0A000", True)
     assert pg("SELECT nspname FROM pg_namespace WHERE nspname = 'a' OR nspname LIKE 'pg_temp%'") == []

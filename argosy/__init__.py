@@ -84,6 +84,7 @@ if TYPE_CHECKING:
     )
     from argosy.txn.recipes.election import Leader
     from argosy.txn.recipes.queue import QueueItem
+    from argosy.txn.recipes.queue_inspection import QueueEntry
     from argosy.txn.recipes.registry import ServiceInstance
     from argosy.txn.watch.buffer import Batch, Change
 
@@ -144,6 +145,7 @@ __all__ = [
     "OutcomeUnknown",
     "PermissionDenied",
     "Queue",
+    "QueueEntry",
     "QueueItem",
     "Registration",
     "RestoreInfo",
@@ -227,6 +229,7 @@ _FEATURE_EXPORTS = {
     "argosy.runtime.offline.restore": ("restore",),
     "argosy.txn.recipes.election": ("Leader",),
     "argosy.txn.recipes.queue": ("QueueItem",),
+    "argosy.txn.recipes.queue_inspection": ("QueueEntry",),
     "argosy.txn.recipes.registry": ("ServiceInstance",),
 }
 
@@ -234,7 +237,7 @@ if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getat
 
     def __getattr__(name: str) -> object:
         if name == "__version__":
-            return globals().setdefault(name, import_module("argosy.api.version").find_version())
+            return globals().setdefault(name, import_module("argosy.node.base.version").find_version())
         if name not in __all__:
             raise AttributeError(f"module 'argosy' has no attribute {name!r}")
         for module, names in _FEATURE_EXPORTS.items():

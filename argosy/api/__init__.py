@@ -16,5 +16,4 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 - `decorator`: the `transactional` decorator.
 - `bulk_sort`: the external sort of a bulk load whose rows are not in key order.
 - `arguments`: conversion of keys, values, scan bounds and bulk rows to bytes.
-- `version`: the lookup of `argosy.__version__`.
 """

@@ -19,6 +19,7 @@ from argosy.api.mapping.values import CodecChoice
 from argosy.api.recipe_methods import AsyncRecipeMethods
 from argosy.api.runners import AsyncRunner
 from argosy.api.transaction_base import Holder, TransactionBase, guard_with
+from argosy.node.base.clock import Duration
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete, delete_span
 from argosy.txn.client.reads.past import PointInTime, open_snapshot
@@ -50,7 +51,7 @@ class AsyncKeyValueBase:
         """Await `function` with this transaction, or on a database with a new one that is committed and retried."""
         raise NotImplementedError
 
-    async def _write(self, key: bytes, value: bytes | None, ttl: float | None = None) -> None:
+    async def _write(self, key: bytes, value: bytes | None, ttl: Duration | None = None) -> None:
         """Set a key, or delete it if `value` is None. Unlike `put`, this is awaited on a transaction too."""
         raise NotImplementedError
 
@@ -151,7 +152,7 @@ class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
         value = await self._runner.run(self._get_for_update(key) if for_update else self._txn.get(as_bytes(key)))
         return default if value is None else value
 
-    async def _write(self, key: bytes, value: bytes | None, ttl: float | None = None) -> None:
+    async def _write(self, key: bytes, value: bytes | None, ttl: Duration | None = None) -> None:
         if value is None:
             self.delete(key)
         else:
@@ -190,7 +191,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
     async def _atomically(self, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
         return await self.run(function)
 
-    async def _write(self, key: bytes, value: bytes | None, ttl: float | None = None) -> None:
+    async def _write(self, key: bytes, value: bytes | None, ttl: Duration | None = None) -> None:
         await (self.delete(key) if value is None else self.put(key, value, ttl=ttl))
 
     async def put(
@@ -200,7 +201,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         *,
         if_version: int | None = None,
         lease: "LeaseBase | int | None" = None,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
     ) -> int:
         """Set `key` to `value`, and return the key's new version.
 
@@ -294,7 +295,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
 
         return AsyncTableWatch(new_stream(self._core, table, after, snapshot, progress, database), self._runner)
 
-    def lease(self, ttl: float, *, keep_alive: bool = True) -> "PendingLease":
+    def lease(self, ttl: Duration, *, keep_alive: bool = True) -> "PendingLease":
         """Grant a lease, which expires `ttl` seconds after its last renewal and then deletes the keys attached to it.
 
         It is renewed in the background until it is revoked or the database is closed, unless `keep_alive` is false.
@@ -352,7 +353,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
 
     @asynccontextmanager
     async def snapshot(
-        self, at: PointInTime | None = None, *, staleness: float = 0.0
+        self, at: PointInTime | None = None, *, staleness: Duration = 0.0
     ) -> AsyncIterator[AsyncTransaction]:
         """Open a read-only snapshot for one block: `async with db.snapshot(staleness=10) as past:`.
 

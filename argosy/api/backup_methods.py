@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_span
 from argosy.api.runners import AsyncRunner, Runner
+from argosy.node.base.clock import Duration, to_seconds
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.reads.past import PointInTime
 from argosy.txn.protocol.errors import BadInput
@@ -36,11 +37,11 @@ class BackupMethods:
         destination: str | PathLike[str],
         *,
         full: bool = False,
-        keep_history: float = 0,
+        keep_history: Duration = 0,
         throttle: bool = True,
         progress: ProgressCallback = None,
         passphrase: str | bytes | None = None,
-        retain: float | None = None,
+        retain: Duration | None = None,
     ) -> "BackupInfo":
         """Write a consistent backup of all data to `destination`, a directory or an S3 URL, and return its summary.
 
@@ -58,7 +59,9 @@ class BackupMethods:
         from argosy.backup.create import BackupOptions, backup_job
         from argosy.backup.jobs import ignore_progress, run_job
 
-        options = BackupOptions(full, keep_history, throttle, progress or ignore_progress, passphrase, retain)
+        options = BackupOptions(
+            full, to_seconds(keep_history), throttle, progress or ignore_progress, passphrase, to_seconds(retain)
+        )
         return run_job(backup_job(self._core, destination, options), self._runner.run)
 
     def restore(
@@ -130,17 +133,19 @@ class AsyncBackupMethods:
         destination: str | PathLike[str],
         *,
         full: bool = False,
-        keep_history: float = 0,
+        keep_history: Duration = 0,
         throttle: bool = True,
         progress: ProgressCallback = None,
         passphrase: str | bytes | None = None,
-        retain: float | None = None,
+        retain: Duration | None = None,
     ) -> "BackupInfo":
         """Write a consistent backup to `destination`, as `Database.backup` does."""
         from argosy.backup.create import BackupOptions, backup_job
         from argosy.backup.jobs import ignore_progress, run_job_async
 
-        options = BackupOptions(full, keep_history, throttle, progress or ignore_progress, passphrase, retain)
+        options = BackupOptions(
+            full, to_seconds(keep_history), throttle, progress or ignore_progress, passphrase, to_seconds(retain)
+        )
         job = backup_job(self._core, destination, options)
         return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
 

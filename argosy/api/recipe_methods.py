@@ -9,6 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from argosy.api.runners import AsyncRunner, Runner
+from argosy.node.base.clock import Duration, to_seconds
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import BadType
 
@@ -51,13 +52,13 @@ def _permit_contenders(core: KvDatabase, name: str, permits: int, lease: object)
 
 
 def _registration(
-    core: KvDatabase, name: str, address: str, metadata: object, check: object, ttl: float | None, lease: object
+    core: KvDatabase, name: str, address: str, metadata: object, check: object, ttl: Duration | None, lease: object
 ) -> "KvRegistration":
     from argosy.api.coordination.recipes.checks import ThreadProbe
     from argosy.txn.recipes.registry import KvRegistration
 
     probe = None if check is None else ThreadProbe(check)
-    return KvRegistration(core, name, address, metadata, probe, ttl, _kv_lease(lease))
+    return KvRegistration(core, name, address, metadata, probe, to_seconds(ttl), _kv_lease(lease))
 
 
 class RecipeMethods:
@@ -66,7 +67,7 @@ class RecipeMethods:
     _core: KvDatabase
     _runner: Runner
 
-    def lock(self, name: str, *, timeout: float | None = None, lease: "Lease | None" = None) -> "Lock":
+    def lock(self, name: str, *, timeout: Duration | None = None, lease: "Lease | None" = None) -> "Lock":
         """Return a contender for the lock `name`: `with db.lock("job") as lock:`.
 
         Waiters are served in order, and raise `TimeoutError` after `timeout` seconds. A lock can be lost while its
@@ -77,7 +78,7 @@ class RecipeMethods:
         return Lock(self._runner, _lock_contenders(self._core, name, lease), timeout)
 
     def semaphore(
-        self, name: str, permits: int, *, timeout: float | None = None, lease: "Lease | None" = None
+        self, name: str, permits: int, *, timeout: Duration | None = None, lease: "Lease | None" = None
     ) -> "Lock":
         """Return a contender for one of the `permits` of the semaphore `name`. It is used like a lock."""
         from argosy.api.coordination.recipes.locks import Lock
@@ -96,16 +97,31 @@ class RecipeMethods:
 
         return Barrier(self._core, self._runner, name, parties, _kv_lease(lease))
 
-    def queue(self, name: str, *, max_deliveries: int | None = None, dead_letter: str | None = None) -> "Queue":
+    def queue(
+        self,
+        name: str,
+        *,
+        max_deliveries: int | None = None,
+        dead_letter: str | None = None,
+        backoff: Duration = 0.0,
+        max_backoff: Duration = 3_600.0,
+    ) -> "Queue":
         """Return the work queue `name`.
 
         With `max_deliveries`, this object's `take` and `pop` move an item that has had that many deliveries to the
-        queue named `dead_letter`, instead of delivering it again.
+        queue named `dead_letter`, instead of delivering it again. With `backoff`, a released item is hidden for that
+        long, and after each further delivery for twice as long, up to `max_backoff`.
         """
         from argosy.api.coordination.recipes.queues import Queue
         from argosy.txn.recipes.queue import KvQueue
 
-        return Queue(KvQueue(self._core, name, max_deliveries, dead_letter), self._runner)
+        return Queue(KvQueue(self._core, name, max_deliveries, dead_letter, backoff, max_backoff), self._runner)
+
+    def queues(self, prefix: str = "") -> dict[str, int]:
+        """Return the number of items of each queue that has any, and whose name starts with `prefix`."""
+        from argosy.txn.recipes.queue_inspection import count_by_queue
+
+        return self._runner.run(count_by_queue(self._core, prefix))
 
     def next_id(self) -> int:
         """Return a number that is unique in the cluster, and above all that were returned earlier. There are gaps."""
@@ -120,7 +136,7 @@ class RecipeMethods:
         *,
         metadata: Mapping[str, str] | None = None,
         check: "Check | None" = None,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
         lease: "Lease | None" = None,
     ) -> "Registration":
         """Register an instance of the service `name`, until it is deregistered or this process goes away.
@@ -150,7 +166,7 @@ class AsyncRecipeMethods:
     _core: KvDatabase
     _runner: AsyncRunner
 
-    def lock(self, name: str, *, timeout: float | None = None, lease: "AsyncLease | None" = None) -> "AsyncLock":
+    def lock(self, name: str, *, timeout: Duration | None = None, lease: "AsyncLease | None" = None) -> "AsyncLock":
         """Return a contender for the lock `name`: `async with db.lock("job") as lock:`.
 
         Waiters are served in order, and raise `TimeoutError` after `timeout` seconds. A lock can be lost while its
@@ -161,7 +177,7 @@ class AsyncRecipeMethods:
         return AsyncLock(self._runner, _lock_contenders(self._core, name, lease), timeout)
 
     def semaphore(
-        self, name: str, permits: int, *, timeout: float | None = None, lease: "AsyncLease | None" = None
+        self, name: str, permits: int, *, timeout: Duration | None = None, lease: "AsyncLease | None" = None
     ) -> "AsyncLock":
         """Return a contender for one of the `permits` of the semaphore `name`. It is used like a lock."""
         from argosy.api.coordination.recipes.locks import AsyncLock
@@ -180,16 +196,31 @@ class AsyncRecipeMethods:
 
         return AsyncBarrier(self._core, self._runner, name, parties, _kv_lease(lease))
 
-    def queue(self, name: str, *, max_deliveries: int | None = None, dead_letter: str | None = None) -> "AsyncQueue":
+    def queue(
+        self,
+        name: str,
+        *,
+        max_deliveries: int | None = None,
+        dead_letter: str | None = None,
+        backoff: Duration = 0.0,
+        max_backoff: Duration = 3_600.0,
+    ) -> "AsyncQueue":
         """Return the work queue `name`.
 
         With `max_deliveries`, this object's `take` and `pop` move an item that has had that many deliveries to the
-        queue named `dead_letter`, instead of delivering it again.
+        queue named `dead_letter`, instead of delivering it again. With `backoff`, a released item is hidden for that
+        long, and after each further delivery for twice as long, up to `max_backoff`.
         """
         from argosy.api.coordination.recipes.queues import AsyncQueue
         from argosy.txn.recipes.queue import KvQueue
 
-        return AsyncQueue(KvQueue(self._core, name, max_deliveries, dead_letter), self._runner)
+        return AsyncQueue(KvQueue(self._core, name, max_deliveries, dead_letter, backoff, max_backoff), self._runner)
+
+    async def queues(self, prefix: str = "") -> dict[str, int]:
+        """Return the number of items of each queue that has any, and whose name starts with `prefix`."""
+        from argosy.txn.recipes.queue_inspection import count_by_queue
+
+        return await self._runner.run(count_by_queue(self._core, prefix))
 
     async def next_id(self) -> int:
         """Return a number that is unique in the cluster, and above all that were returned earlier. There are gaps."""
@@ -204,7 +235,7 @@ class AsyncRecipeMethods:
         *,
         metadata: Mapping[str, str] | None = None,
         check: "Check | None" = None,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
         lease: "AsyncLease | None" = None,
     ) -> "Pending[AsyncRegistration]":
         """Register an instance of the service `name`, with `await` or `async with`.

@@ -20,6 +20,7 @@ from argosy.api.mapping.values import CodecChoice
 from argosy.api.recipe_methods import RecipeMethods
 from argosy.api.runners import Runner
 from argosy.api.transaction_base import Holder, TransactionBase, guard_with
+from argosy.node.base.clock import Duration
 from argosy.node.base.errors import NodeError
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.routing.router import Router
@@ -57,7 +58,7 @@ class KeyValueBase:
         """Return the value of `key`, or `default` if the key does not exist."""
         raise NotImplementedError
 
-    def put(self, key: BytesOrStr, value: BytesOrStr, *, ttl: float | None = None) -> int | None:
+    def put(self, key: BytesOrStr, value: BytesOrStr, *, ttl: Duration | None = None) -> int | None:
         """Set `key` to `value`."""
         raise NotImplementedError
 
@@ -239,7 +240,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         *,
         if_version: int | None = None,
         lease: "LeaseBase | int | None" = None,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
     ) -> int:
         """Set `key` to `value`, and return the key's new version.
 
@@ -333,7 +334,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
 
         return TableWatch(new_stream(self._core, table, after, snapshot, progress, database), self._runner)
 
-    def lease(self, ttl: float, *, keep_alive: bool = True) -> "Lease":
+    def lease(self, ttl: Duration, *, keep_alive: bool = True) -> "Lease":
         """Grant a lease, which expires `ttl` seconds after its last renewal and then deletes the keys attached to it.
 
         It is renewed in the background until it is revoked or the database is closed, unless `keep_alive` is false.
@@ -391,7 +392,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
                 self._runner.run(attempt.release_locks())
 
     @contextmanager
-    def snapshot(self, at: PointInTime | None = None, *, staleness: float = 0.0) -> Iterator[Transaction]:
+    def snapshot(self, at: PointInTime | None = None, *, staleness: Duration = 0.0) -> Iterator[Transaction]:
         """Open a read-only snapshot for one block: `with db.snapshot(staleness=10) as past:`.
 
         Pass one of these arguments, or neither to read the present:

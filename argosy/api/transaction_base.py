@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.runners import AsyncRunner, Runner
+from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadType
@@ -56,7 +57,7 @@ class TransactionBase:
         return self._time
 
     def put(
-        self, key: BytesOrStr, value: BytesOrStr, *, lease: "LeaseBase | int | None" = None, ttl: float | None = None
+        self, key: BytesOrStr, value: BytesOrStr, *, lease: "LeaseBase | int | None" = None, ttl: Duration | None = None
     ) -> None:
         """Set `key` to `value` when the transaction commits. Raises `BadInput` if a limit is exceeded.
 

@@ -104,6 +104,13 @@ class Repository:
             with skipping_damage():
                 yield self.manifest(number)
 
+    def authenticated(self, manifests: list[Manifest]) -> Iterator[Manifest]:
+        """Yield the manifests that the passphrase authenticates, or all of them if there is no passphrase."""
+        for each in manifests:
+            with skipping_damage():
+                if self.passphrase is None or self._whole_manifest(each.number).info() == each.info():
+                    yield each
+
     def _read_manifest(self, number: int) -> tuple[Manifest, bytes]:
         name = f"{folder_name(number)}/{MANIFEST_FILE}"
         path = self.storage.path(name)
@@ -220,7 +227,8 @@ class Staging:
         kept = set(repository.numbers())
         own = [each.without_timeline() for each in repository.intact_manifests() if each.cluster_id == cluster_id]
         kept -= {each.number for each in own}
-        boundary = oldest_needed(own, retain, gap_max)
+        # A forged time must not expire anything. Chains under an earlier passphrase go if they are below the boundary.
+        boundary = oldest_needed(list(repository.authenticated(own)), retain, gap_max)
         with file_errors("remove expired backups from", repository.storage.path()):
             repository.storage.remove_below(boundary, kept)
 

@@ -10,6 +10,7 @@ Each command family is one module, which holds its click declarations and its im
     keys.py          get, put, add, delete, scan, watch and outcome
     leases.py        leases: lists, shows and revokes leases with a time to live
     locks.py         lock and elect: hold a lock or a leadership while a command runs
+    queues.py        queues: lists work queues, shows their items, and requeues dead letters
     services.py      services: lists the registered instances of services
     activity.py      activity: shows and stops PostgreSQL sessions, and shows their statements
     status.py        status and nodes
@@ -60,6 +61,7 @@ COMMANDS = {
         "lock": "Run a command while holding a lock.",
         "elect": "Campaign in an election, or show its leader.",
     },
+    "argosy.cli.queues": {"queues": "List work queues, show their items, or requeue dead letters."},
     "argosy.cli.services": {"services": "List the registered instances of services."},
     "argosy.cli.activity": {"activity": "Show or stop SQL sessions, and show the costliest statements."},
     "argosy.cli.status": {

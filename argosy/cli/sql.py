@@ -6,6 +6,7 @@ The shell is imported late, because it needs the optional `sql` dependencies.
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from io import TextIOWrapper
+from os.path import exists
 from typing import TYPE_CHECKING, Any, TextIO
 
 import click
@@ -14,8 +15,10 @@ from argosy.api.sync import Database
 from argosy.cli.support.options import CREATE_DATA_HELP, OrderedOptionsCommand, target_options
 from argosy.cli.support.target import Target
 from argosy.node.base.clock import Clock
+from argosy.node.base.terminal import escape_control_chars
 
 if TYPE_CHECKING:
+    from argosy.runtime.sql_target import DialectName, SqlTarget
     from argosy.sql.shell.shell import Shell
 
 Source = tuple[TextIO | str, str]  # A script, and its name for error messages.
@@ -37,6 +40,16 @@ EXIT_INTERRUPTED = 130  # The conventional exit status after SIGINT.
     type=click.Choice(["table", "tabs", "csv", "json", "markdown", "line"]),
     help="Print results in this format. The default is table on a terminal, and otherwise tabs.",
 )
+@click.option(
+    "-d", "--database", metavar="NAME", default="argosy", help="Use this database instead of the default one."
+)
+@click.option(
+    "--dialect",
+    type=click.Choice(["argosy", "postgres"]),
+    default="argosy",
+    show_default=True,
+    help="Read statements in this dialect.",
+)
 @click.option("--keep-going", is_flag=True, help="Continue a script after an error.")
 def sql_command(**options: Any) -> None:
     """Run SQL statements interactively, from -c and -f in the order given, or from a pipe.
@@ -55,8 +68,12 @@ def sql_command(**options: Any) -> None:
 def run(target: Target, **options: Any) -> None:
     """Run the scripts, or else the interactive shell or standard input. Raises `SystemExit` if a script fails."""
     sources = list(_script_sources(**options))
+    sql_target = _sql_target(options["database"], options["dialect"])
+    is_new = target.data is not None and not exists(target.data)
     with target.open_database(create=True) as database:
-        shell = _make_shell(database, options["mode"])
+        if is_new and exists(target.name):
+            click.echo(escape_control_chars(f"Created the new data directory {target.name}."), err=True)
+        shell = _make_shell(database, sql_target, options["mode"])
         _describe_connection(shell, target)
         if not sources and shell.screen.interactive:
             _run_interactive(shell, target.name)
@@ -114,10 +131,18 @@ def _run_scripts(shell: "Shell", sources: Iterable[Source], keep_going: bool) ->
     return ok
 
 
-def _make_shell(database: Database, mode: str | None) -> "Shell":
+def _sql_target(name: str, dialect: "DialectName") -> "SqlTarget":
     try:
-        from argosy.runtime.sql_workspace import system_workspace
-        from argosy.sql.session.session import SqlEngine
+        from argosy.runtime.sql_target import SqlTarget
+
+        return SqlTarget(name, dialect)
+    except ImportError as error:
+        raise click.ClickException(str(error)) from error
+
+
+def _make_shell(database: Database, target: "SqlTarget", mode: str | None) -> "Shell":
+    try:
+        from argosy.sql.base.errors import SqlError
         from argosy.sql.shell.console.pager import Screen
         from argosy.sql.shell.shell import Shell
     except ImportError as error:
@@ -125,6 +150,10 @@ def _make_shell(database: Database, mode: str | None) -> "Shell":
     if isinstance(sys.stdout, TextIOWrapper) and not sys.stdout.isatty():
         # Write piped rows as unescaped UTF-8, regardless of the locale.
         sys.stdout.reconfigure(encoding="utf-8", errors="strict")
-    engine = SqlEngine(database.router, now=Clock().now)
-    engine.workspace = system_workspace()
-    return Shell(engine, database.runner, Screen(), mode or "")
+    if target.needs_lookup:
+        try:
+            target = database.runner.run(target.resolve(database._core))
+        except SqlError as error:
+            raise click.ClickException(escape_control_chars(f"{error.message}; \\l lists the databases")) from error
+    engine = target.new_engine(database._core, nearest=False, now=Clock().now)
+    return Shell(engine, database.runner, Screen(), mode or "", target.postgres_session(engine, for_display=True))

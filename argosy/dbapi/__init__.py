@@ -113,10 +113,10 @@ from argosy.dbapi.type_objects import (
     Timestamp,
     TimestampFromTicks,
 )
-from argosy.node.base.clock import Clock
+from argosy.node.base.clock import Clock, Duration
 from argosy.node.base.errors import ArgosyError
 from argosy.runtime.entry import MEMORY_PATH, ReadMode, check_timeout, is_address, is_nearest
-from argosy.runtime.sql_workspace import system_workspace
+from argosy.runtime.sql_target import DialectName, SqlTarget
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.session.sources import simulated_sources
 from argosy.txn.client.database import KvDatabase
@@ -165,7 +165,7 @@ paramstyle = "qmark"  # `:name` parameters with a mapping also work.
 
 URL_PREFIX = "argosy://"
 # The keys hold the id of a router, which its engine keeps alive.
-_engines: WeakValueDictionary[tuple[int, bool, float], SqlEngine] = WeakValueDictionary()
+_engines: WeakValueDictionary[tuple[int, SqlTarget, bool, float], SqlEngine] = WeakValueDictionary()
 
 
 def connect(
@@ -175,7 +175,9 @@ def connect(
     tls_dir: str | PathLike[str] | None = None,
     reads: ReadMode = "leader",
     shared: bool = False,
-    timeout: float | None = None,
+    timeout: Duration | None = None,
+    database: str = "argosy",
+    dialect: DialectName = "argosy",
 ) -> Connection:
     """Open a connection. Call its `close` method when done.
 
@@ -188,10 +190,14 @@ def connect(
       `argosy://` prefix.
     - A database from `argosy.open` or `argosy.connect`. Closing the connection leaves that database open.
 
+    `database` names one that CREATE DATABASE has made. With `dialect="postgres"`, statements are those of a PostgreSQL
+    connection, and their parameters are `$1`, `$2` and so on.
+
     `shared` has the same meaning as in `argosy.open`, and `tls_dir`, `reads` and `timeout` as in `argosy.connect`.
     The default `timeout` is that of `argosy.connect`, or that of the database passed as `dsn`. Raises
     `OperationalError` if the connection fails.
     """
+    target = SqlTarget(database, dialect)
     nearest = is_nearest(reads)
     seconds = OPERATION_TIMEOUT_SECONDS if timeout is None else check_timeout(timeout)
     _check_options(dsn, tls_dir, shared, Database)
@@ -199,9 +205,11 @@ def connect(
         try:
             if isinstance(dsn, Database):
                 seconds = dsn._core.timeout if timeout is None else seconds
-                return Connection(dsn, partial(_new_engine, nearest, seconds), stack.close, autocommit)
-            database = _open_database(dsn, tls_dir, shared, seconds, stack)
-            return Connection(database, partial(_shared_engine, nearest, seconds), stack.pop_all().close, autocommit)
+            opened = dsn if isinstance(dsn, Database) else _open_database(dsn, tls_dir, shared, seconds, stack)
+            if target.needs_lookup:
+                target = opened.runner.run(target.resolve(opened._core))
+            make_engine = partial(_new_engine if opened is dsn else _shared_engine, target, nearest, seconds)
+            return Connection(opened, make_engine, stack.pop_all().close, autocommit, target)
         except (ArgosyError, OSError) as error:
             raise translate_connect_error(error) from error
 
@@ -213,20 +221,25 @@ def connect_async(
     tls_dir: str | PathLike[str] | None = None,
     reads: ReadMode = "leader",
     shared: bool = False,
-    timeout: float | None = None,
+    timeout: Duration | None = None,
+    database: str = "argosy",
+    dialect: DialectName = "argosy",
 ) -> PendingConnection:
     """Open a connection for asyncio or trio. The arguments are those of `connect`, with an `AsyncDatabase`.
 
     Await the result and call the connection's `close` when done, or write `async with connect_async(...) as
     connection:`, which commits or rolls back, and then closes it.
     """
+    target = SqlTarget(database, dialect)
     nearest = is_nearest(reads)
     seconds = OPERATION_TIMEOUT_SECONDS if timeout is None else check_timeout(timeout)
     _check_options(dsn, tls_dir, shared, AsyncDatabase)
 
     async def open_connection() -> AsyncConnection:
         if isinstance(dsn, AsyncDatabase):
-            return _async_connection(dsn, None, nearest, dsn._core.timeout if timeout is None else seconds, autocommit)
+            return await _async_connection(
+                dsn, None, target, nearest, dsn._core.timeout if timeout is None else seconds, autocommit
+            )
         if not isinstance(dsn, str | PathLike) or is_address(dsn):
             owner = databases.SharedDatabase()
             open_database = partial(argosy.connect, _seeds(dsn), tls_dir=tls_dir, timeout=seconds)
@@ -234,38 +247,50 @@ def connect_async(
             owner = databases.SharedDatabase() if dsn in (MEMORY_PATH, "") else databases.directory(dsn)
             open_database = partial(argosy.open, dsn, shared=shared, timeout=seconds)
         try:
-            database = await owner.join(open_database, shared)
+            opened = await owner.join(open_database, shared)
         except (ArgosyError, OSError) as error:
             raise translate_connect_error(error) from error
-        return _async_connection(database, owner, nearest, seconds, autocommit)
+        try:
+            return await _async_connection(opened, owner, target, nearest, seconds, autocommit)
+        except BaseException:
+            await owner.leave()
+            raise
 
     return PendingConnection(open_connection())
 
 
-def _async_connection(
-    database: AsyncDatabase, owner: databases.SharedDatabase | None, nearest: bool, timeout: float, autocommit: bool
+async def _async_connection(
+    database: AsyncDatabase,
+    owner: databases.SharedDatabase | None,
+    target: SqlTarget,
+    nearest: bool,
+    seconds: float,
+    autocommit: bool,
 ) -> AsyncConnection:
-    engine = _shared_engine(nearest, timeout, database._core)
+    if target.needs_lookup:
+        try:
+            target = await database._runner.run(target.resolve(database._core))
+        except ArgosyError as error:
+            raise translate_connect_error(error) from error
+    engine = _shared_engine(target, nearest, seconds, database._core)
     if database._core.context.is_simulated:
         engine.sources = simulated_sources(database._core.router)
-    return AsyncConnection(database, engine, owner, autocommit)
+    return AsyncConnection(database, engine, owner, autocommit, target)
 
 
-def _new_engine(nearest: bool, timeout: float, core: KvDatabase) -> SqlEngine:
-    engine = SqlEngine(core.router, nearest, core.context.clock if core.context.is_simulated else Clock().now)
+def _new_engine(target: SqlTarget, nearest: bool, timeout: float, core: KvDatabase) -> SqlEngine:
+    engine = target.new_engine(core, nearest, core.context.clock if core.context.is_simulated else Clock().now)
     engine.database.timeout = timeout
-    engine.database.context = core.context  # The key-value calls in its transactions use the client's leases.
-    engine.workspace = system_workspace()
     return engine
 
 
-def _shared_engine(nearest: bool, timeout: float, core: KvDatabase) -> SqlEngine:
+def _shared_engine(target: SqlTarget, nearest: bool, timeout: float, core: KvDatabase) -> SqlEngine:
     """Return the engine of another connection with the same router and options, or else a new one.
 
     An engine caches statements and plans. Without them, a connection for one request takes ten times as long.
     """
-    key = id(core.router), nearest, timeout
-    return _engines.get(key) or _engines.setdefault(key, _new_engine(nearest, timeout, core))
+    key = id(core.router), target, nearest, timeout
+    return _engines.get(key) or _engines.setdefault(key, _new_engine(target, nearest, timeout, core))
 
 
 def _check_options(dsn: object, tls_dir: str | PathLike[str] | None, shared: bool, kind: type) -> None:

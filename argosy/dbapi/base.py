@@ -2,13 +2,14 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from operator import length_hint
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.dbapi import errors
 from argosy.dbapi.arrays import with_lists
 from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
 from argosy.node.base.coroutine import Coro
+from argosy.runtime.sql_target import SqlTarget
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypesWithArrays
 from argosy.sql.parser import ast
@@ -18,6 +19,9 @@ from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.statements.settings import concerns_connection
 from argosy.txn.client.transaction import KvTransaction
+
+if TYPE_CHECKING:
+    from argosy.sql.postgres.direct import DirectSession
 
 T = TypeVar("T")
 Row = tuple[Any, ...]
@@ -49,9 +53,19 @@ class ConnectionBase:
     Unavailable = errors.Unavailable
 
     session: Session
+    _postgres: "DirectSession | None"
+    _statements: (
+        "Session | DirectSession"  # It executes statements of the chosen dialect in the transactions of `session`.
+    )
     _engine: SqlEngine
     _runner: Runner | AsyncRunner
     _autocommit = _closed = _rollback_pending = False
+
+    def _open_session(self, engine: SqlEngine, target: SqlTarget) -> None:
+        self._engine = engine
+        self._postgres = target.postgres_session(engine)
+        self.session = engine.session() if self._postgres is None else self._postgres.transactions
+        self._statements = self._postgres or self.session
 
     @property
     def in_transaction(self) -> bool:
@@ -67,7 +81,7 @@ class ConnectionBase:
 
     def execute_nowait(self, operation: str, parameters: Parameters) -> Result | None:
         """Return a statement's result if it needs neither waiting nor a new transaction, otherwise None."""
-        if not self._autocommit:
+        if not self._autocommit or self._postgres is not None:
             return None
         try:
             return self.session.execute_nowait(operation, parameters, self._runner.try_read)
@@ -91,6 +105,10 @@ class ConnectionBase:
 
     def _begin(self, operation: str) -> None:
         """Begin a transaction, unless the statement is itself BEGIN, COMMIT or ROLLBACK, or concerns the connection."""
+        if self._postgres is not None:
+            if not self._postgres.controls_transaction(operation):
+                self.session.begin()
+            return
         statement = self._engine.parse(operation).statement
         if not isinstance(statement, ast.TransactionStmt) and not concerns_connection(statement):
             self.session.begin()

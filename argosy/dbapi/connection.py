@@ -21,12 +21,13 @@ from argosy.dbapi.lock import CallLock, NestedCall
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import ArgosyError, NodeError
 from argosy.ranges.base.keys import USER_SPACE
+from argosy.runtime.sql_target import DEFAULT_TARGET, SqlTarget
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.joining import run_joined
 from argosy.sql.session.result import Result
-from argosy.sql.session.session import Session, SqlEngine
+from argosy.sql.session.session import SqlEngine
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 
@@ -53,7 +54,9 @@ class Connection(ConnectionBase):
         make_engine: Callable[[KvDatabase], SqlEngine],
         leave: Callable[[], object],
         autocommit: bool,
+        target: SqlTarget = DEFAULT_TARGET,
     ) -> None:
+        self._target = target
         self._database = database
         self._make_engine = make_engine
         self._start_session()
@@ -106,6 +109,9 @@ class Connection(ConnectionBase):
         self._closed = True
         try:
             self._rollback_when_possible()
+            if self._postgres is not None and self._forks == self._lock.forks:
+                with suppress(NestedCall, ArgosyError):
+                    self._lock.call(self._runner.run, self._postgres.close())
         finally:
             self._finalizer()
 
@@ -150,9 +156,8 @@ class Connection(ConnectionBase):
             self._restart_after_fork()
 
     def _start_session(self) -> None:
-        self._engine = self._make_engine(self._database._core)
+        self._open_session(self._make_engine(self._database._core), self._target)
         self._runner = self._database.runner
-        self.session = self._engine.session()
         weakref.finalize(self, self.session.rollback)  # Otherwise a forgotten transaction renews its locks forever.
 
     def _restart_after_fork(self) -> None:
@@ -178,7 +183,11 @@ class Connection(ConnectionBase):
 
     def _commit(self) -> None:
         self._prepare()
-        if self.session.transaction is not None and not self.session.end_if_read_only():
+        if self.session.transaction is None:
+            return
+        if self._postgres is not None:
+            self._run(self._postgres.commit())
+        elif not self.session.end_if_read_only():
             self.run_statement(self.session.execute, "COMMIT", ())
 
     def _rollback(self) -> None:
@@ -282,9 +291,9 @@ class Cursor(CursorBase):
 
         `rowcount` becomes the total number of rows written.
         """
-        session = self._lock.call(self._start_statement, operation)
+        self._lock.call(self._start_statement, operation)
         try:  # `rows` is consumed without the lock, because it may read from this connection, even in another thread.
-            coroutine = session.execute_many(operation, rows)
+            coroutine = self.connection._statements.execute_many(operation, rows)
         except SqlError as error:
             raise translate_error(error) from error
         self._lock.call(self._execute_many, operation, coroutine)
@@ -336,18 +345,18 @@ class Cursor(CursorBase):
 
     # -- Internal methods, which require the lock --------------------------------------------------------------------
 
-    def _start_statement(self, operation: str) -> Session:
-        """Validate the call, discard the previous result, and return the connection's session."""
+    def _start_statement(self, operation: str) -> None:
+        """Validate the call, and discard the previous result."""
         connection = self.connection
         connection._prepare(self._closed)
         self._start(operation)
-        return connection.session
 
     def _execute(self, operation: str, parameters: Parameters) -> None:
-        connection, session = self.connection, self._start_statement(operation)
+        connection = self.connection
+        self._start_statement(operation)
         result = connection.execute_nowait(operation, parameters)
         if result is None:
-            result = connection.run_statement(session.execute, operation, parameters)
+            result = connection.run_statement(connection._statements.execute, operation, parameters)
         self._forks = connection._forks
         self._set_result(result)
 

@@ -120,7 +120,9 @@ ERRORS_BY_SQLSTATE_CLASS: dict[str, type[Error]] = {
 def translate_error(error: SqlError | NodeError) -> Error:
     """Convert the error of a statement to the matching DB-API exception."""
     if isinstance(error, SqlError):
-        error_class = ERRORS_BY_SQLSTATE.get(error.state) or ERRORS_BY_SQLSTATE_CLASS[error.state[:2]]
+        error_class = ERRORS_BY_SQLSTATE.get(error.state) or ERRORS_BY_SQLSTATE_CLASS.get(
+            error.state[:2], DatabaseError
+        )
         return error_class(str(error), error.state, error.position, error.hint)
     return OperationalError(
         str(error), "58000", hint="reconnect, and check whether the last transaction committed before retrying it"
@@ -131,4 +133,4 @@ def translate_connect_error(error: ArgosyError | OSError) -> OperationalError:
     """Convert a failure to connect to the matching DB-API exception."""
     if isinstance(error, KvUnavailable):
         return Unavailable(str(error), "08001")
-    return OperationalError(str(error), "08001")
+    return OperationalError(str(error), error.state if isinstance(error, SqlError) else "08001")

@@ -14,6 +14,7 @@
 - `memory`: the memory budget of a node.
 - `monitoring`: a node's answers to the queries for its metrics and health.
 - `postgres_defaults`: the cluster setting of that name.
+- `sql_target`: the SQL database and the dialect of the shell or a DB-API connection.
 - `join`: the request by which a new node joins a cluster.
 - `init_request`: the request of `argosy init`, and the check that no cluster exists yet.
 - `async_entry`: the entry points of the async API, which choose between asyncio and trio.

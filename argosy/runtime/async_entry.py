@@ -6,7 +6,7 @@ from functools import partial
 
 from argosy.api.asynchronous import AsyncDatabase
 from argosy.runtime.aio.host import Host, running_library
-from argosy.runtime.aio.lifetime import HostedContext, open_connection, open_node
+from argosy.runtime.aio.lifetime import HostedContext, open_connection, open_node, open_shared
 from argosy.runtime.local_node import NodeOptions
 from argosy.runtime.remote import ClusterConnection
 
@@ -16,9 +16,11 @@ def open_async(options: NodeOptions, nearest: bool, timeout: float) -> AbstractA
     return HostedContext(current_host, partial(open_node, options, nearest, timeout))
 
 
-def connect_async(make_connection: Callable[[], ClusterConnection]) -> AbstractAsyncContextManager[AsyncDatabase]:
+def connect_async(
+    make_connection: Callable[[], ClusterConnection], shared: bool = False
+) -> AbstractAsyncContextManager[AsyncDatabase]:
     """Return a context manager that creates a connection, waits for the cluster, and closes it at the end."""
-    return HostedContext(current_host, partial(open_connection, make_connection))
+    return HostedContext(current_host, partial(open_shared if shared else open_connection, make_connection))
 
 
 def current_host() -> Host:

@@ -12,6 +12,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, get_args
 
+from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.errors import DirectoryError
 from argosy.node.base.interrupts import defer_signals, restore_signals, uninterruptible
 from argosy.node.transport.address import parse_address_list
@@ -102,15 +103,15 @@ def open(
     path: str | PathLike[str],
     *,
     shared: bool = False,
-    timeout: float = OPERATION_TIMEOUT_SECONDS,
+    timeout: Duration = OPERATION_TIMEOUT_SECONDS,
     listen: str | None = None,
     advertise: str | None = None,
     join: str | None = None,
-    join_seconds: float = 30.0,
+    join_seconds: Duration = 30.0,
     tls_dir: str | PathLike[str] | None = None,
     insecure: bool = False,
-    retention_seconds: float = 3_600.0,
-    max_hold_seconds: float = 86_400.0,
+    retention_seconds: Duration = 3_600.0,
+    max_hold_seconds: Duration = 86_400.0,
     reads: ReadMode = "leader",
     locality: str | None = None,
 ) -> DatabaseHandle:
@@ -134,8 +135,8 @@ def open(
     from argosy.runtime.local_node import NodeOptions
 
     _check_path(path, shared=shared, listen=listen is not None, join=join is not None)
-    _check_join_seconds(join_seconds)
-    retention = retention_for(retention_seconds, max_hold_seconds)
+    join_seconds = _check_join_seconds(join_seconds)
+    retention = retention_for(to_seconds(retention_seconds), to_seconds(max_hold_seconds))
     nearest, timeout = is_nearest(reads), check_timeout(timeout)
     # The paths are absolute because a first use, a takeover or a forked child may come after a chdir.
     directory, tls_dir = (path if path == MEMORY_PATH else Path(path).absolute()), _absolute(tls_dir)
@@ -146,14 +147,14 @@ def open(
     if shared:
         from argosy.runtime.shared.standby import connect_shared
 
-        return _client_handle(lambda: connect_shared(options, nearest, timeout))
+        return _client_handle(lambda: connect_shared(options, nearest, timeout), shared=True)
     return _embedded_handle(options, nearest, timeout)
 
 
 def connect(
     addresses: str | Sequence[str],
     *,
-    timeout: float = OPERATION_TIMEOUT_SECONDS,
+    timeout: Duration = OPERATION_TIMEOUT_SECONDS,
     tls_dir: str | PathLike[str] | None = None,
     reads: ReadMode = "leader",
     locality: str | None = None,
@@ -186,9 +187,11 @@ def connect(
     )
 
 
-def _check_join_seconds(join_seconds: float) -> None:
+def _check_join_seconds(duration: Duration) -> float:
+    join_seconds = to_seconds(duration)
     if not isinstance(join_seconds, (int, float)) or not join_seconds >= 0:
         raise ValueError(f"join_seconds must be a number of seconds, 0 or more, not {join_seconds!r}")
+    return join_seconds
 
 
 def _check_locality(locality: str | None) -> Locality:
@@ -217,13 +220,13 @@ def _embedded_handle(options: "NodeOptions", nearest: bool, timeout: float) -> D
     )
 
 
-def _client_handle(make_connection: "Callable[[], ClusterConnection]") -> DatabaseHandle:
+def _client_handle(make_connection: "Callable[[], ClusterConnection]", shared: bool = False) -> DatabaseHandle:
     from argosy.runtime.remote import connect_blocking
 
     def open_async() -> "AbstractAsyncContextManager[AsyncDatabase]":
         from argosy.runtime import async_entry
 
-        return async_entry.connect_async(make_connection)
+        return async_entry.connect_async(make_connection, shared)
 
     return make_handle(lambda: connect_blocking(make_connection), open_async, reconnects=True)
 
@@ -253,8 +256,9 @@ def _join_addresses(addresses: str | Sequence[str]) -> str:
     return ",".join(parts)
 
 
-def check_timeout(timeout: float) -> float:
+def check_timeout(timeout: Duration) -> float:
     """Return a valid `timeout` as a float. Raises TypeError or ValueError."""
+    timeout = to_seconds(timeout)
     if isinstance(timeout, bool) or not isinstance(timeout, (int, float)):
         raise TypeError(f"timeout must be a number of seconds, not {timeout!r}")
     if not 0 < timeout <= TIMEOUT_SECONDS_MAX:

@@ -5,6 +5,7 @@ from typing import Protocol
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.asynchronous import AsyncDatabase
 from argosy.api.runners import AsyncRunner
+from argosy.node.base.clock import Duration, to_seconds
 from argosy.testing.controls import ClusterControls, ReadyCluster, require_positive, split_at
 
 
@@ -29,9 +30,9 @@ class AsyncSimulatedCluster(ClusterControls):
         self._driver = driver
         self.database = AsyncDatabase(ready_cluster.core, driver)
 
-    async def run_for(self, seconds: float) -> None:
+    async def run_for(self, seconds: Duration) -> None:
         """Wait until `seconds` of simulated time have passed."""
-        await self._driver.sleep(require_positive(seconds, "the duration of run_for"))
+        await self._driver.sleep(require_positive(to_seconds(seconds), "the duration of run_for"))
 
     async def split(self, key: BytesOrStr) -> None:
         """Split a range at `key`, waiting for other changes to it to finish. Raises `Unavailable`."""

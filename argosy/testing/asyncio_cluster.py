@@ -15,7 +15,7 @@ from argosy.runtime.aio.asyncio import AsyncioWaiter
 from argosy.runtime.entry import MEMORY_PATH, simulated_opener
 from argosy.runtime.handles.handle import DatabaseHandle, make_handle
 from argosy.testing.async_cluster import AsyncSimulatedCluster
-from argosy.testing.asyncio_loop import SimulatedLoop, simulated_anyio_threads
+from argosy.testing.asyncio_loop import SimulatedLoop, ordered_coroutines, simulated_anyio_threads
 from argosy.testing.controls import ReadyCluster
 from argosy.testing.runner.simulation import SimClient
 
@@ -127,7 +127,7 @@ def run_under_asyncio(main: Callable[[AsyncSimulatedCluster], Awaitable[T]], nod
     async def run_main() -> T:
         return await main(AsyncSimulatedCluster(ready_cluster, ClientRunner(ready_cluster, ready_cluster.client)))
 
-    with closing(ready_cluster):
+    with closing(ready_cluster), ordered_coroutines():
         with simulated_anyio_threads(), asyncio.Runner(loop_factory=partial(SimulatedLoop, ready_cluster)) as runner:
             result = runner.run(run_main(), context=context)
         ready_cluster.finish()

@@ -5,12 +5,13 @@ asyncio runs ready callbacks in order, so a program is deterministic once these 
 - Sockets, subprocesses and signal handlers are refused.
 - A function for a worker thread runs to its end while the loop stands still.
 - Tasks and futures hash by their order of creation, because `TaskGroup`, `asyncio.wait` and others keep them in sets.
+- `asyncio.as_completed` starts its coroutines in the order in which they were given.
 """
 
 import asyncio
 import threading
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from concurrent.futures import Executor
 from contextlib import contextmanager, suppress
 from contextvars import Context, copy_context
@@ -187,6 +188,37 @@ def _describe(task: asyncio.Task[object]) -> str:
         names.append(f"{frame.f_code.co_qualname}:{frame.f_lineno}")
         awaited = getattr(awaited, "cr_await", None)
     return f"{task.get_name()}: {' > '.join(names)}"
+
+
+class _OrderedSet(set[T]):
+    """A set that yields its initial members in the order in which they were given."""
+
+    def __init__(self, members: list[T]) -> None:
+        super().__init__(members)
+        self._positions = {each: position for position, each in enumerate(members)}
+
+    def __iter__(self) -> Iterator[T]:
+        return iter(sorted(super().__iter__(), key=lambda each: self._positions.get(each, len(self._positions))))
+
+
+def _set_of_awaitables(awaitables: Iterable[T] = ()) -> set[T]:
+    members = list(awaitables)
+    return set(members) if all(map(asyncio.isfuture, members)) else _OrderedSet(members)
+
+
+@contextmanager
+def ordered_coroutines() -> Iterator[None]:
+    """Keep the order of the coroutines that `asyncio.as_completed` puts into a set, where they hash by address.
+
+    This shadows `set` in that function's module, because a program may have imported the function itself already.
+    """
+    namespace = vars(asyncio.tasks)
+    previous = namespace.get("set", set)
+    namespace["set"] = _set_of_awaitables
+    try:
+        yield
+    finally:
+        namespace["set"] = previous
 
 
 @contextmanager

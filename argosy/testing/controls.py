@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 from argosy.api.arguments import BytesOrStr, as_bytes
+from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.coroutine import Coro, Send, Sleep
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.raft.messages import Role
@@ -255,9 +256,9 @@ class ClusterControls:
             raise RuntimeError(f"node {node} has lost its disk and cannot restart: a new node joins in its place")
         process.restart()
 
-    def pause(self, node: int, seconds: float) -> None:
+    def pause(self, node: int, seconds: Duration) -> None:
         """Suspend a node for `seconds`. Messages that arrive meanwhile are delivered when it resumes."""
-        self._get_running_node(node).pause(require_positive(seconds, "the duration of a pause"))
+        self._get_running_node(node).pause(require_positive(to_seconds(seconds), "the duration of a pause"))
 
     def drift(self, node: int, rate: float) -> None:
         """Set the rate of a node's clock. At 1.0003, it gains 0.3 ms per second of true time.

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.sync import Database
+from argosy.node.base.clock import Duration, to_seconds
 from argosy.testing.controls import ClusterControls, ReadyCluster, require_positive, split_at
 
 
@@ -18,9 +19,9 @@ class SimulatedCluster(ClusterControls):
         super().__init__(ready_cluster)
         self.database = Database(ready_cluster.core, ready_cluster)
 
-    def run_for(self, seconds: float) -> None:
+    def run_for(self, seconds: Duration) -> None:
         """Advance simulated time by `seconds`."""
-        self._ready_cluster.advance(require_positive(seconds, "the duration of run_for"))
+        self._ready_cluster.advance(require_positive(to_seconds(seconds), "the duration of run_for"))
 
     def split(self, key: BytesOrStr) -> None:
         """Split a range at `key`, waiting for other changes to it to finish. Raises `Unavailable`."""

@@ -13,8 +13,8 @@ x-node: &node
   depends_on:
     certificates: {condition: service_completed_successfully}
   init: true
-  # A decommissioned node exits with status 0, and stays down.
-  restart: on-failure
+  # This also starts the node after a reboot. Stop a decommissioned node's service, or it is started again and again.
+  restart: unless-stopped
   # On SIGTERM, a node transfers its leaderships and flushes its data.
   stop_grace_period: 60s
   # The node's memory budget is three quarters of this.

@@ -47,7 +47,7 @@ spec:
   serviceName: argosy
   # No node is ready without a majority, so the pods cannot wait for each other. Updates still go one at a time.
   podManagementPolicy: Parallel
-  # A restarted node gets this long to catch up before the next one is updated.
+  # A restarted node is ready once it has caught up. It must stay ready for this long before the next one is updated.
   minReadySeconds: 30
   selector:
     matchLabels: {app.kubernetes.io/name: argosy}
@@ -74,9 +74,11 @@ spec:
               labelSelector:
                 matchLabels: {app.kubernetes.io/name: argosy}
       topologySpreadConstraints:
-        # A volume binds its pod to a zone for good. Remove this constraint if your machines have no zone label.
+        # A volume binds its pod to a zone for good. Remove this constraint if you have fewer than three zones.
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
+          # Without this, two pods would share a zone while the third zone has no machine.
+          minDomains: 3
           whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels: {app.kubernetes.io/name: argosy}

@@ -31,7 +31,7 @@ from argosy.node.raft.messages import Append, Configuration
 from argosy.node.raft.quorum import has_quorum
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.replica import Replica
-from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, disk_monitor_of
+from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, disk_monitor_of, snapshot_room
 
 AMPLE_BYTES: Final = 512 << 20  # More than a node can write between two measurements.
 LOW_SPACE_CHECK_SECONDS: Final = 0.1  # The interval of measurements and reports while space is not ample.
@@ -172,6 +172,9 @@ class DiskAdmission:
         self.active = bool(self._budgets)
         for monitor in self._monitors:
             monitor.full_nodes = {each.node for each in self._budgets.values() if each.reason}
+            monitor.snapshot_room = {
+                each.node: snapshot_room(each.delete_headroom, each.in_flight) for each in self._budgets.values()
+            }
 
     def _measure(self) -> DiskReport:
         """Replace this node's budget, and have the applied rows committed if space is tight."""

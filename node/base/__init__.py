@@ -14,5 +14,6 @@ fork.py           release of inherited resources in a forked child
 interrupts.py     deferral of exceptions from signal handlers
 intern.py         deduplication of equal values
 spans.py          sets of keys, stored as spans
+version.py        the lookup of `argosy.__version__`
 terminal.py       formatting of text for terminals
 """

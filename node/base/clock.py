@@ -8,7 +8,10 @@ certificates and the retention of old versions (txn/gc/safe_point.py).
 import time
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Protocol
+from typing import Protocol, TypeAlias, TypeVar
+
+T = TypeVar("T")
+Duration: TypeAlias = float | timedelta  # A number is in seconds.
 
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
@@ -28,6 +31,11 @@ class Clock:
 
     # Returns the seconds since the machine booted, including suspended time.
     now = staticmethod(partial(time.clock_gettime, _CLOCK))
+
+
+def to_seconds(duration: T | timedelta) -> T | float:
+    """Return the seconds of a `timedelta`. Any other value is returned as it is, for the caller to check."""
+    return duration.total_seconds() if isinstance(duration, timedelta) else duration
 
 
 def wall_time() -> float:

@@ -94,6 +94,7 @@ DISK_SPACE_POLL_SECONDS: Final = 1.0
 DISK_STALL_WARNING_SECONDS: Final = 3.0
 DISK_STALL_TEXT: Final = "its disk has not responded"  # Any other reason for rejecting writes is a full disk.
 DISK_FULL_RETRY_SECONDS: Final = 1.0  # The delay before retrying a write that failed on a full disk.
+NO_SNAPSHOT_ROOM_TEXT: Final = "has no room for a snapshot"  # This is reported like a full disk, but writes go on.
 EXPORT_RETRY_SECONDS: Final = 5.0  # The delay before retrying a snapshot export that ran out of space.
 # A partly received snapshot is discarded if its next chunk takes longer than this.
 SNAPSHOT_CHUNK_TIMEOUT_SECONDS: Final = 20.0

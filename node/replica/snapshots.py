@@ -78,7 +78,7 @@ class SnapshotManager:
        every range and holds them in memory. The limit is per node, so a node that cannot restore anything, such as one
        with a full disk, delays no other node.
     5. A range's snapshot that does not fit on the disk is rejected. Its commit would block all later ones, including
-       those that free space. The leader pauses before a snapshot of several chunks for a node that is full.
+       those that free space. The leader pauses before a snapshot that exceeds the room which the node reports.
     """
 
     def __init__(
@@ -137,9 +137,7 @@ class SnapshotManager:
 
     def _send_exported(self, outgoing: _OutgoingSnapshot, export: SnapshotExported) -> Coro[None]:
         """Send an export, and start the next snapshot. An empty replica state means that the export had no space."""
-        space = disk_monitor_of(self._state)
-        may_be_rejected = space is not None and outgoing.node in space.full_nodes and len(export.chunks) > 1
-        if not export.replica_state or may_be_rejected:
+        if not export.replica_state or (yield from self._may_not_fit(outgoing, export)):
             yield Sleep(EXPORT_RETRY_SECONDS)
         base = (
             self._snapshot_base(outgoing, export) if export.replica_state and self._is_still_leader(outgoing) else None
@@ -150,6 +148,24 @@ class SnapshotManager:
             yield from self._send_chunks(outgoing, base, export)
         self._active_nodes.remove(outgoing.node)
         self._start_queued(outgoing.node)
+
+    def _may_not_fit(self, outgoing: _OutgoingSnapshot, export: SnapshotExported) -> Coro[bool]:
+        """Return whether an export exceeds the room that the follower's node has last reported."""
+        space = disk_monitor_of(self._state)
+        room = None if space is None else space.snapshot_room.get(outgoing.node)
+        if room is None or outgoing.replica.group_id == PD_GROUP_ID:
+            return False
+        for position in range(len(export.chunks)):
+            room -= len(export.chunks[position])
+            if room < 0:
+                return True
+            yield Sleep(0.0)  # Each chunk is read from a file.
+        return False
+
+    def shortage(self) -> str:
+        """Return why this node's disk rejects a snapshot, or an empty string."""
+        space = disk_monitor_of(self._state)
+        return "" if space is None else space.snapshot_shortage()
 
     def _snapshot_base(self, outgoing: _OutgoingSnapshot, export: SnapshotExported) -> EntryId | None:
         """Return the log position of an export, or None if it is unusable, for example after a log compaction."""

@@ -213,6 +213,11 @@ class FrameDecoder:
         return [(kind, decode_payload(kind, memoryview(body)))]
 
     def _header_error(self, version: int, kind: int, length: int) -> Malformed:
+        if version == ord("E"):  # This begins PostgreSQL's ErrorResponse.
+            return Malformed(
+                "received bytes are not a frame, and look like PostgreSQL's protocol; "
+                "use the port of --listen, not that of --pg-listen"
+            )
         if version >> 4 != VERSION >> 4:
             return Malformed(f"received bytes are not a frame of version {VERSION:#x} (they begin with {version:#x})")
         if version != VERSION:

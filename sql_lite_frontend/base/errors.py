@@ -135,6 +135,7 @@ SUGGESTION_CUTOFF = 0.8  # Minimum similarity for a "did you mean" suggestion.
 
 # Maps feature names derived from sqlglot's node names to the syntax that the user wrote.
 FEATURE_NAMES = {
+    "BRACKET": "a subscript",
     "CONCAT": "concatenation of adjacent string literals",
     "PARAMETER": "the @name syntax",
     "PROPERTIES in CREATE TABLE": "a table option such as TEMP or STRICT",
@@ -154,6 +155,7 @@ UNSUPPORTED_HINTS = {
     "DATE_FORMAT()": "use STRFTIME('%Y-%m', x) or TO_CHAR(x, 'YYYY-MM')",
     "STRPTIME()": "use TO_DATE(x, 'DD/MM/YYYY')",
     **dict.fromkeys(("DATEDIFF()", "DATE_DIFF()"), "use x - y for the number of days between two DATEs"),
+    "BRACKET": "use x -> 0 for an element of JSON, or PostgreSQL's dialect for one of an array",
     "ARRAY_AGG()": "use JSON_AGG or STRING_AGG",
     "ARRAY": "write an array as text, such as '{1,2}', or use a JSON array",
     "ARRAY in a type": "write the type of the elements and [], as in TEXT[]",
@@ -226,6 +228,11 @@ class SqlError(ArgosyError):
         before = self.text[: self.offset]
         return count_line_breaks(before) + 1, self.offset - max(before.rfind("\n"), before.rfind("\r"))
 
+    @property
+    def summary(self) -> str:
+        """The SQLSTATE, its title and the message."""
+        return f"{self.state} {self.title}" + ("" if self.message == self.title else f": {self.message}")
+
     def __str__(self) -> str:
         location = "" if self.position is None else " (line {}, column {})".format(*self.position)
-        return f"{self.state} {self.title}: {self.message}{location}" + (f"; {self.hint}" if self.hint else "")
+        return f"{self.summary}{location}" + (f"; {self.hint}" if self.hint else "")

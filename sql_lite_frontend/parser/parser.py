@@ -262,7 +262,9 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
 
 def _unknown_statement(word: str, location: int) -> SqlError:
     suggestions = get_close_matches(word, _STATEMENT_KEYWORDS, 1, SUGGESTION_CUTOFF)
-    hint = f"did you mean {suggestions[0]}?" if suggestions else UNSUPPORTED_HINTS.get(word, "")
+    if suggestions:
+        return SqlError("42601", f"no statement begins with {word[:40]}", location, f"did you mean {suggestions[0]}?")
+    hint = UNSUPPORTED_HINTS.get(word, "")
     return SqlError("0A000", f"{word[:40]} is not supported", location, hint)
 
 

@@ -1,9 +1,9 @@
 """The SQL engine of PostgreSQL connections."""
 
+from collections.abc import Callable
 from functools import cached_property, partial
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
@@ -12,9 +12,7 @@ from argosy.sql.parser.pg_query.script import PostgresStatement, parse_script
 from argosy.sql.postgres.listening import Feed
 from argosy.sql.postgres.templates import Templates
 from argosy.sql.session.session import SqlEngine
-from argosy.sql.storage.catalog import SchemaCache
-from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, catalog_prefix, keyspace_of
-from argosy.sql.storage.key_encoding import VERSION_KEY
+from argosy.sql.storage.databases import DEFAULT_DATABASE_ID
 
 # A longer text without parameters is data, which will not come again. Its tree is 40 times as large, and would
 # lengthen every garbage collection.
@@ -28,12 +26,14 @@ class PostgresEngine(SqlEngine):
     obtained with the rights of the session that happens to need them first.
     """
 
-    def __init__(self, router: Router, database_id: int = DEFAULT_DATABASE_ID) -> None:
-        super().__init__(router)
-        if database_id != DEFAULT_DATABASE_ID:
-            self.database_id = database_id
-            self.catalog_version.key = SQL_SPACE + catalog_prefix(database_id) + VERSION_KEY
-            self.database.keyspace, self.schemas = keyspace_of(database_id), SchemaCache(can_be_dropped=True)
+    def __init__(
+        self,
+        router: Router,
+        database_id: int = DEFAULT_DATABASE_ID,
+        nearest: bool = False,
+        now: Callable[[], float] | None = None,
+    ) -> None:
+        super().__init__(router, nearest, now, database_id)
         self._scripts = StatementCache()
         self.templates = Templates()
         self.checks_privileges = False  # whether its sessions have a `role_id`

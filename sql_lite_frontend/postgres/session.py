@@ -224,6 +224,11 @@ class PostgresSession:
     # -- Transactions ------------------------------------------------------------------------------------------------
 
     @property
+    def transactions(self) -> Session:
+        """The state machine of the session's transactions."""
+        return self._transactions
+
+    @property
     def status(self) -> str:
         """The status for ReadyForQuery: `T` in a transaction block, `E` in one that has failed, and otherwise `I`."""
         return _STATUSES[self._transactions.phase]

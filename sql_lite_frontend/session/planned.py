@@ -169,10 +169,27 @@ def build_plan(
 ) -> Coro[Executable]:
     """Plan and compile `statement`, which is or is inside `parsed`. Raises SqlError."""
     is_long = len(parsed.text) > LONG_PLANNING_CHARS
-    prepared = yield from prepare_statement(
-        statement, parsed.param_spec, schema, state, param_types, is_long, parsed.for_client, params
-    )
+    try:
+        prepared = yield from prepare_statement(
+            statement, parsed.param_spec, schema, state, param_types, is_long, parsed.for_client, params
+        )
+    except SqlError as error:
+        if error.state == "42883" and parsed.dialect is Dialect.ARGOSY:
+            yield from _explain_stored_function(error, schema, state)
+        raise
     return (yield from state.workspace.compute(partial(_compile, prepared, parsed.dialect), is_long))
+
+
+def _explain_stored_function(error: SqlError, schema: Schema, state: TransactionState) -> Coro[None]:
+    """Raise a more helpful error if the function that Argosy's dialect lacks is a stored one."""
+    from argosy.sql.planner.routines.functions import load_functions
+
+    name = error.message.removeprefix("function ").removesuffix(" does not exist")
+    if name in (yield from load_functions(schema, state.transaction)).bare_names:
+        message = f"{name} is a stored function, which only PostgreSQL's dialect can call"
+        raise SqlError(
+            "42883", message, error.offset, 'use --dialect postgres (dialect="postgres" in Python)'
+        ) from None
 
 
 def _compile(prepared: PreparedPlan, dialect: Dialect) -> Executable:

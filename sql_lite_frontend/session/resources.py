@@ -16,6 +16,7 @@ from argosy.sql.parser.parser import parse
 from argosy.sql.session.sources import SYSTEM_SOURCES
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.counters import Counters
+from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, catalog_prefix, keyspace_of
 from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.txn.client.database import KvDatabase
@@ -30,12 +31,21 @@ class EngineResources:
     to memory until the host replaces it with one that has real files.
     """
 
-    def __init__(self, router: Router, nearest: bool = False, now: Callable[[], float] | None = None) -> None:
+    def __init__(
+        self,
+        router: Router,
+        nearest: bool = False,
+        now: Callable[[], float] | None = None,
+        database_id: int = DEFAULT_DATABASE_ID,
+    ) -> None:
         self.now = now or router.now
         self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
-        self.database_id = 0  # Only PostgreSQL connections use another database than the default one.
+        self.database_id = database_id
         self.catalog_version = PinnedKey(self.database, SQL_SPACE + VERSION_KEY)
-        self.schemas = SchemaCache()
+        self.schemas = SchemaCache(can_be_dropped=database_id != DEFAULT_DATABASE_ID)
+        if database_id != DEFAULT_DATABASE_ID:
+            self.catalog_version.key = SQL_SPACE + catalog_prefix(database_id) + VERSION_KEY
+            self.database.keyspace = keyspace_of(database_id)
         self.workspace = Workspace()
         self.statistics = StatisticsCache(self.now, lambda: self.workspace)
         self.rng = router.rng

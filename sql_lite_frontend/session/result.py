@@ -79,7 +79,7 @@ def _subject(error: Exception) -> str:
 
 def _conflict_reason(error: Aborted) -> str:
     if not error.key:
-        return str(error)
+        return str(error).removesuffix("; retry the transaction")  # The hint says that.
     if error.is_blocked and not is_version_key(error.key):
         return f"a concurrent transaction was writing or had locked {_subject(error)}"
     change = "the schema" if is_version_key(error.key) else _subject(error)

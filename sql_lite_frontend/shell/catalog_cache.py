@@ -25,6 +25,7 @@ class CatalogCache:
 
     def __init__(self, engine: SqlEngine, run: Callable[[Coro[Any]], Any]) -> None:
         self._database = KvDatabase(engine.database.router, SQL_SPACE, REFRESH_TIMEOUT_SECONDS)
+        self._database.keyspace = engine.database.keyspace
         self._engine = engine
         self._run = run
         self._version: bytes | None = b"unknown"

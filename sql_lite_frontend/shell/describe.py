@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING
 
 from argosy.node.base.terminal import escape_control_chars
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import shown
 from argosy.sql.base.rows import Row
@@ -13,11 +14,13 @@ from argosy.sql.shell.console.arguments import find_table, parse_name_list, pars
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_value
 from argosy.sql.statements.reflection.definitions import foreign_key_text, object_statements, script_names
-from argosy.sql.statements.reflection.objects import Catalog
+from argosy.sql.statements.reflection.objects import Catalog, read_catalog
 from argosy.sql.statements.sql_text import format_type
 from argosy.sql.storage.catalog import Column, Index, Sequence, Table
+from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, created_databases, keyspace_of
 from argosy.sql.storage.descriptors import Check, ForeignKey, View
 from argosy.sql.storage.terms import is_unbuilt
+from argosy.txn.protocol.errors import PermissionDenied
 
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell
@@ -112,9 +115,20 @@ def show_schema(shell: "Shell", argument: str) -> None:
 
 
 def list_databases(shell: "Shell", _: str) -> None:
-    """List the one database of the directory or cluster, with the names of its tables."""
-    tables = shell.catalog.current_tables(shell.session.transaction)
-    shell.show(("database", "tables"), iter([[(shell.connection.target, shown(", ".join(tables)))]]))
+    """List the databases with the names of their tables. The default one appears as the directory or the address."""
+    database = shell.engine.database
+    created = shell.run(created_databases(database.begin()))
+    rows: list[Row] = []
+    for name, database_id in ((shell.connection.target, DEFAULT_DATABASE_ID), *created.items()):
+        other = database.with_keyspace(SQL_SPACE)
+        if database_id != DEFAULT_DATABASE_ID:
+            other.keyspace = keyspace_of(database_id)
+        own = shell.session.transaction if database_id == shell.engine.database_id else None
+        try:
+            rows.append((name, shown(", ".join(shell.run(read_catalog(own or other.begin())).tables))))
+        except PermissionDenied:
+            rows.append((name, None))
+    shell.show(("database", "tables"), iter([rows]))
 
 
 def show_connection(shell: "Shell", _: str) -> None:

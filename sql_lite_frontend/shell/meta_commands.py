@@ -218,7 +218,7 @@ COMMANDS: dict[str, MetaCommand] = {
     ".export": MetaCommand(exporter.USAGE, "write a table or a query's result to a file", _export),
     "\\copy": MetaCommand(syntax.USAGE, "copy rows in PostgreSQL's text or CSV format", _copy),
     "\\nodes": MetaCommand("", "list the nodes", _nodes),
-    "\\l": MetaCommand("", "list the database and its tables", describe.list_databases),
+    "\\l": MetaCommand("", "list the databases and their tables", describe.list_databases),
     "\\conninfo": MetaCommand("", "show the data directory or the cluster's address", describe.show_connection),
     "\\ranges": MetaCommand("[TABLE]", "list the ranges of the cluster or of a table", _ranges),
     ".mode": MetaCommand(f"[{'|'.join(FORMATTERS)}]", "show or set the output format", _mode),

@@ -100,7 +100,7 @@ def _transaction_marker(shell: Shell) -> str:
     """Return the prompt prefix: `*` in a transaction, `!` in a failed one, and otherwise nothing."""
     if shell.session.transaction is None:
         return ""
-    return "!" if shell.session.failed else "*"
+    return "!" if shell.session.failed or (shell.postgres is not None and shell.postgres.has_failed) else "*"
 
 
 class BestEffortHistory(FileHistory):

@@ -21,7 +21,7 @@ def run_script(shell: "Shell", script: TextIO | str, source: str = "", keep_goin
     A stream must have been opened with `newline=""`. The script stops at the first failure unless `keep_going` is set,
     and always stops after Ctrl-C. `source` names the script in error messages.
     """
-    succeeded, adapter = True, DumpAdapter(partial(_notify, shell))
+    succeeded, adapter = True, DumpAdapter(partial(_notify, shell), is_postgres=shell.postgres is not None)
     for written in split_statements(_read(script, adapter)):
         statement = adapter.adapt(written)
         if statement is None:

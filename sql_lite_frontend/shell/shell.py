@@ -5,11 +5,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain, islice
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
+from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.parser import ast
@@ -28,6 +29,9 @@ from argosy.sql.shell.console.splitter import Statement, content_start, is_comma
 from argosy.sql.shell.psql_copy.command import copy_rows
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.txn.protocol.errors import ArgosyError
+
+if TYPE_CHECKING:
+    from argosy.sql.postgres.direct import DirectSession
 
 T = TypeVar("T")
 MODES_WITH_ROW_COUNT = ("table", "line", "markdown")  # On a terminal, these formats are followed by a row count.
@@ -56,13 +60,16 @@ class Shell:
     Cancelling a statement marks the open transaction as failed, so that only ROLLBACK ends it. `unexpanded_mode` is the
     last output format other than `line`, which `\\x` returns to. `headers` is None until `.headers` overrides the
     default of each format. `draft` is the unfinished input that `\\e` takes from the prompt and gives back to it; it is
-    None if there is no prompt.
+    None if there is no prompt. With `postgres`, statements have PostgreSQL's dialect, and commands still use Argosy's.
     """
 
-    def __init__(self, engine: SqlEngine, runner: Runner, screen: Screen, mode: str = "") -> None:
+    def __init__(
+        self, engine: SqlEngine, runner: Runner, screen: Screen, mode: str = "", postgres: "DirectSession | None" = None
+    ) -> None:
         self.connection = ConnectionInfo()
         self.engine = engine
-        self.session = engine.session()
+        self.postgres = postgres
+        self.session = engine.session() if postgres is None else postgres.transactions
         self.screen = screen
         self.clock = Clock()
         self.canceller = Canceller(runner, engine.database)
@@ -108,6 +115,9 @@ class Shell:
                 self.run(self.engine.counters.give_back())
         if self.session.transaction is not None:
             self.screen.write_error("The open transaction was rolled back because it was not committed.\n")
+        if self.postgres is not None:
+            with suppress(ArgosyError, NodeError):
+                self.run(self.postgres.close())
 
     def try_execute(self, statement: Statement, source: str = "") -> bool:
         """Run a statement or command, print any error, and return whether it succeeded.
@@ -125,7 +135,10 @@ class Shell:
                     meta_commands.run_command(self, statement.text)
                 else:
                     self.last_statement = statement.text
-                    self.execute(statement.text)
+                    if self.postgres is None:
+                        self.execute(statement.text)
+                    else:
+                        self._execute_postgres(self.postgres, statement.text)
         except (NodeError, BrokenPipeError):
             raise
         except (ArgosyError, ShellError, OSError) as error:
@@ -159,6 +172,22 @@ class Shell:
             if error.state == "57014":
                 error.hint = CANCELLED_DDL_HINTS.get(name, "")
             raise
+        self._show_result(name, result)
+
+    def _execute_postgres(self, postgres: "DirectSession", text: str) -> None:
+        try:
+            with lazy_progress(self.screen, "statement") as self.session.progress:
+                result = self.run(postgres.execute(text))
+        except SqlError:
+            self.session.fail()  # Ctrl-C closes the coroutine, which then cannot do this.
+            raise
+        finally:
+            while postgres.notices:
+                notice = postgres.notices.popleft()
+                self.screen.write_error(escape_control_chars(f"{notice.severity}: {notice.message}") + "\n")
+        self._show_result(postgres.command, result)
+
+    def _show_result(self, name: str, result: Result) -> None:
         if result.columns:
             self.show(result.columns, self.batches(result))
             return

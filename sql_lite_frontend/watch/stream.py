@@ -6,7 +6,7 @@ from math import inf
 
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Wait
 from argosy.sql.base.lexical import quote_unless_plain
-from argosy.sql.storage.catalog import Table, decode_table
+from argosy.sql.storage.catalog import Schema, Table, decode_table
 from argosy.sql.storage.key_encoding import prefix_end, table_key
 from argosy.sql.watch.changes import RowChange, RowFormat, TableBatch, decode_changes
 from argosy.sql.watch.compare import Comparison, changes_unwritten_rows
@@ -88,7 +88,9 @@ class TableStream:
             table = yield from table_by_name(past, name)
             if table is None:  # It may have been created or renamed since.
                 if (present := (yield from table_by_name(database.read_at(now), name))) is None:
-                    raise BadInput(f"table {quote_unless_plain(name)} does not exist; a view cannot be watched")
+                    is_view = (yield from Schema().view(database.read_at(now), name)) is not None
+                    advice = "; it is a view, which cannot be watched" if is_view else ""
+                    raise BadInput(f"table {quote_unless_plain(name)} does not exist{advice}")
                 table, name = (yield from table_by_id(past, present.id)), present.name
         except Aborted as error:
             raise HistoryCollected(0, COLLECTED_MESSAGE) from error

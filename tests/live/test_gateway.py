@@ -222,3 +222,16 @@ def test_tls_follows_renewals_and_console_needs_an_admin(tmp_path):
         assert cluster.processes[0].wait(START_SECONDS_MAX) == 0
         assert not is_alive(*cluster.gateway_pids(1))
         assert "[error" not in (cluster.directory / "n1.log").read_text()
+
+
+@pytest.mark.long
+def test_restarted_node_becomes_ready_with_idle_and_outdated_ranges():
+    with Cluster() as cluster:
+        cluster.start(3)
+        cluster.split_at([b"idle", b"missed"])
+        cluster.kill(3)
+        with argosy.connect(cluster.address()) as db:
+            db.batch((f"missed{number}", os.urandom(100_000)) for number in range(500))
+        cluster.restart(3)
+        wait_for("the new gateway", lambda: len(cluster.gateway_pids(3)) == 2)
+        assert cluster.expect(3, "/health/ready", "true") == 200

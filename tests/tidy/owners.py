@@ -95,6 +95,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (
+        "argosy/backup/storage/s3.py",
         "node/storage/state/cold/fetcher.py",
         "sql_lite_frontend/functions/pg_library/long_matches.py",
         "argosy/testing/asyncio_loop.py",
@@ -122,6 +123,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "queue": (
+        "argosy/backup/storage/s3.py",
         "node/storage/state/cold/fetcher.py",
         "sql_lite_frontend/functions/pg_library/long_matches.py",
         "sql_lite_frontend/base/stacks.py",

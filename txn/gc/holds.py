@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
-from argosy.node.base.config import DISK_STALL_TEXT
+from argosy.node.base.config import DISK_STALL_TEXT, NO_SNAPSHOT_ROOM_TEXT
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import Malformed
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
@@ -133,7 +133,7 @@ class HoldMonitor:
     def _is_disk_full(self) -> Coro[bool]:
         status = yield from self._database.router.call_pd(GetClusterStatus(), self._database.timeout)
         reasons = status.write_stall_reasons if isinstance(status, ClusterStatusResponse) else ()
-        return any(DISK_STALL_TEXT not in each for each in reasons)
+        return any(DISK_STALL_TEXT not in each and NO_SNAPSHOT_ROOM_TEXT not in each for each in reasons)
 
     def _backup_limit(self, rows: _VersionedRows) -> Coro[int]:
         now = self._wall_clock()

@@ -11,6 +11,7 @@ from hashlib import blake2b
 from struct import Struct
 from typing import Final, NamedTuple
 
+from argosy.node.base.clock import to_seconds
 from argosy.ranges.base.keys import COORDINATION_SPACE, MAX_KEY, MIN_KEY, is_valid_key
 from argosy.txn.protocol.config import TTL_SECONDS_MAX, TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import BadInput, BadType
@@ -106,6 +107,7 @@ def is_valid_ttl_ms(ttl_ms: int) -> bool:
 
 def check_ttl(ttl: object) -> float:
     """Return a TTL in seconds as a float. Raises BadInput."""
+    ttl = to_seconds(ttl)
     if isinstance(ttl, bool) or not isinstance(ttl, (int, float)):
         raise BadType(f"ttl must be a number of seconds, not {ttl!r}")
     if not TTL_SECONDS_MIN <= ttl <= TTL_SECONDS_MAX:

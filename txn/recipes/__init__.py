@@ -8,6 +8,7 @@ The recipes run in the client, on transactions, leases and watches. A node knows
 - `election`: the current leader of an election.
 - `barrier`: `Arrival`, one wait at a barrier.
 - `queue`: `KvQueue`, and `Claim` for an item that was taken.
+- `queue_inspection`: lists queues and their items, and moves items between queues.
 - `backlog`: a client's copy of the front of a queue, from which consumers choose items.
 - `registry`: service instances and their health.
 - `entry`: a row that lives as long as a lease, and is removed whatever happens to its caller.

@@ -3,6 +3,7 @@
 from math import isnan
 from typing import Final
 
+from argosy.node.base.clock import to_seconds
 from argosy.txn.protocol.errors import BadInput, BadType
 
 LOCK: Final = "lock"
@@ -67,6 +68,7 @@ def check_timeout(timeout: object) -> float | None:
     """Return the timeout of a wait in seconds, or None for no limit. Raises BadInput."""
     if timeout is None:
         return None
+    timeout = to_seconds(timeout)
     if isinstance(timeout, bool) or not isinstance(timeout, (int, float)):
         raise BadType(f"timeout must be a number of seconds or None, not {timeout!r}")
     if timeout < 0 or isnan(timeout):

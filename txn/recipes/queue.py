@@ -4,9 +4,11 @@ An item has a small row that counts its deliveries, and a separate row for its v
 small rows and the claims next to them.
 """
 
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
+from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.txn.client.database import KvDatabase
@@ -27,6 +29,8 @@ from argosy.txn.recipes.view import SpanView
 
 ID_DIGITS: Final = 28  # The keys of an item's rows end with its id.
 FRESH_LEASE_FRACTION: Final = 0.9  # A claim starts with at least this much of its visibility timeout.
+MAX_BACKOFF_SECONDS: Final = 3_600.0
+DOUBLINGS_MAX: Final = 64  # More could overflow a float.
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +49,13 @@ class KvQueue:
     """
 
     def __init__(
-        self, database: KvDatabase, name: str, max_deliveries: int | None = None, dead_letter: str | None = None
+        self,
+        database: KvDatabase,
+        name: str,
+        max_deliveries: int | None = None,
+        dead_letter: str | None = None,
+        backoff: Duration = 0.0,
+        max_backoff: Duration = MAX_BACKOFF_SECONDS,
     ) -> None:
         self.name = name
         self.database = in_coordination_space(database)
@@ -53,18 +63,40 @@ class KvQueue:
         self._value_prefix = self._prefix + b"value/"
         self._max_deliveries = _check_max_deliveries(name, max_deliveries, dead_letter)
         self._dead_letter = None if dead_letter is None else KvQueue(database, dead_letter)
+        self._backoff = _check_delay(backoff, "backoff")
+        self._max_backoff = _check_delay(max_backoff, "max_backoff")
 
     def backlog(self, database: KvDatabase) -> Backlog:
         """Return the copy of this queue that the client of `database` keeps."""
         return backlog_of(database, self._prefix, self.database.context.wall_clock)
 
-    def put(self, value: bytes, transaction: KvTransaction | None = None, delay: float = 0.0) -> Coro[str]:
+    def put(self, value: bytes, transaction: KvTransaction | None = None, delay: Duration = 0.0) -> Coro[str]:
         """Add an item that is due in `delay` seconds, in `transaction` or in one of its own. Returns the item's id."""
         check_value(value)
-        place = DELAYED + due_digits(self.database.context.wall_clock() + delay) if _check_delay(delay) else ITEMS
+        place = self._place(_check_delay(delay))
         if transaction is None:
             return self.database.run(lambda own: self._put(own, place, value))
         return self._put(transaction.in_keyspace(COORDINATION_SPACE), place, value)
+
+    def _place(self, delay: float) -> bytes:
+        return DELAYED + due_digits(self.database.context.wall_clock() + delay) if delay else ITEMS
+
+    def retry_delay(self, deliveries: int, delay: Duration | None) -> float:
+        """Return for how long a released item is hidden: for `delay`, or else the backoff. Raises BadInput."""
+        if delay is None:
+            delay = min(self._backoff * 2 ** min(deliveries - 1, DOUBLINGS_MAX), self._max_backoff)
+        seconds = _check_delay(delay)
+        return 0.0 if 0 < self._max_deliveries <= deliveries else seconds  # A dead letter has nothing to wait for.
+
+    def postpone(self, transaction: KvTransaction, key: bytes, deliveries: int, delay: float) -> None:
+        """Make the item at `key` due in `delay` seconds. It keeps its id and its count of deliveries."""
+        transaction.delete(key)
+        transaction.put(self._prefix + self._place(delay) + key[-ID_DIGITS:], b"%d" % deliveries)
+
+    def move(self, transaction: KvTransaction, key: bytes, value: bytes, target: "KvQueue") -> None:
+        """Move the item at `key` to another queue, where it is due at once and has had no delivery."""
+        self.delete(transaction, key)
+        target._write(transaction, ITEMS + key[-ID_DIGITS:], value)
 
     def _put(self, transaction: KvTransaction, place: bytes, value: bytes) -> Coro[str]:
         yield from transaction.ensure_start_ts()
@@ -73,7 +105,7 @@ class KvQueue:
         return item_id.decode()
 
     def _write(self, transaction: KvTransaction, suffix: bytes, value: bytes) -> None:
-        transaction.write_many({self._prefix + suffix: b"0", self._value_key(suffix): value})
+        transaction.write_many({self._prefix + suffix: b"0", self.value_key(suffix): value})
 
     def count(self) -> Coro[int]:
         """Return the number of items, including claimed and delayed ones."""
@@ -106,20 +138,20 @@ class KvQueue:
 
         An item that has had its last delivery is moved to the dead-letter queue, and gives None too.
         """
-        deliveries, claim, value = yield from transaction.get_many((key, key + CLAIM_SUFFIX, self._value_key(key)))
+        deliveries, claim, value = yield from transaction.get_many((key, key + CLAIM_SUFFIX, self.value_key(key)))
         if deliveries is None or value is None or claim is not None:
             return None
         if self._dead_letter is not None and int(deliveries) >= self._max_deliveries:
-            self._dead_letter._write(transaction, ITEMS + key[-ID_DIGITS:], value)
-            self.delete(transaction, key)
+            self.move(transaction, key, value, self._dead_letter)
             return None
         return QueueItem(key[-ID_DIGITS:].decode(), value, int(deliveries) + 1)
 
     def delete(self, transaction: KvTransaction, key: bytes) -> None:
         """Delete the item at `key` when `transaction` commits."""
-        transaction.write_many({key: None, self._value_key(key): None})
+        transaction.write_many({key: None, self.value_key(key): None})
 
-    def _value_key(self, key: bytes) -> bytes:
+    def value_key(self, key: bytes) -> bytes:
+        """Return the key of the value of the item at `key`."""
         return self._value_prefix + key[-ID_DIGITS:]
 
 
@@ -138,6 +170,8 @@ class Claim:
         self._key = b""
         self._attempt: KvTransaction | None = None
         self._abandoned = False
+        self._deliveries = 0
+        self._delay = 0.0  # the time for which a release hides the item
 
     def take(self, timeout: float | None) -> Coro[QueueItem]:
         """Wait for an item, claim it and return it. Raises TimeoutError or Unavailable."""
@@ -157,6 +191,7 @@ class Claim:
             assert attempt is not None, "a claim was tried without a transaction"
             if item is not None:
                 self._key, self.token = key, attempt.timestamp
+                self._deliveries = item.deliveries
                 return item
             unavailable_at[key] = attempt.start_ts
             spread = spread or attempt.priority != attempt.start_ts
@@ -210,8 +245,20 @@ class Claim:
         except LeaseExpired:
             raise LockLost(f"{self._description} has ended, so another consumer may have taken the item") from None
 
+    def delay_release(self, delay: Duration | None = None) -> None:
+        """Let `release` and `abandon` hide the item for `delay`, or else for the queue's backoff. Raises BadInput."""
+        self._delay = self._queue.retry_delay(self._deliveries, delay)
+
+    def _postpone(self, transaction: KvTransaction) -> Coro[None]:
+        yield from self.guard(transaction)
+        self._queue.postpone(transaction, self._key, self._deliveries, self._delay)
+        transaction.delete(self._key + CLAIM_SUFFIX)
+
     def release(self) -> Coro[None]:
         """End the claim, so that the item is delivered again unless it was acknowledged."""
+        if self._delay:
+            with suppress(LockLost):  # The item was acknowledged, or is back in the queue already.
+                yield from self._database.run(self._postpone)
         if self._lease is not None:
             yield from self._lease.revoke()
 
@@ -233,11 +280,12 @@ class Claim:
             yield Sleep(RETRY_SECONDS)
 
 
-def _check_delay(seconds: object) -> float:
+def _check_delay(duration: object, name: str = "delay") -> float:
+    seconds = to_seconds(duration)
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
-        raise BadType(f"delay must be a number of seconds, not {seconds!r}")
+        raise BadType(f"{name} must be a number of seconds, not {seconds!r}")
     if not 0 <= seconds <= TTL_SECONDS_MAX:
-        raise BadInput(f"delay must be from 0 seconds to ten years, not {seconds!r}")
+        raise BadInput(f"{name} must be from 0 seconds to ten years, not {seconds!r}")
     return seconds
 
 

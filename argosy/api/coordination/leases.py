@@ -7,6 +7,7 @@ from typing import Any, NoReturn, Self
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.runners import AsyncRunner, Runner
+from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.txn.client.database import KvDatabase
@@ -130,7 +131,7 @@ class AsyncLease(LeaseBase):
 class PendingLease:
     """The result of `AsyncDatabase.lease`, which grants the lease when it is awaited or entered with `async with`."""
 
-    def __init__(self, database: KvDatabase, runner: AsyncRunner, ttl: float, keep_alive: bool) -> None:
+    def __init__(self, database: KvDatabase, runner: AsyncRunner, ttl: Duration, keep_alive: bool) -> None:
         self._database, self._runner = database, runner
         self._ttl, self._keep_alive = check_ttl(ttl), keep_alive
         self._entered: list[AsyncLease] = []
@@ -160,7 +161,7 @@ def lease_id_of(lease: LeaseBase | int) -> int:
     return lease.id if isinstance(lease, (LeaseBase, LeaseInfo)) else check_lease_id(lease)
 
 
-def _lifetime(lease: LeaseBase | int | None, ttl: float | None) -> tuple[int, float]:
+def _lifetime(lease: LeaseBase | int | None, ttl: Duration | None) -> tuple[int, float]:
     """Return (lease id, 0) or (0, TTL) for the arguments of a `put`, of which at least one is given."""
     if lease is None:
         return 0, check_ttl(ttl)
@@ -170,7 +171,7 @@ def _lifetime(lease: LeaseBase | int | None, ttl: float | None) -> tuple[int, fl
 
 
 def buffer_put(
-    transaction: KvTransaction, key: BytesOrStr, value: BytesOrStr, lease: LeaseBase | int | None, ttl: float | None
+    transaction: KvTransaction, key: BytesOrStr, value: BytesOrStr, lease: LeaseBase | int | None, ttl: Duration | None
 ) -> None:
     """Buffer a transaction's put with a lease or a TTL."""
     put_expiring(transaction, as_bytes(key), as_bytes(value), *_lifetime(lease, ttl))
@@ -181,7 +182,7 @@ def commit_put(
     key: BytesOrStr,
     value: BytesOrStr,
     lease: LeaseBase | int | None,
-    ttl: float | None,
+    ttl: Duration | None,
     if_version: int | None,
 ) -> Coro[int]:
     """Return the coroutine of a database's put with a lease or a TTL."""

@@ -9,6 +9,7 @@ from typing import Any, Generic, Protocol, Self, TypeVar
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_span
 from argosy.api.runners import AsyncRunner, Runner
+from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import NodeError
 from argosy.txn.client.database import KvDatabase
@@ -68,6 +69,7 @@ def new_watch(
 def _as_timeout(timeout: object) -> float | None:
     if timeout is None:
         return None
+    timeout = to_seconds(timeout)
     if not isinstance(timeout, Real) or not float(timeout) >= 0:
         raise BadInput(f"timeout must be a number of seconds that is not negative, or None, not {timeout!r}")
     return float(timeout)
@@ -130,7 +132,7 @@ class SyncStream(_WatchBase[B]):
         self._runner = runner
         runner.run(core.open())
 
-    def next_batch(self, timeout: float | None = None) -> B | None:
+    def next_batch(self, timeout: Duration | None = None) -> B | None:
         """Return the next batch, or None if there is none within `timeout` seconds or the watch is closed."""
         seconds = _as_timeout(timeout)
         while not self.closed:
@@ -186,7 +188,7 @@ class AsyncStream(_WatchBase[B]):
             await self._runner.run(self._core.open())
             self._is_open = True
 
-    async def next_batch(self, timeout: float | None = None) -> B | None:  # noqa: ASYNC109 - as in `Watch`
+    async def next_batch(self, timeout: Duration | None = None) -> B | None:  # noqa: ASYNC109 - as in `Watch`
         """Return the next batch, or None if there is none within `timeout` seconds or the watch is closed.
 
         Cancelling the call loses no batch.

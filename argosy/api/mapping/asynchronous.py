@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar
 from argosy.api.awaiting import calls_of_reader, checked_at_commit
 from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
+from argosy.node.base.clock import Duration
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncKeyValueBase, AsyncTransaction
@@ -117,7 +118,7 @@ class AsyncObjectMapping:
     # -- Writes ------------------------------------------------------------------------------------------------------
 
     @checked_at_commit(calls_of_reader)
-    async def put(self, key: Key, value: Any, *, ttl: float | None = None) -> None:
+    async def put(self, key: Key, value: Any, *, ttl: Duration | None = None) -> None:
         """Set `key` to `value`. With `ttl`, the item is deleted after that many seconds, unless it is written again."""
         await self._owner._write(self._format.encode_key(key), self._format.encode_value(key, value), ttl)
 

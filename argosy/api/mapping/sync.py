@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
+from argosy.node.base.clock import Duration
 
 if TYPE_CHECKING:
     from argosy.api.mapping.watch import MappingWatch
@@ -116,7 +117,7 @@ class ObjectMapping(MutableMapping[Any, Any]):
 
     # -- Writes ------------------------------------------------------------------------------------------------------
 
-    def put(self, key: Key, value: Any, *, ttl: float | None = None) -> None:
+    def put(self, key: Key, value: Any, *, ttl: Duration | None = None) -> None:
         """Set `key` to `value`. With `ttl`, the item is deleted after that many seconds, unless it is written again."""
         self._owner.put(self._format.encode_key(key), self._format.encode_value(key, value), ttl=ttl)
 

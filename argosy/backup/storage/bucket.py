@@ -96,18 +96,25 @@ class Bucket(Storage):
         for upload in self._uploads:
             upload.finish()
         name, self._listing = f"{folder_name(manifest.number)}/{MANIFEST_FILE}", None
-        uploads, self._uploads = self._uploads, []  # A put whose outcome is unknown may need them.
+        uploads = self._uploads
         if not self.has(name):  # This narrows the race on a server that ignores the condition.
             sizes = [self._sizes().get(each.key.removeprefix(self._prefix)) for each in uploads]
             if sizes != [each.size for each in (*manifest.files, manifest.leases) if each is not None]:
                 raise OSError("the server lacks a part of the backup; run it again")
-            with suppress(FileExistsError), s3.translated_errors():
-                self._client.put_object(Bucket=self._bucket, Key=self._prefix + name, Body=content, IfNoneMatch="*")
+            put = s3.ExclusivePut(self._client, self._bucket, self._prefix + name, content)
+            self._uploads = []  # A put whose outcome is unknown may need them.
+            try:
+                with suppress(FileExistsError):
+                    put.send()
+            finally:
+                if not put.may_have_written:
+                    self._uploads = uploads
             self._listing = None
         with self.open(name) as stream:  # A retry of the put also fails its condition.
             if stream.read(len(content) + 1) != content:
                 self._uploads = uploads
                 raise BackupError(f"another backup became number {manifest.number} meanwhile; run this one again")
+        self._uploads = []
         with suppress(OSError):  # The credentials may forbid deletes.
             self._remove_attempts(manifest)
 

@@ -6,9 +6,13 @@ Its errors can quote a header, a URL with a password or the output of a credenti
 
 import io
 import re
+from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
+from hashlib import md5
 from itertools import count
+from threading import Event
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 import boto3
@@ -28,8 +32,13 @@ PARTS_PER_DOUBLING: Final = 1_000  # An object has at most 10,000 parts, so the 
 READ_BYTES: Final = 4 << 20
 LIST_PAGE_KEYS: Final = 1_000
 ATTEMPTS: Final = 5
+CONFLICT_PAUSE_SECONDS: Final = 0.1  # It doubles with each attempt.
 CONNECT_SECONDS: Final = 5
 READ_SECONDS: Final = 60
+
+_CONFLICT: Final = 409
+_INTERNAL_SERVER_ERROR: Final = 500
+_NOT_IMPLEMENTED: Final = 501
 
 _CREDENTIALS_ADVICE: Final = "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile or role"
 _ADVICE_BY_STATUS: Final = {
@@ -112,6 +121,42 @@ class Download(io.RawIOBase):
         raise AssertionError("unreachable")
 
 
+def _content_md5(body: bytes) -> str:
+    """Return the checksum that all servers know. A bucket with Object Lock refuses uploads without a checksum."""
+    return b64encode(md5(body, usedforsecurity=False).digest()).decode()
+
+
+class ExclusivePut:
+    """The creation of a small object. `may_have_written` is false while the server has refused every request."""
+
+    def __init__(self, client: Client, bucket: str, key: str, body: bytes) -> None:
+        self._put = partial(client.put_object, Bucket=bucket, Key=key, Body=body, ContentMD5=_content_md5(body))
+        self.may_have_written = False
+
+    def send(self) -> None:
+        """Write the object. Raises `FileExistsError` if it exists, unless the server lacks conditional writes."""
+        put = partial(self._put, IfNoneMatch="*")
+        with translated_errors():
+            for attempt in count(1):
+                was_ambiguous = self.may_have_written
+                self.may_have_written = True
+                try:
+                    put()
+                    return
+                except exceptions.ClientError as error:
+                    metadata = error.response["ResponseMetadata"]
+                    status = metadata["HTTPStatusCode"]
+                    is_refusal = status < _INTERNAL_SERVER_ERROR or status == _NOT_IMPLEMENTED
+                    if is_refusal and not metadata.get("RetryAttempts"):
+                        self.may_have_written = was_ambiguous
+                    if status == _NOT_IMPLEMENTED and put is not self._put:
+                        put = self._put
+                    elif status == _CONFLICT and attempt < ATTEMPTS:
+                        Event().wait(CONFLICT_PAUSE_SECONDS * 2 ** (attempt - 1))
+                    else:
+                        raise
+
+
 class Upload:
     """An object that is being written. It appears with `finish`, and a small one needs only that request."""
 
@@ -132,14 +177,22 @@ class Upload:
         client, number = self._client, len(self._parts) + 1
         self._id = self._id or client.create_multipart_upload(Bucket=self._bucket, Key=self.key)["UploadId"]
         body, self._buffer = bytes(self._buffer), bytearray()
-        reply = client.upload_part(Bucket=self._bucket, Key=self.key, UploadId=self._id, PartNumber=number, Body=body)
+        reply = client.upload_part(
+            Bucket=self._bucket,
+            Key=self.key,
+            UploadId=self._id,
+            PartNumber=number,
+            Body=body,
+            ContentMD5=_content_md5(body),
+        )
         self._parts.append({"PartNumber": number, "ETag": reply["ETag"]})
 
     def finish(self) -> None:
         """Send the rest, and complete the object."""
         with translated_errors():
             if not self._id:
-                self._client.put_object(Bucket=self._bucket, Key=self.key, Body=bytes(self._buffer))
+                body = bytes(self._buffer)
+                self._client.put_object(Bucket=self._bucket, Key=self.key, Body=body, ContentMD5=_content_md5(body))
                 return
             if self._buffer:
                 self._send_part()
@@ -153,5 +206,6 @@ class Upload:
         """Remove the parts, and the object if it exists."""
         with translated_errors():
             if self._id:
-                self._client.abort_multipart_upload(Bucket=self._bucket, Key=self.key, UploadId=self._id)
+                with suppress(exceptions.ClientError):  # The upload may have been completed.
+                    self._client.abort_multipart_upload(Bucket=self._bucket, Key=self.key, UploadId=self._id)
             self._client.delete_object(Bucket=self._bucket, Key=self.key)

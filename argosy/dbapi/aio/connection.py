@@ -17,10 +17,12 @@ from argosy.dbapi.errors import Error, translate_error
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import ArgosyError, NodeError
 from argosy.ranges.base.keys import USER_SPACE
+from argosy.runtime.sql_target import DEFAULT_TARGET, SqlTarget
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.joining import run_joined
 from argosy.sql.session.session import SqlEngine
+from argosy.sql.session.transactions.records import Phase
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
@@ -37,10 +39,15 @@ class AsyncConnection(ConnectionBase):
     _runner: AsyncRunner
 
     def __init__(
-        self, database: AsyncDatabase, engine: SqlEngine, owner: SharedDatabase | None, autocommit: bool
+        self,
+        database: AsyncDatabase,
+        engine: SqlEngine,
+        owner: SharedDatabase | None,
+        autocommit: bool,
+        target: SqlTarget = DEFAULT_TARGET,
     ) -> None:
         self._database, self._runner, self._owner = database, database._runner, owner
-        self._engine, self.session = engine, engine.session()
+        self._open_session(engine, target)
         self._autocommit = autocommit
         self._lock = TaskLock()
         self._users = _users.setdefault(engine, weakref.WeakSet())
@@ -84,7 +91,9 @@ class AsyncConnection(ConnectionBase):
             self.require_open()
             if self.session.transaction is None:
                 return
-            if self.session.end_if_read_only():
+            if self._postgres is not None:
+                await self._run(self._postgres.commit())
+            elif self.session.end_if_read_only():
                 self._release_locks()
             else:
                 await self._run(self.session.execute("COMMIT"))
@@ -104,6 +113,9 @@ class AsyncConnection(ConnectionBase):
         try:
             async with self._lock:
                 self._rollback()
+                if self._postgres is not None:
+                    with suppress(ArgosyError, RuntimeError):
+                        await self._runner.run(self._postgres.close())
                 if not self._users and self._engine.counters.has_unused:
                     with suppress(ArgosyError, RuntimeError):
                         await self._runner.run(self._engine.counters.give_back())
@@ -156,7 +168,7 @@ class AsyncConnection(ConnectionBase):
             raise
         except BaseException:
             # The program may catch a timeout and go on. It must not commit only the second half of its transaction.
-            was_open = self.session.transaction is not None
+            was_open = self.session.transaction is not None and self.session.phase is not Phase.IMPLICIT
             self._rollback()
             if was_open:
                 self.session.begin()
@@ -212,7 +224,9 @@ class AsyncCursor(CursorBase):
         if result is None:
             async with connection._lock:
                 connection.require_open(self._closed)
-                result = await connection._run(connection._statement(connection.session.execute, operation, parameters))
+                result = await connection._run(
+                    connection._statement(connection._statements.execute, operation, parameters)
+                )
         self._set_result(result)
         return self
 
@@ -222,7 +236,7 @@ class AsyncCursor(CursorBase):
         async with connection._lock:
             self._start(operation)
             self.rowcount = await connection._run(
-                connection._statement(connection.session.execute_many, operation, rows)
+                connection._statement(connection._statements.execute_many, operation, rows)
             )
         return self
 

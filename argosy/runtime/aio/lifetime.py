@@ -92,6 +92,14 @@ async def open_connection(make_connection: Callable[[], ClusterConnection], host
 
 
 @asynccontextmanager
+async def open_shared(make_connection: Callable[[], ClusterConnection], host: Host) -> AsyncIterator[AsyncDatabase]:
+    """Like `open_connection`, but make the connection in a worker thread, because that may start a node."""
+    connection = await host.acquire_in_thread(make_connection, lambda made: made.close())
+    async with open_connection(lambda: connection, host) as database:
+        yield database
+
+
+@asynccontextmanager
 async def _open_database(core: KvDatabase, runner: TaskRunner) -> AsyncIterator[AsyncDatabase]:
     """Yield the database, and at the end run its closing work if that is possible (`argosy/runtime/closing.py`)."""
     try:

@@ -34,4 +34,8 @@ def cgroup_limit() -> int | None:
     for file in files:
         with suppress(OSError, ValueError):  # Without a limit, version 2 has the text "max", and 1 a huge number.
             limits.append(int(file.read_text()))
+    for group in (version_1, *version_1.parents):
+        with suppress(OSError, ValueError, KeyError):  # Only this file shows the limit of a parent that is not mounted.
+            lines = (CGROUPS / "memory" / group / "memory.stat").read_text().splitlines()
+            limits.append(int(dict(each.split() for each in lines)["hierarchical_memory_limit"]))
     return min([each for each in limits if 0 < each < machine_memory()], default=None)

@@ -10,6 +10,7 @@ from argosy.node.raftstore.store import Store
 from argosy.node.storage.log.store import LogStore
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, ListNodesResponse
 from argosy.ranges.state.statistics import NEVER
+from argosy.runtime.monitoring.catch_up import CatchUp
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.runtime.monitoring.messages import CheckNodeHealth, GetNodeMetrics, NodeMetricsResponse
 from argosy.runtime.monitoring.meter import Histogram, RequestMeter
@@ -27,6 +28,7 @@ class Collector:
     def __init__(self, store: Store, sources: MetricSources, endpoint: MonitoringEndpoint) -> None:
         self._store, self._sources, self._endpoint = store, sources, endpoint
         self._requests, self._fsyncs = RequestMeter(Clock().now), Histogram()
+        self._catch_up = CatchUp(store)
         store.on_reply = self._requests.on_reply
         if isinstance(sources.log_store, LogStore):
             sources.log_store.on_sync = self._fsyncs.observe
@@ -66,7 +68,10 @@ class Collector:
         if 2 * len(store.liveness.unavailable_groups().groups) > len(store.replicas.by_group):
             return "cannot reach a quorum for most of its replicas"
         state = next((each.state for each in reply.nodes if each.node == store.identity.node), "removed")
-        return _NOT_READY_STATES.get(state, "")
+        if state in _NOT_READY_STATES:
+            return _NOT_READY_STATES[state]
+        behind = yield from self._catch_up.count_behind()
+        return f"is catching up on {behind} of its replicas" if behind else ""
 
     def _leads_placement_driver(self) -> bool:
         replica = self._store.replicas.by_group.get(PD_GROUP_ID)

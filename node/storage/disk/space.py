@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from argosy.node.base.clock import Clock, ClockPort
-from argosy.node.base.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN
+from argosy.node.base.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN, NO_SNAPSHOT_ROOM_TEXT
 from argosy.node.base.files import preallocate, sync_data
 from argosy.node.storage.disk.ballast import Ballast
 
@@ -37,6 +37,7 @@ PAGE_BYTES = 4096
 REUSE_LAG_COMMITS = 5  # A freed page is reusable after this many commits, allowing for the node's own reader.
 PROBE_BYTES = 1 << 20
 SMALL_SNAPSHOT_BYTES = 64 << 10  # Always restored, because it may free much more than it needs.
+SHORTAGE_REPORT_SECONDS = 60.0  # A rejected snapshot is reported for this long, unless it is offered again.
 DISK_FULL_ERRNOS = frozenset((errno.ENOSPC, errno.EDQUOT, errno.EFBIG))
 DISK_FULL_ADVICE = (
     "free space on that disk, or delete data and wait for the retention period (--retention-seconds, one "
@@ -107,7 +108,10 @@ class DiskSpaceMonitor:
         self.free = self.write_headroom = self.delete_headroom = self.uncommitted = self.high_water = 0
         self.node = 0
         self.full_nodes: set[int] = set()  # The nodes that are known to reject writes.
+        self.snapshot_room: dict[int, int] = {}  # The largest snapshot that fits, for the nodes that are low on space.
         self.write_error = ""
+        self._rejected_bytes = 0  # The size of the last snapshot that did not fit.
+        self._rejected_at = float("-inf")
 
     def now(self) -> float:
         """Return the time in seconds on the clock that schedules retries."""
@@ -172,7 +176,22 @@ class DiskSpaceMonitor:
         if size <= SMALL_SNAPSHOT_BYTES:
             return True
         self.refresh()
-        return 2 * size + self.uncommitted <= self.delete_headroom
+        if size <= snapshot_room(self.delete_headroom, self.uncommitted):
+            return True
+        self._rejected_bytes = size
+        self._rejected_at = self._clock.now()
+        return False
+
+    def snapshot_shortage(self) -> str:
+        """Return why a replica stays behind if a recent snapshot still does not fit, or else an empty string."""
+        missing = self._rejected_bytes - snapshot_room(self.delete_headroom, self.uncommitted)
+        if missing <= 0 or self._clock.now() > self._rejected_at + SHORTAGE_REPORT_SECONDS:
+            self._rejected_bytes = 0
+            return ""
+        return (
+            f"node {self.node} cannot catch up: the disk of {self._path} {NO_SNAPSHOT_ROOM_TEXT} of "
+            f"{_format_mib(self._rejected_bytes)} MiB; free twice that much on the disk"
+        )
 
     def can_spare(self, count: int) -> bool:
         """Return whether `count` bytes are a small part of the free space above the reserve. Safe in any thread."""
@@ -203,6 +222,11 @@ class FragmentationEstimator:
             recent.append(usage)
         self._unusable = min(self._unusable, usage.reusable)
         return self._unusable
+
+
+def snapshot_room(delete_headroom: int, uncommitted: int) -> int:
+    """Return the bytes of the largest snapshot that a disk accepts."""
+    return max(SMALL_SNAPSHOT_BYTES, (delete_headroom - uncommitted) // 2)
 
 
 def low_space_reason(path: Path) -> str:

@@ -227,6 +227,7 @@ class StateCommitter:
         """
         path = self._environment.path()
         try:
+            self._environment.reader_check()  # The reader of a killed process would keep all freed pages from reuse.
             return action()
         except (lmdb.CorruptedError, lmdb.PageNotFoundError) as error:
             raise corruption_error(path, error) from error

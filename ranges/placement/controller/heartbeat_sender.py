@@ -91,7 +91,7 @@ class LocalReplicas:
 
     def write_stall_reason(self) -> str:
         """Return the reason why the node rejects writes, or an empty string."""
-        return self._store.write_stall_reason()
+        return self._store.write_stall_reason() or self._store.snapshots.shortage()
 
     def gateway_problems(self) -> tuple[str, ...]:
         """Return a sentence for each gateway process that does not serve, or keeps stopping."""

@@ -190,6 +190,13 @@ def _quote(args: Arguments, site: Site) -> Expression:
     return Operation("quote", (to_result(_only_argument(args, site)),), Type.TEXT, False, text.quote, strict=False)
 
 
+def _version(args: Arguments, _: Site) -> Expression | None:
+    """Bind `version`, which names the release that runs the statement."""
+    from argosy.node.base.version import find_version
+
+    return None if args else Constant(f"Argosy {find_version()}", Type.TEXT)
+
+
 def _typeof(args: Arguments, site: Site) -> Expression:
     """Bind SQLite's `typeof`, which gives the type's name in lower case, or `null` for NULL."""
     value = _only_argument(args, site)
@@ -328,6 +335,7 @@ FUNCTIONS = (
     form(_printf, "printf", "format"),
     form(_quote, "quote"),
     form(_typeof, "typeof"),
+    form(_version, "version"),
     form(_mod, "mod"),
     form(_iif, "iif"),
     form(_coalesce, "coalesce", "ifnull"),

@@ -34,7 +34,7 @@ def format_error(error: Exception, source: str = "", first_line: int = 1) -> str
     position = error.position
     line = first_line + (position[0] - 1 if position else 0)
     location = f"{source}:{line}: " if source else ""
-    output = escape_control_chars(f"{location}ERROR {error.state} {error.title}: {error.message}") + "\n"
+    output = escape_control_chars(f"{location}ERROR {error.summary}") + "\n"
     hint = error.hint
     if position is not None:
         text = LINE_BREAK.split(error.text)[position[0] - 1]

@@ -26,7 +26,8 @@ _LONG_FLOAT = re.compile(r"""'[^']*'|"[^"]*"|(?<=[(,-])([0-9]++\.[0-9]++(?:e[+-]
 class DumpAdapter:
     """An adapter for one script. `notify` receives the reason whenever a statement is skipped or replaced."""
 
-    def __init__(self, notify: Callable[[str], None]) -> None:
+    def __init__(self, notify: Callable[[str], None], is_postgres: bool = False) -> None:
+        self._is_postgres = is_postgres
         self._notify = notify
         self._encoding = "utf-8"
         self._first_statements: list[str] = []
@@ -62,6 +63,8 @@ class DumpAdapter:
 
     def _sql(self, text: str) -> str | None:
         start = content_start(text)
+        if self._is_postgres and not _SET_ENCODING.match(text, start):  # That dialect runs a dump as it is.
+            return text
         notice = skip_notice(text, start) or (self._types.define(text) if _TYPE_STATEMENT.match(text, start) else "")
         if notice:
             if notice == DATABASES and (database := _CREATE_DATABASE.match(text, start)):

@@ -5,9 +5,11 @@ from hashlib import sha256
 
 import pytest
 from click.testing import CliRunner
+from msgspec.structs import replace
 
 import argosy
 from argosy.backup.blocks import zstd
+from argosy.backup.encryption import Cipher
 from argosy.backup.repository import Repository
 from argosy.cli import main
 from argosy.ranges.placement.protocol.access import ADMIN, AccessRules, GetAccessRules, SetAccessRules, User
@@ -66,3 +68,19 @@ def test_a_changed_block_is_refused_before_its_rows_are_used(backups):
     repository = Repository(backups, PASSPHRASE)
     with pytest.raises(argosy.BackupError, match="fails authentication"):
         next(repository.blocks(repository.manifest(1)))
+
+
+def test_retention_ignores_a_forged_time(tmp_path):
+    with argosy.open(":memory:") as db:
+        db.backup(tmp_path, passphrase=PASSPHRASE)
+        first = Repository(tmp_path).manifest(1)
+        (tmp_path / "000002").mkdir()
+        (tmp_path / "000002/manifest").write_bytes(replace(first, number=2, time=0.0).encode(Cipher(bytes(32))))
+        (tmp_path / "000003").mkdir()
+        (tmp_path / "000003/manifest").write_bytes(replace(first, number=3, time=0.0, salt=b"").encode())
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("argosy.backup.create.wall_time", lambda: first.time + 7_200)
+            db.backup(tmp_path, full=True, passphrase=PASSPHRASE, retain=3_600)
+        assert Repository(tmp_path).numbers() == [1, 2, 3, 4]
+        db.backup(tmp_path, full=True, passphrase=PASSPHRASE + "new", retain=0)
+        assert Repository(tmp_path).numbers() == [5]

@@ -73,6 +73,7 @@ def cgroups(tmp_path, monkeypatch):
         ("5:cpu:/x\n4:memory:/a/b\n0::/", {"memory/a/b/memory.limit_in_bytes": GIB}, GIB),
         ("4:cpu,memory:/docker/id", {"memory/memory.limit_in_bytes": GIB}, GIB),
         ("4:memory:/", {"memory/memory.limit_in_bytes": (1 << 63) - 4096}, None),
+        ("4:memory:/task/id", {"memory/memory.stat": f"cache 0\nhierarchical_memory_limit {GIB}"}, GIB),
         ("nonsense", {}, None),
     ],
 )

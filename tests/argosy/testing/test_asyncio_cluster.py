@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 import threading
+from asyncio import as_completed
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 
@@ -292,3 +293,10 @@ def test_seed_gives_the_same_history_in_every_process():
     assert len(first.splitlines()) > 40
     assert history(5, 2) == first
     assert history(6, 1) != first
+
+
+def test_as_completed_starts_coroutines_in_their_order():
+    async def main(_):
+        return [await each for each in as_completed([asyncio.sleep(0, number) for number in range(50)])]
+
+    assert run(main) == list(range(50))

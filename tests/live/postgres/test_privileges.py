@@ -116,6 +116,16 @@ def test_client_runs_its_own_sql_but_cannot_change_the_schema(served):
                 connection.execute(each)
 
 
+@pytest.mark.parametrize("dialect", ["argosy", "postgres"])
+def test_client_has_only_its_grants_in_a_created_database(served, dialect):
+    options = {"tls_dir": certificate(served, "reader"), "autocommit": True, "database": "store", "dialect": dialect}
+    with closing(argosy.dbapi.connect(address_of(served.db), **options)) as connection:
+        connection.execute("SELECT * FROM orders").fetchall()
+        for each in ("SELECT * FROM secrets", "DROP TABLE orders"):
+            with pytest.raises(argosy.dbapi.ProgrammingError, match="42501"):
+                connection.execute(each)
+
+
 def test_nodes_refuse_a_table_that_the_gateway_has_failed_to_check(served, monkeypatch):
     monkeypatch.setattr(checks, "is_limited", lambda state: False)
     with served.connect("reader", dbname="argosy") as reader:

@@ -10,6 +10,7 @@ from argosy.node.protocol.events import Frame, FrameKind, LogSynced, RecoveredLo
 from argosy.node.protocol.replica_state import encode_replica_state
 from argosy.node.raft.messages import Campaign, Configuration, Entry, EntryKind, Member, SnapshotOffer, SnapshotSent
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
+from argosy.node.storage.disk.space import DiskSpaceMonitor
 from tests.node.raftstore.test_store import GROUP, TWO_VOTERS, Node, sent_raft_messages
 
 
@@ -88,3 +89,15 @@ def test_incoming_frame_does_not_shorten_export_retry_delay():
     node.step(SnapshotExported(export_id, 0, b"", ()))
     node.step(Frame(7, FrameKind.REQUESTS, ()))
     assert node.reports == []
+
+
+def test_snapshot_that_exceeds_the_room_of_its_receiver_waits(tmp_path):
+    node = LeaderNode()
+    space = node.store.state.space = DiskSpaceMonitor(tmp_path)
+    space.snapshot_room = {1: 3}
+    replica_state = encode_replica_state(2, TWO_VOTERS, b"echo", INITIAL_ENTRY_ID)
+    node.step(SnapshotExported(node.start_export(), 1, replica_state, [b"rows"]))
+    node.store.step(EXPORT_RETRY_SECONDS / 2, ())
+    assert node.reports == []
+    node.store.step(EXPORT_RETRY_SECONDS + 0.1, ())
+    assert [each.base for each in node.reports] == [INITIAL_ENTRY_ID]

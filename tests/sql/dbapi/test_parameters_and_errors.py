@@ -233,7 +233,8 @@ def test_connect_to_cluster_skips_a_dead_address(connect, database, scheme):
 def test_reads_option_is_passed_to_the_engine(connect, monkeypatch):
     nearest_flags = []
     monkeypatch.setattr(
-        dbapi, "SqlEngine", lambda router, nearest, _: nearest_flags.append(nearest) or SqlEngine(router, nearest)
+        "argosy.runtime.sql_target.SqlEngine",
+        lambda router, nearest, *_: nearest_flags.append(nearest) or SqlEngine(router, nearest),
     )
     for reads in ("leader", "nearest"):
         assert connect(reads=reads).execute("SELECT count(*) FROM t").fetchone() == (0,)

@@ -22,7 +22,7 @@ def sql(tmp_path_factory):
 
     result = run(stdin=FRUIT)
     assert result.exit_code == 0, result.output
-    assert result.output == ""
+    assert (result.stdout, result.stderr) == ("", f"Created the new data directory {data}.\n")
     return run
 
 

@@ -4,7 +4,7 @@ import pytest
 
 import argosy
 from argosy.bench.harness.cluster import wait_for
-from argosy.node.base.config import DISK_STALL_TEXT
+from argosy.node.base.config import DISK_STALL_TEXT, NO_SNAPSHOT_ROOM_TEXT
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
@@ -98,7 +98,9 @@ def test_new_holds_cannot_keep_one_timestamp_beyond_the_limit(held):
     assert not held.is_held()
 
 
-@pytest.mark.parametrize(("reason", "stays"), [("the disk is almost full", False), (DISK_STALL_TEXT, True)])
+@pytest.mark.parametrize(
+    ("reason", "stays"), [("the disk is almost full", False), (DISK_STALL_TEXT, True), (NO_SNAPSHOT_ROOM_TEXT, True)]
+)
 def test_a_full_disk_ends_holds_but_a_slow_one_does_not(held, monkeypatch, reason, stays):
     held.renew()
     monkeypatch.setattr(LocalReplicas, "write_stall_reason", lambda _: reason)

@@ -174,3 +174,53 @@ async def test_bad_delays_and_delivery_limits_are_refused(cluster, db):
     for count, name in ((3, None), (None, "dead"), (0, "dead"), (1.5, "dead"), (3, "q"), (3, "")):
         with pytest.raises(argosy.BadInput):
             db.queue("q", max_deliveries=count, dead_letter=name)
+
+
+@simulated
+async def test_backoff_doubles_up_to_its_limit_and_spares_the_last_delivery(cluster, db):
+    queue = db.queue("q", max_deliveries=4, dead_letter="dead", backoff=1, max_backoff=3)
+    await queue.put("job")
+    for number, pause in enumerate((0, 1, 2, 3), 1):
+        begin = cluster.now
+        with pytest.raises(ZeroDivisionError):
+            async with queue.take() as item:
+                raise ZeroDivisionError
+        assert item.deliveries == number and pause <= cluster.now - begin < pause + 0.9
+    with pytest.raises(TimeoutError):
+        await queue.take(timeout=1)
+    assert await db.queues() == {"dead": 1}
+
+
+@simulated
+async def test_delayed_release_needs_the_claim(cluster, db):
+    queue = db.queue("q")
+    await queue.put("job")
+    stale = await queue.take(visibility=1)
+    item = await queue.take()
+    await stale.release(delay=5)
+    with pytest.raises(argosy.BadInput):
+        await item.release(delay=-1)
+    await item.ack()
+    await item.release(delay=5)
+    assert await entries(db, "queue") == []
+
+
+@simulated
+async def test_items_are_listed_and_requeued_unless_taken(cluster, db):
+    queue = db.queue("q")
+    ids = [await queue.put(each) for each in "abc"]
+    await (await queue.take()).release(delay=100)
+    await queue.take()
+    found = await queue.peek()
+    assert [(each.value, each.state, each.deliveries) for each in found] == [
+        (b"b", "taken", 1),
+        (b"c", "ready", 0),
+        (b"a", "delayed", 1),
+    ]
+    assert await queue.peek(1) == found[:1]
+    assert await queue.requeue("other", ids=ids[:2]) == 1
+    assert await queue.requeue("other") == 1
+    assert await db.queues() == {"other": 2, "q": 1}
+    assert await db.queues("o") == {"other": 2}
+    item = await db.queue("other").take(timeout=0)
+    assert (item.id, item.deliveries) == (ids[0], 1)

@@ -6,6 +6,7 @@ The client turns a time of day into an age by its own clock, so that clock is ne
 from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
 
+from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.timeline import GetPastTimestamp, PastTimestamp
 from argosy.txn.client.database import KvDatabase
@@ -23,7 +24,7 @@ class Snapshot(NamedTuple):
     time: datetime | None
 
 
-def open_snapshot(database: KvDatabase, at: PointInTime | None, staleness: float = 0.0) -> Coro[Snapshot]:
+def open_snapshot(database: KvDatabase, at: PointInTime | None, staleness: Duration = 0.0) -> Coro[Snapshot]:
     """Begin a snapshot like `KvDatabase.snapshot`. A time can also raise HistoryCollected or ClusterTooOld."""
     if staleness or not isinstance(at, datetime | timedelta):
         return Snapshot((yield from database.snapshot(at, staleness)), time=None)

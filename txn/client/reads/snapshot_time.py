@@ -6,6 +6,7 @@ Only the oracle's leader can map a staleness to a timestamp (`ranges/placement/c
 from math import inf
 from typing import SupportsFloat
 
+from argosy.node.base.clock import to_seconds
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX, TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.messages import STALENESS_SECONDS_MAX, GetStaleTimestamp, StaleTimestampResponse
@@ -34,6 +35,7 @@ class SnapshotTimestamps:
 
     def for_staleness(self, staleness: object, timeout: float) -> Coro[int]:
         """Return a timestamp that includes every write acknowledged more than `staleness` seconds ago."""
+        staleness = to_seconds(staleness)
         if not isinstance(staleness, SupportsFloat) or not 0.0 <= float(staleness) <= STALENESS_SECONDS_MAX:
             raise BadInput(f"staleness must be between 0 and {STALENESS_SECONDS_MAX:g} seconds, not {staleness!r}")
         router = self._router

@@ -2,6 +2,7 @@
 
 from argosy.api.coordination.recipes.calls import await_or_undo, run_or_undo
 from argosy.api.runners import AsyncRunner, Runner
+from argosy.node.base.clock import Duration
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.recipes.barrier import Arrival
@@ -27,7 +28,7 @@ class Barrier(_BarrierBase):
         super().__init__(core, name, parties, lease)
         self._runner = runner
 
-    def wait(self, timeout: float | None = None) -> int:
+    def wait(self, timeout: Duration | None = None) -> int:
         """Wait until `parties` callers wait, and return this one's index among them. Raises `TimeoutError`."""
         arrival = self._arrival()
         return run_or_undo(self._runner, arrival.wait(check_timeout(timeout)), arrival.entry.abandon).index
@@ -40,7 +41,7 @@ class AsyncBarrier(_BarrierBase):
         super().__init__(core, name, parties, lease)
         self._runner = runner
 
-    async def wait(self, timeout: float | None = None) -> int:
+    async def wait(self, timeout: Duration | None = None) -> int:
         """Wait until `parties` callers wait, and return this one's index among them. Raises `TimeoutError`."""
         arrival = self._arrival()
         return (await await_or_undo(self._runner, arrival.wait(check_timeout(timeout)), arrival.entry.abandon)).index

@@ -10,7 +10,7 @@ import threading
 from contextlib import closing
 from urllib.parse import urlsplit
 
-from argosy.node.base.clock import Clock
+from argosy.node.base.clock import Clock, Duration, to_seconds
 from argosy.txn.protocol.errors import BadInput, BadType
 from argosy.txn.recipes.registry import Probe
 
@@ -23,7 +23,7 @@ SECONDS_MAX = 3_600.0
 class Check:
     """A health check that runs every `interval` seconds, and fails if it takes longer than `timeout` seconds."""
 
-    def __init__(self, interval: float, timeout: float) -> None:
+    def __init__(self, interval: Duration, timeout: Duration) -> None:
         self.interval = _check_seconds(interval, "interval")
         self.timeout = _check_seconds(timeout, "timeout")
 
@@ -35,7 +35,7 @@ class Check:
 class Http(Check):
     """A check that passes if a GET of `url` has a 2xx status. It follows no redirect and uses no proxy."""
 
-    def __init__(self, url: str, *, interval: float = INTERVAL_SECONDS, timeout: float = TIMEOUT_SECONDS) -> None:
+    def __init__(self, url: str, *, interval: Duration = INTERVAL_SECONDS, timeout: Duration = TIMEOUT_SECONDS) -> None:
         super().__init__(interval, timeout)
         example = "http://127.0.0.1:8000/health"
         self._host, port = _split_host(url, url, example)
@@ -58,7 +58,9 @@ class Http(Check):
 class Tcp(Check):
     """A check that passes if `address`, which is `host:port`, accepts a connection."""
 
-    def __init__(self, address: str, *, interval: float = INTERVAL_SECONDS, timeout: float = TIMEOUT_SECONDS) -> None:
+    def __init__(
+        self, address: str, *, interval: Duration = INTERVAL_SECONDS, timeout: Duration = TIMEOUT_SECONDS
+    ) -> None:
         super().__init__(interval, timeout)
         example = "127.0.0.1:8000"
         self._host, self._port = _split_host(address, f"//{address}", example)
@@ -89,6 +91,7 @@ def _split_host(given: object, url: str, example: str) -> tuple[str, int]:
 
 
 def _check_seconds(seconds: object, name: str) -> float:
+    seconds = to_seconds(seconds)
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
         raise BadType(f"the {name} of a health check must be a number of seconds, not {seconds!r}")
     if not SECONDS_MIN <= seconds <= SECONDS_MAX:

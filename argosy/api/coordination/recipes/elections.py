@@ -6,6 +6,7 @@ from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.coordination.recipes.calls import AsyncChanges, Changes, Pending, await_or_undo, run_or_undo
 from argosy.api.coordination.recipes.locks import AsyncTerm, Term
 from argosy.api.runners import AsyncRunner, Runner
+from argosy.node.base.clock import Duration
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.recipes.election import Leader, observe_leader
@@ -34,7 +35,7 @@ class Election(_ElectionBase):
         super().__init__(core, name, lease)
         self._runner = runner
 
-    def campaign(self, value: BytesOrStr, *, timeout: float | None = None) -> Term:
+    def campaign(self, value: BytesOrStr, *, timeout: Duration | None = None) -> Term:
         """Wait to become the leader, which observers then see with `value`. Raises `TimeoutError`."""
         candidate = self._candidate(value)
         if not run_or_undo(self._runner, candidate.acquire(check_timeout(timeout)), candidate.entry.abandon):
@@ -57,7 +58,7 @@ class AsyncElection(_ElectionBase):
         super().__init__(core, name, lease)
         self._runner = runner
 
-    def campaign(self, value: BytesOrStr, *, timeout: float | None = None) -> Pending[AsyncTerm]:
+    def campaign(self, value: BytesOrStr, *, timeout: Duration | None = None) -> Pending[AsyncTerm]:
         """Wait to become the leader, with `await` or `async with`. Observers see `value`. Raises `TimeoutError`."""
         return Pending(self._campaign(self._candidate(value), check_timeout(timeout)))
 

@@ -5,6 +5,7 @@ from typing import Self
 
 from argosy.api.coordination.recipes.calls import await_or_undo, run_or_undo
 from argosy.api.runners import AsyncRunner, Runner
+from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadInput
@@ -46,7 +47,7 @@ class _Holder:
 class _Reusable(_Holder):
     """A holder that can acquire again after its release."""
 
-    def __init__(self, new_contender: Callable[[], Contender], timeout: float | None) -> None:
+    def __init__(self, new_contender: Callable[[], Contender], timeout: Duration | None) -> None:
         super().__init__(new_contender())  # This checks the arguments.
         self._new_contender = new_contender
         self._timeout = check_timeout(timeout)
@@ -73,7 +74,7 @@ class _Reusable(_Holder):
 class _SyncHolder(_Holder):
     _runner: Runner
 
-    def wait_lost(self, timeout: float | None = None) -> bool:
+    def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Wait until `held` is false, and return True. Returns False if it is still held after `timeout` seconds."""
         return self._runner.run(self._acquired().wait_lost(check_timeout(timeout)))
 
@@ -85,7 +86,7 @@ class _SyncHolder(_Holder):
 class _AsyncHolder(_Holder):
     _runner: AsyncRunner
 
-    async def wait_lost(self, timeout: float | None = None) -> bool:
+    async def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Wait until `held` is false, and return True. Returns False if it is still held after `timeout` seconds."""
         return await self._runner.run(self._acquired().wait_lost(check_timeout(timeout)))
 
@@ -97,17 +98,17 @@ class _AsyncHolder(_Holder):
 class Lock(_Reusable, _SyncHolder):
     """One contender for a lock or for a permit of a semaphore. `with` acquires and releases it."""
 
-    def __init__(self, runner: Runner, new_contender: Callable[[], Contender], timeout: float | None) -> None:
+    def __init__(self, runner: Runner, new_contender: Callable[[], Contender], timeout: Duration | None) -> None:
         super().__init__(new_contender, timeout)
         self._runner = runner
 
-    def acquire(self, timeout: float | None = None) -> Self:
+    def acquire(self, timeout: Duration | None = None) -> Self:
         """Wait for the lock. Raises `TimeoutError` after `timeout` seconds, by default those given at its creation."""
         if not self.try_acquire(self._timeout if timeout is None else timeout):
             raise self._timeout_error()
         return self
 
-    def try_acquire(self, timeout: float | None = 0.0) -> bool:
+    def try_acquire(self, timeout: Duration | None = 0.0) -> bool:
         """Acquire the lock if it is free or becomes free within `timeout` seconds, and return whether it did."""
         seconds, contender, acquired = check_timeout(timeout), self._begin(), False
         try:
@@ -131,17 +132,17 @@ class Lock(_Reusable, _SyncHolder):
 class AsyncLock(_Reusable, _AsyncHolder):
     """One contender for a lock or for a permit of a semaphore. `async with` acquires and releases it."""
 
-    def __init__(self, runner: AsyncRunner, new_contender: Callable[[], Contender], timeout: float | None) -> None:
+    def __init__(self, runner: AsyncRunner, new_contender: Callable[[], Contender], timeout: Duration | None) -> None:
         super().__init__(new_contender, timeout)
         self._runner = runner
 
-    async def acquire(self, timeout: float | None = None) -> Self:
+    async def acquire(self, timeout: Duration | None = None) -> Self:
         """Wait for the lock. Raises `TimeoutError` after `timeout` seconds, by default those given at its creation."""
         if not await self.try_acquire(self._timeout if timeout is None else timeout):
             raise self._timeout_error()
         return self
 
-    async def try_acquire(self, timeout: float | None = 0.0) -> bool:
+    async def try_acquire(self, timeout: Duration | None = 0.0) -> bool:
         """Acquire the lock if it is free or becomes free within `timeout` seconds, and return whether it did."""
         seconds, contender, acquired = check_timeout(timeout), self._begin(), False
         try:

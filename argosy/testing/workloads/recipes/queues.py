@@ -108,6 +108,7 @@ class QueueWorkload(RecipeWorkload):
         roll = self.rng.random()
         if roll < 0.1:
             delivery.hidden_until = min(delivery.hidden_until, self.clock())
+            claim.delay_release(self.rng.choice(DELAY_SECONDS))
             yield from claim.release()
         elif roll < 0.5:
             op_fields, _ = yield from self.run_operation(client, claim.ack())

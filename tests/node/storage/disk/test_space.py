@@ -221,3 +221,12 @@ def test_process_pause_is_not_reported_as_a_disk_stall() -> None:
     for now, stalled in ((3_600.0, False), (3_602.0, False), (3_604.0, True)):
         node.store.step(now, ())
         assert bool(node.store.write_stall_reason()) == stalled
+
+
+def test_rejected_snapshot_is_reported_until_it_fits(disk: FakeDisk, space: DiskSpaceMonitor) -> None:
+    assert not space.has_room_for_snapshot(disk.free)
+    assert "node 3 cannot catch up: the disk of /data/state" in space.snapshot_shortage()
+    assert not space.write_stall_reason()
+    disk.free *= 3
+    space.refresh()
+    assert not space.snapshot_shortage()

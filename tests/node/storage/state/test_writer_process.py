@@ -1,5 +1,7 @@
 """The writer's commits, tested in this process: they are atomic, ordered and synced, and the first error is fatal."""
 
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -221,3 +223,12 @@ def test_every_commit_syncs_and_reports_a_failed_sync(tmp_path: Path) -> None:
     assert buffered == "[]"
     assert f"a commit to the state store {tmp_path / 'state'} failed" in error
     assert "Input/output error" in error
+
+
+def test_reader_of_a_killed_process_does_not_make_the_file_grow(committer: StateCommitter, path: Path) -> None:
+    code = "import lmdb, os, sys; held = lmdb.open(sys.argv[1], readonly=True).begin(); os.kill(os.getpid(), 9)"
+    assert subprocess.run([sys.executable, "-c", code, path], check=False).returncode == -9
+    for sequence in range(1, 60, 2):
+        committer.handle(rows_command(sequence, {b"at": bytes([sequence]) * 100_000}, {1: (sequence, b"m")}))
+        committer.handle((WriterCommand.COMMIT, sequence + 1))
+    assert committer._environment.info()["last_pgno"] * committer._environment.stat()["psize"] < 1_500_000

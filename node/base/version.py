@@ -14,7 +14,7 @@ def find_version() -> str:
     A clone's project file comes first, because the installed metadata may be missing or describe another copy.
     """
     with suppress(OSError, ValueError, KeyError):
-        project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text("utf-8"))["project"]
+        project = tomllib.loads((Path(__file__).parents[3] / "pyproject.toml").read_text("utf-8"))["project"]
         if project["name"] == "argosy":
             return str(project["version"])
     try:

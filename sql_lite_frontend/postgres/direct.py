@@ -1,0 +1,203 @@
+"""PostgreSQL's dialect without its protocol, for the shell and the DB-API driver. Values are Python's."""
+
+from collections import deque
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from decimal import Decimal
+from math import inf
+from typing import Final, TypeVar
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.definition import Converter
+from argosy.sql.base.datatypes.parameters import check_parameter
+from argosy.sql.base.datatypes.pg_types import pg_type_of
+from argosy.sql.base.datatypes.registry import SQL_TYPES, to_text
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.infinity import Infinity
+from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import Parameters, ParameterSpec
+from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.postgres.errors import Notice
+from argosy.sql.postgres.session import PostgresSession
+from argosy.sql.postgres.state import NOTICES_MAX
+from argosy.sql.postgres.statements import Prepared
+from argosy.sql.session.result import Result
+from argosy.sql.storage.login_settings import LoginSettings
+from argosy.txn.access.editing import read_rules
+from argosy.txn.protocol.errors import PermissionDenied, Unavailable
+
+T = TypeVar("T")
+USER: Final = "argosy"  # There is no login. The nodes enforce the rights of the client's certificate.
+ROLES_FRESH_SECONDS: Final = 1.0
+INFERRED_OID: Final = 0
+INT4_OID: Final = 23
+_PROTOCOL_COMMANDS: Final = ("COPY", "LISTEN")
+_SHOWN_AS_VALUES: Final = ("bool", "int2", "int4", "int8", "oid", "float8")
+_PYTHON_TYPES: Final = (*_SHOWN_AS_VALUES, "bytea", "date", "time", "timestamp", "timestamptz", "interval", "uuid")
+_READ_FROM_TEXT: Final[dict[str, Converter]] = {"float4": float, "numeric": Decimal}  # The text has the right digits.
+
+
+class DirectSession:
+    """A session whose results are read in full. The caller may begin and roll back through `transactions`.
+
+    `notices` holds the latest notices, and `command` names the last statement. With `for_display`, all values but
+    numbers and booleans are PostgreSQL's texts. Otherwise only those are that have no Python class.
+    """
+
+    def __init__(self, engine: PostgresEngine, database: str, login: LoginSettings, for_display: bool = False) -> None:
+        self._engine = engine
+        self._session = PostgresSession(engine, USER, database, backend_pid=0, options={}, login=login)
+        self._for_display = for_display
+        self.transactions = self._session.transactions
+        self.notices: deque[Notice] = deque(maxlen=NOTICES_MAX)
+        self.command = ""
+        self._roles_due_at = -inf
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether the open transaction can only be rolled back."""
+        return self._session.status == "E"
+
+    def controls_transaction(self, text: str) -> bool:
+        """Return whether a statement is BEGIN, COMMIT or ROLLBACK. Raises SqlError."""
+        try:
+            return any(isinstance(each.statement, ast.TransactionStmt) for each in self._engine.parse_script(text))
+        except SqlError as error:
+            raise error.with_text(text) from None
+
+    def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
+        """Return the coroutine that executes one statement, whose parameters are `$1` and so on."""
+        self._session.try_sync()  # This closes the cursors of a transaction that the caller has rolled back.
+        return self._complete(text, self._execute(text, parameters, is_last=True))
+
+    def execute_many(self, text: str, rows: Iterable[Parameters]) -> Coro[int]:
+        """Return the coroutine that executes a statement for each row, atomically, and counts the written rows."""
+        self._session.try_sync()
+        return self._complete(text, self._execute_each(text, list(rows)))
+
+    def commit(self) -> Coro[None]:
+        """Commit the open transaction. Unlike COMMIT, this raises 25P02 if it can only roll back."""
+        yield from self.execute("COMMIT")
+        if self.command != "COMMIT":
+            raise SqlError("25P02", "a statement of the transaction has failed, so it was rolled back")
+
+    def close(self) -> Coro[None]:
+        """Roll back, release the advisory locks, and drop the temporary tables."""
+        return self._session.close()
+
+    def _complete(self, text: str, work: Coro[T]) -> Coro[T]:
+        """Run `work`, and commit its implicit transaction or let the open one fail."""
+        session = self._session
+        try:
+            yield from self._refresh_roles()
+            result = yield from work
+            yield from session.sync()
+            return result
+        except SqlError as error:
+            session.fail()
+            yield from session.sync()
+            raise error.with_text(text) from None
+        except Exception:
+            session.fail()
+            raise
+        finally:
+            self.notices += session.notices
+            session.notices.clear()
+
+    def _refresh_roles(self) -> Coro[None]:
+        """Read the users for the system tables, unless they are fresh. Only a gateway follows their changes."""
+        router = self._engine.database.router
+        if router.now() < self._roles_due_at:
+            return
+        try:
+            self._session.state.rules = yield from read_rules(router, ROLES_FRESH_SECONDS)
+        except PermissionDenied:
+            self._roles_due_at = inf
+            return
+        except Unavailable:
+            pass  # The statement reports the outage if it needs the cluster.
+        self._roles_due_at = router.now() + ROLES_FRESH_SECONDS
+
+    def _execute_each(self, text: str, rows: list[Parameters]) -> Coro[int]:
+        total = 0
+        for each in rows:
+            total += max(0, (yield from self._execute(text, each, is_last=False)).count)
+        return total
+
+    def _execute(self, text: str, parameters: Parameters, is_last: bool) -> Coro[Result]:
+        session = self._session
+        values = self._positional(text, parameters)
+        prepared = yield from session.prepare("", text, [_oid_of(each) for each in values])
+        self.command = prepared.tag
+        if prepared.parsed.statement is None:
+            return Result(())
+        if prepared.tag in _PROTOCOL_COMMANDS:
+            raise SqlError("0A000", f"{prepared.tag} needs PostgreSQL's protocol", hint="use psql or psycopg")
+        portal = session.bind("", prepared, self._decode(prepared, values))
+        rows: Rows = []
+        while not portal.done:
+            batch = yield from session.execute(portal, last=is_last)
+            converters = [self._converter(each) for each in portal.column_types]
+            rows += [tuple(map(_convert, converters, row)) for row in batch]
+        self.command = portal.command
+        return Result(portal.columns or (), portal.count, rows, column_types=tuple(portal.column_types))
+
+    def _positional(self, text: str, parameters: Parameters) -> Sequence[Value]:
+        count = max((each.parameter_count for each in self._engine.parse_script(text)), default=0)
+        try:
+            return ParameterSpec(count, {}).to_positional(parameters)
+        except SqlError as error:
+            error.hint = "pass a sequence with a value for each of $1, $2 and so on"
+            raise
+
+    def _decode(self, prepared: Prepared, values: Sequence[Value]) -> tuple[Value, ...]:
+        pairs = zip(values, prepared.parameter_types, strict=True)
+        return tuple(None if each is None else self._session.text_decoder(kind)(_text_of(each)) for each, kind in pairs)
+
+    def _converter(self, kind: TypeInfo) -> Converter:
+        """Return the function that turns a non-NULL value into the one that the caller gets."""
+        if kind.type.element is not None and not self._for_display:
+            element = self._converter(TypeInfo(kind.type.element, True, kind.declared))
+            return lambda array: _convert(element, array.to_lists())
+        name = pg_type_of(kind).name
+        write = self._session.text_encoder(kind)
+        if name in (_SHOWN_AS_VALUES if self._for_display else _PYTHON_TYPES):
+            return lambda value: write(value) if isinstance(value, Infinity) else value
+        read = _READ_FROM_TEXT.get(name, str)
+        return lambda value: read(write(value))
+
+
+def _convert(converter: Converter, value: Value) -> Value:
+    if type(value) is list:
+        return [_convert(converter, each) for each in value]
+    return None if value is None else converter(value)
+
+
+def _oid_of(value: Value) -> int:
+    """Return the type of a parameter. As for a quoted literal, that of a string or a list follows from its use."""
+    if value is None or isinstance(value, str | list):
+        return INFERRED_OID
+    if isinstance(value, datetime) and value.tzinfo is not None:
+        return pg_type_of(TypeInfo(Type.TIMESTAMPTZ)).oid
+    value = check_parameter(value)
+    if type(value) is int and -(1 << 31) <= value < 1 << 31:
+        return INT4_OID
+    return pg_type_of(TypeInfo(SQL_TYPES[type(value)])).oid
+
+
+def _text_of(value: Value) -> str:
+    if isinstance(value, list):
+        return "{" + ",".join(map(_element_text, value)) + "}"
+    if isinstance(value, datetime | Decimal):
+        return str(value)
+    value = check_parameter(value)
+    return f"\\x{value.hex()}" if isinstance(value, bytes) else repr(value) if type(value) is float else to_text(value)
+
+
+def _element_text(value: Value) -> str:
+    if value is None:
+        return "NULL"
+    text = _text_of(value)
+    return text if isinstance(value, list) else '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'

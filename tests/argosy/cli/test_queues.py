@@ -1,0 +1,23 @@
+"""Tests of `argosy queues` against one node."""
+
+import json
+
+import argosy
+from tests.argosy.cli.test_keys import run
+from tests.argosy.runtime.test_remote import address_of
+
+
+def test_items_are_shown_and_requeued(tmp_path, monkeypatch):
+    with argosy.open(tmp_path, listen="127.0.0.1:0") as db:
+        monkeypatch.setenv("ARGOSY_ADDRESS", address_of(db))
+        assert run("queues").stdout == "no queue has items\n"
+        ids = db.run(lambda tx: [db.queue("failed").put("[/a]\x1b[2J", tx=tx) for _ in range(70)])
+        assert "failed" in run("queues").stdout
+        shown = run("queues", "failed", "--limit", "2").stdout
+        assert "2 of 70 items" in shown and ids[0] in shown and "\x1b" not in shown
+        assert json.loads(run("queues", "failed", "--limit", "1", "--json").stdout)["id"] == ids[0]
+        move = "queues", "failed", "--requeue-to", "jobs"
+        run(*move, "--limit", "1", status=2)
+        assert run(*move, "--id", ids[0], "--id", "other", status=1).stdout == "moved 1 item\n"
+        assert run(*move).stdout == "moved 69 items\n"
+        assert json.loads(run("queues", "--json").stdout) == {"queue": "jobs", "items": 70}

@@ -1,0 +1,121 @@
+"""Listing queues and their items without consuming them, and moving items to another queue."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import partial
+from typing import Final, Literal
+
+from argosy.node.base.coroutine import Coro
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import BadInput, BadType
+from argosy.txn.recipes.backlog import CLAIM_SUFFIX, DELAYED, DUE_DIGITS, ITEMS, due_digits
+from argosy.txn.recipes.client import in_coordination_space
+from argosy.txn.recipes.names import NAME_END, QUEUE, kind_prefix, name_prefix, prefix_end
+from argosy.txn.recipes.queue import ID_DIGITS, KvQueue
+
+# One transaction moves at most this many items, and ends early once their values have this size.
+MOVE_ITEMS: Final = 64
+MOVE_BYTES: Final = 256 << 10
+
+
+@dataclass(frozen=True, slots=True)
+class QueueEntry:
+    """An item as `peek` finds it. `deliveries` counts those so far, and `due_in` is the rest of a delay in seconds."""
+
+    id: str
+    value: bytes
+    deliveries: int
+    state: Literal["ready", "taken", "delayed"]
+    due_in: float
+
+
+def count_by_queue(database: KvDatabase, prefix: str) -> Coro[dict[str, int]]:
+    """Return the number of items of each queue that has any, and whose name starts with `prefix`."""
+    start = kind_prefix(QUEUE) if prefix == "" else name_prefix(QUEUE, prefix).removesuffix(NAME_END)
+    end = prefix_end(start)
+    counts = {}
+    while rows := (yield from in_coordination_space(database).scan(start, end, limit=1)):
+        name = rows[0][0].removeprefix(kind_prefix(QUEUE)).partition(NAME_END)[0].decode()
+        if count := (yield from KvQueue(database, name).count()):
+            counts[name] = count
+        start = prefix_end(name_prefix(QUEUE, name))
+    return counts
+
+
+def peek(queue: KvQueue, limit: int) -> Coro[list[QueueEntry]]:
+    """Return the first `limit` items from one snapshot, in the order of their delivery."""
+    if isinstance(limit, bool) or not isinstance(limit, int) or limit < 1:
+        raise BadInput(f"limit must be an integer of at least 1, not {limit!r}")
+    snapshot = queue.database.begin()
+    now = queue.database.context.wall_clock()
+    items = name_prefix(QUEUE, queue.name) + ITEMS
+    delayed = name_prefix(QUEUE, queue.name) + DELAYED
+    due_end = delayed + due_digits(now)
+    rows: dict[bytes, bytes] = {}
+    for start, end in ((delayed, due_end), (items, prefix_end(items)), (due_end, prefix_end(delayed))):
+        rows.update((yield from snapshot.scan(start, end, 2 * limit - len(rows))))  # Each item may have a claim.
+    keys = [each for each in rows if not each.endswith(CLAIM_SUFFIX)][:limit]
+    values = yield from snapshot.get_many([queue.value_key(each) for each in keys])
+    entries = []
+    for key, value in zip(keys, values, strict=True):
+        assert value is not None, "an item and its value are written together"
+        due = int(key.removeprefix(delayed)[:DUE_DIGITS], 16) / 1000 if key.startswith(delayed) else now
+        entries.append(
+            QueueEntry(
+                id=key[-ID_DIGITS:].decode(),
+                value=value,
+                deliveries=int(rows[key]),
+                state="taken" if key + CLAIM_SUFFIX in rows else "delayed" if due > now else "ready",
+                due_in=max(0.0, due - now),
+            )
+        )
+    return entries
+
+
+def requeue(queue: KvQueue, to: str, ids: Iterable[str] | None, progress: Callable[[int], None] | None) -> Coro[int]:
+    """Return a coroutine that moves the unclaimed items, or those with `ids`, to the queue `to`, and counts them."""
+    if to == queue.name:
+        raise BadInput(f"the items are in queue {to!r} already; name the queue that they should move to")
+    wanted = None if ids is None else set(ids)
+    if isinstance(ids, str) or not all(isinstance(each, str) for each in wanted or ()):
+        raise BadType("ids must be a list of the items' ids, which are strings")
+    source = KvQueue(queue.database, queue.name)  # It has no limit on deliveries, which would divert items.
+    return _requeue(source, KvQueue(queue.database, to), wanted, progress)
+
+
+def _requeue(
+    source: KvQueue, target: KvQueue, ids: set[str] | None, progress: Callable[[int], None] | None
+) -> Coro[int]:
+    snapshot = source.database.begin()  # Items that fail again and come back are not in it.
+    total = 0
+    for lane in (DELAYED, ITEMS):
+        prefix = name_prefix(QUEUE, source.name) + lane
+        start: bytes | None = prefix
+        while start is not None:
+            page = yield from snapshot.scan_page(start, prefix_end(prefix))
+            start = page.resume_key
+            keys = [key for key, _ in page.rows if not key.endswith(CLAIM_SUFFIX)]
+            keys = [key for key in keys if ids is None or key[-ID_DIGITS:].decode() in ids]
+            while keys:
+                outcomes = yield from source.database.run(partial(_move_first, source, target, keys))
+                del keys[: len(outcomes)]
+                total += sum(outcomes)
+                if progress is not None:
+                    progress(total)
+    return total
+
+
+def _move_first(source: KvQueue, target: KvQueue, keys: list[bytes], transaction: KvTransaction) -> Coro[list[bool]]:
+    """Move as many items as suit one transaction. Returns for each key that was tried whether its item moved."""
+    outcomes = []
+    size = 0
+    for key in keys[:MOVE_ITEMS]:
+        item = yield from source.read_unclaimed(transaction, key)
+        outcomes.append(item is not None)
+        if item is not None:
+            source.move(transaction, key, item.value, target)
+            size += len(item.value)
+        if size >= MOVE_BYTES:
+            break
+    return outcomes

@@ -14,8 +14,11 @@ SCRIPT = Path(__file__).with_suffix(".txt")
 PASSWORD = "secret"
 
 
-def replay(connect):
-    """Yield each line of the script with its actual result. `connect` takes a user and a database."""
+def replay(connect, after_success=lambda: None):
+    """Yield each line of the script with its actual result. `connect` takes a user and a database.
+
+    `after_success` is called after each statement that gives neither rows nor an error.
+    """
     connections = {}
     try:
         for line in SCRIPT.read_text().splitlines():
@@ -28,6 +31,8 @@ def replay(connect):
                 yield step
             else:
                 result = _result(connections, connect, login, statement)
+                if not result:
+                    after_success()
                 yield f"{step}  => {result}" if result else step
     finally:
         for each in connections.values():
@@ -45,6 +50,8 @@ def _result(connections, connect, login, statement):
                 return str(len(list(copy))) if "STDOUT" in statement else ""
         cursor.execute(statement)
     except psycopg.Error as error:
+        if "SQL data" in str(error):
+            return "refused by a node, although the gateway has permitted it"
         return error.sqlstate or re.findall("FATAL: +(.*)", str(error))[0]
     rows = cursor.fetchall() if cursor.description else []
     text = "; ".join("|".join(map(str, row)) for row in rows)

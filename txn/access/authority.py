@@ -10,6 +10,7 @@ from argosy.node.protocol.access import UNDECIDED, Denied, Sender
 from argosy.node.protocol.messages import Busy, NotLeader
 from argosy.node.raftstore.audit import AuditLog
 from argosy.ranges.base.config import TXN_ID_BYTES
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.access import GetAccessRules, SetAccessRules
 from argosy.txn.access.follower import RulesFollower
@@ -17,7 +18,8 @@ from argosy.txn.access.grants_follower import GrantsFollower
 from argosy.txn.access.rights import Rights
 from argosy.txn.access.sql_spans import SqlSpans
 from argosy.txn.activity.messages import MemberList
-from argosy.txn.contention.lock_messages import ListLocks
+from argosy.txn.contention.lock_messages import ListLocks, LockKeys
+from argosy.txn.contention.modes import PREFIX_EXCLUSIVE, PREFIX_SHARE_UPDATE_EXCLUSIVE
 from argosy.txn.leases.requests import GrantLease
 from argosy.txn.protocol.commit_request import ConflictKeyResponse
 from argosy.txn.protocol.holds import HoldTerms
@@ -128,7 +130,7 @@ class UserCaller:
         if access is None:
             return self._deny(f"send {type(message).__name__}, which needs the admin role")
         action = rights.refused_action(access)
-        if not action:
+        if not action or (self._sender.is_sql_gateway and _is_schema_lock(message)):
             return None
         if may_change and not (type(message) is GrantLease and rights.first_lease_id):
             return UNDECIDED
@@ -193,6 +195,15 @@ class UserCaller:
         return self._authority.deny(
             self._user, f"there is no user {self._user}; an admin can add it with `argosy auth user add`"
         )
+
+
+def _is_schema_lock(message: object) -> bool:
+    """Return whether a request locks a table as a schema change does, which can cascade to any owner (rule AC6)."""
+    return (
+        type(message) is LockKeys
+        and message.modes in (PREFIX_EXCLUSIVE, PREFIX_SHARE_UPDATE_EXCLUSIVE)
+        and message.keys[0].startswith(SQL_SPACE)
+    )
 
 
 def _alias(txn_id: bytes) -> bytes:

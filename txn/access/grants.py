@@ -64,7 +64,7 @@ class DatabaseGrants:
         return Storage(_storage_of(readable + sequences), _storage_of(tables + sequences))
 
     def for_gateway(self, rules: AccessRules, role_id: int) -> Storage:
-        """Return all that a role's statements can need, also through views and foreign keys."""
+        """Return all that a role's statements can need, also through views, foreign keys and its own types."""
         self._use_rules(rules)
         if role_id not in self._for_gateways:
             self._for_gateways[role_id] = self._gateway_storage(rules, role_id)
@@ -75,11 +75,13 @@ class DatabaseGrants:
         if p.DATABASE_OWNER in roles:  # It can copy and drop the database.
             return Storage(self.storage, self.storage)
         owned = {each.id for each in self.records.values() if each.owner in roles}
+        droppable = owned | {each.id for each in self.records.values() if each.schema_id in owned}
         relations = self._relations.values()
+        # Dropping a type or renaming one of its labels can rewrite the tables that use it.
         written = [
             each
             for each in relations
-            if each.id in owned or each.schema_id in owned or each.allows(roles, _BEYOND_SELECT)
+            if each.id in droppable or not droppable.isdisjoint(each.type_ids) or each.allows(roles, _BEYOND_SELECT)
         ]
         read = [each for each in relations if each.allows(roles, p.SELECT)]
         writable = _storage_of(self._with_foreign_keys(self._with_view_sources(written, rules)))

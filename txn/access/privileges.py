@@ -85,6 +85,7 @@ class Record(NamedTuple):
 
     `storage` is the key prefix of a table's rows or of a sequence's counter. `uses` names the relations that a view
     reads, or those that the foreign keys and defaults of a table refer to. A database or schema can have `defaults`.
+    `type_ids` holds the users' types that occur in the columns of a table, also inside other types.
     """
 
     id: int
@@ -96,6 +97,7 @@ class Record(NamedTuple):
     storage: bytes = b""
     uses: tuple[str, ...] = ()
     defaults: tuple[DefaultAcl, ...] = ()
+    type_ids: tuple[int, ...] = ()
 
     @property
     def items(self) -> Acl:

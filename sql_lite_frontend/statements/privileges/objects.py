@@ -11,6 +11,7 @@ from argosy.sql.planner.stored.defaults import used_sequences
 from argosy.sql.statements.namespaces.creation import require_namespace
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage import key_encoding as keys
+from argosy.sql.storage.catalog_searches import used_type_ids
 from argosy.sql.storage.databases import (
     DEFAULT_DATABASE_ID,
     DEFAULT_NAMES,
@@ -56,7 +57,7 @@ class Owned(NamedTuple):
         record = (old or Record(source.id, self.kind, ""))._replace(name=source.name, schema_id=schema_id)
         if isinstance(source, Table):
             uses = (*(each.parent for each in source.foreign_keys), *used_sequences(source))
-            return record._replace(storage=keys.table_prefix(source.storage_id), uses=tuple(dict.fromkeys(uses)))
+            return record._replace(storage=keys.table_prefix(source.storage_id), uses=tuple(dict.fromkeys(uses)), type_ids=tuple(sorted(set(used_type_ids(source)))),)
         if isinstance(source, Sequence):
             return record._replace(storage=keys.sequence_counter_key(source.counter_id))
         return record._replace(uses=source.dependencies) if isinstance(source, View) else record

@@ -42,7 +42,8 @@ def served(node):  # noqa: F811
     with access_control(node), postgres_defaults(node, True), node.gateway():
         node.script = list(
             script.replay(
-                lambda user, name: node.connect(user, PASSWORD if user == "root" else script.PASSWORD, dbname=name)
+                lambda user, name: node.connect(user, PASSWORD if user == "root" else script.PASSWORD, dbname=name),
+ after_success=lambda: refresh_grants(node),
             )
         )
         with node.connect(dbname="argosy") as root:
@@ -56,6 +57,12 @@ def served(node):  # noqa: F811
                 f"REVOKE ALL ON DATABASE store FROM PUBLIC; GRANT CONNECT ON DATABASE store TO {', '.join(USERS[:-1])}"
             )
         yield node
+
+
+def refresh_grants(served):
+    """Wait until the node knows all tables. It does not check the gateway's requests for the others (rule AC3)."""
+    authority = served.db.runner.loop._store.access._authority
+    assert served.db.runner.run(authority.grants.refresh(30.0))
 
 
 def certificate(served, user, folder=None):

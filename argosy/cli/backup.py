@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import click
+from click.core import ParameterSource
 
 import argosy
 from argosy.api.backup_methods import TIMESTAMP_GAP
@@ -302,6 +303,9 @@ def _restore_copy(
         raise click.UsageError(
             "name either a --table or --database, or else a --prefix, and give its new name with --to"
         )
+    for option in ("timestamp_gap", "keep_settings"):
+        if click.get_current_context().get_parameter_source(option) is ParameterSource.COMMANDLINE:
+            raise click.UsageError(f"--{option.replace('_', '-')} applies only to a full restore, not with --to")
     if source is None and at is None:
         raise click.UsageError("give --time to restore from the cluster's history, or the SOURCE of the backups")
     try:

@@ -54,9 +54,7 @@ class ConnectionBase:
 
     session: Session
     _postgres: "DirectSession | None"
-    _statements: (
-        "Session | DirectSession"  # It executes statements of the chosen dialect in the transactions of `session`.
-    )
+    _statements: "Session | DirectSession"  # It executes the chosen dialect in the transactions of `session`.
     _engine: SqlEngine
     _runner: Runner | AsyncRunner
     _autocommit = _closed = _rollback_pending = False

@@ -123,6 +123,7 @@ class DiskAdmission:
         self._monitors: Sequence[DiskSpaceMonitor] = ()
         # The budgets of the nodes that are low on space, possibly including this one.
         self._budgets: dict[int, DiskReport] = {}
+        self._snapshot_room: dict[int, int] = {}
         self._updated_at: dict[int, float] = {}  # The time at which each budget was measured or received.
         self._charged_groups: set[int] = set()
         self._queue: list[Request] = []  # Commands that wait for a commit or for a fresh budget.
@@ -143,7 +144,7 @@ class DiskAdmission:
                 # The log store keeps its own ballast until it needs it, because reads depend on the log.
                 state.release_ballast()
             low_space = _is_low_on_space(budget)
-            if low_space or was_low_space:
+            if low_space or was_low_space or any(each.snapshot_shortage() for each in monitors):
                 for node in list(self._peers.connection_by_node):
                     store.start_task(_send_report(node, budget))
             was_low_space = low_space
@@ -158,23 +159,26 @@ class DiskAdmission:
         """Serve a `DiskReport`."""
         report = cast(DiskReport, request.message)
         if report.node in self._peers.connection_by_node:
-            self._set_budget(report.node, report if _is_low_on_space(report) else None)
+            self._set_budget(report.node, report)
         yield from ()
         return Done()
 
     def _set_budget(self, node: int, budget: DiskReport | None) -> None:
+        """Store or forget a node's report. Ample space limits no write, but can be too little for a large snapshot."""
         if budget is None:
-            self._budgets.pop(node, None)
+            self._snapshot_room.pop(node, None)
             self._updated_at.pop(node, None)
         else:
-            self._budgets[node] = budget
+            self._snapshot_room[node] = snapshot_room(budget.delete_headroom, budget.in_flight)
             self._updated_at[node] = self._store.now
+        if budget is not None and _is_low_on_space(budget):
+            self._budgets[node] = budget
+        else:
+            self._budgets.pop(node, None)
         self.active = bool(self._budgets)
         for monitor in self._monitors:
             monitor.full_nodes = {each.node for each in self._budgets.values() if each.reason}
-            monitor.snapshot_room = {
-                each.node: snapshot_room(each.delete_headroom, each.in_flight) for each in self._budgets.values()
-            }
+            monitor.snapshot_room = self._snapshot_room
 
     def _measure(self) -> DiskReport:
         """Replace this node's budget, and have the applied rows committed if space is tight."""
@@ -237,7 +241,7 @@ class DiskAdmission:
             self._charge(replica, demand)
             return False
         # Space may just have been freed, so a final refusal waits for budgets that are newer than the request.
-        stale = min(self._updated_at.values()) <= request.arrived_at
+        stale = min([self._updated_at[node] for node in self._budgets]) <= request.arrived_at
         waits = not reply.splittable and stale if isinstance(reply, DiskFull) else True
         if waits and store.now - request.arrived_at < QUEUE_SECONDS and len(self._queue) < QUEUE_REQUESTS_MAX:
             if not self._queue:

@@ -1,6 +1,7 @@
 """The sessions of PostgreSQL connections: prepared statements, portals, transactions and settings. They do no I/O.
 
 direct.py                a session for the shell and the DB-API driver, with Python values and no protocol
+timeout.py               `statement_timeout` for such a session
 session.py               `PostgresSession`, the entry point for the protocol's messages
 engine.py                the caches that the sessions of one user share
 statements.py            prepared statements, whose types are known before any value exists

@@ -23,6 +23,7 @@ from argosy.sql.postgres.errors import Notice
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.state import NOTICES_MAX
 from argosy.sql.postgres.statements import Prepared
+from argosy.sql.postgres.timeout import with_timeout
 from argosy.sql.session.result import Result
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.txn.access.editing import read_rules
@@ -70,7 +71,7 @@ class DirectSession:
     def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
         """Return the coroutine that executes one statement, whose parameters are `$1` and so on."""
         self._session.try_sync()  # This closes the cursors of a transaction that the caller has rolled back.
-        return self._complete(text, self._execute(text, parameters, is_last=True))
+        return self._complete(text, with_timeout(self._session, self._execute(text, parameters, is_last=True)))
 
     def execute_many(self, text: str, rows: Iterable[Parameters]) -> Coro[int]:
         """Return the coroutine that executes a statement for each row, atomically, and counts the written rows."""
@@ -123,7 +124,8 @@ class DirectSession:
     def _execute_each(self, text: str, rows: list[Parameters]) -> Coro[int]:
         total = 0
         for each in rows:
-            total += max(0, (yield from self._execute(text, each, is_last=False)).count)
+            result = yield from with_timeout(self._session, self._execute(text, each, is_last=False))
+            total += max(0, result.count)
         return total
 
     def _execute(self, text: str, parameters: Parameters, is_last: bool) -> Coro[Result]:

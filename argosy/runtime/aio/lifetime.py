@@ -5,7 +5,7 @@ Closing awaits nothing that it depends on, so it completes even in a task that i
 
 import os
 from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing, suppress
+from contextlib import AbstractAsyncContextManager, ExitStack, asynccontextmanager, closing, suppress
 from dataclasses import replace
 from functools import partial
 from types import TracebackType
@@ -93,10 +93,22 @@ async def open_connection(make_connection: Callable[[], ClusterConnection], host
 
 @asynccontextmanager
 async def open_shared(make_connection: Callable[[], ClusterConnection], host: Host) -> AsyncIterator[AsyncDatabase]:
-    """Like `open_connection`, but make the connection in a worker thread, because that may start a node."""
+    """Like `open_connection`, but open and close in a worker thread, because that may start or stop a node."""
     connection = await host.acquire_in_thread(make_connection, lambda made: made.close())
-    async with open_connection(lambda: connection, host) as database:
-        yield database
+    pid = os.getpid()
+    may_await = True
+    with ExitStack() as cleanup:  # It closes the connection here if the thread has not done so.
+        cleanup.callback(connection.close)
+        try:
+            async with _ready_runner(connection, host) as runner, _open_database(connection.core, runner) as database:
+                yield database
+        except GeneratorExit:
+            may_await = False
+            raise
+        finally:
+            if may_await and pid == os.getpid() and host.is_current():
+                with suppress(RuntimeError):  # The loop's executor has shut down.
+                    await host.acquire_in_thread(cleanup.close, lambda _: None)
 
 
 @asynccontextmanager
@@ -116,6 +128,13 @@ async def _open_database(core: KvDatabase, runner: TaskRunner) -> AsyncIterator[
 @asynccontextmanager
 async def connected_runner(connection: ClusterConnection, host: Host) -> AsyncIterator[TaskRunner]:
     """Yield a runner for `connection` after the placement driver's first reply, and close both at the end."""
-    with closing(connection), closing(TaskRunner(connection, host)) as runner:
+    with closing(connection):
+        async with _ready_runner(connection, host) as runner:
+            yield runner
+
+
+@asynccontextmanager
+async def _ready_runner(connection: ClusterConnection, host: Host) -> AsyncIterator[TaskRunner]:
+    with closing(TaskRunner(connection, host)) as runner:
         await runner.run(connection.admin_request(GetTimestamps(1), connection.connect_timeout))
         yield runner

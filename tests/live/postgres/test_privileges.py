@@ -43,7 +43,7 @@ def served(node):  # noqa: F811
         node.script = list(
             script.replay(
                 lambda user, name: node.connect(user, PASSWORD if user == "root" else script.PASSWORD, dbname=name),
- after_success=lambda: refresh_grants(node),
+                after_success=lambda: refresh_grants(node),
             )
         )
         with node.connect(dbname="argosy") as root:

@@ -133,3 +133,27 @@ COMMIT;
     assert sql("SELECT typeof(n) FROM t", "-d", "shop") == "integer\n"
     assert sql("\\l") == sql("\\l", "-d", "shop") == f"{address_of(db)}\t\nshop\tt\n"
     assert 'database "mistyped" does not exist' in sql("", "-d", "mistyped")
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "SELECT pg_sleep(600)",
+        "SELECT count(*) FROM generate_series(1, 1e12::bigint)",
+        "DO 'BEGIN LOOP END LOOP; END'",
+        "SELECT pg_advisory_lock(2)",
+        "LOCK t",
+    ],
+)
+def test_statement_timeout(db, pg, statement):
+    with closing(dbapi.connect(db, dialect="postgres", database="shop")) as holder:
+        holder.execute("LOCK t")
+        holder.execute("SELECT pg_advisory_lock(2)")
+        pg.execute("SET LOCAL statement_timeout = 50")
+        with pytest.raises(dbapi.OperationalError, match=r"57014 .* statement timeout"):
+            pg.execute(statement)
+    pg.rollback()
+    pg.execute("SET statement_timeout = '10min'")
+    pg.execute("INSERT INTO t VALUES (1)")
+    pg.commit()
+    assert pg.execute("TABLE t").fetchall() == [(1,)]

@@ -80,6 +80,17 @@ class MixedCluster(ProcessCluster):
         assert result.exit_code == status, result.output
         return result.output
 
+    def healthy_status(self):
+        """Return the output of `status`. The leader of a new range is known only after its next heartbeat."""
+        results = []
+
+        def is_healthy():
+            results.append(CliRunner().invoke(main, ["status", "--connect", self.address()], catch_exceptions=False))
+            return results[-1].exit_code == 0
+
+        wait_for("a healthy cluster", is_healthy)
+        return results[-1].output
+
     def run_new_client(self, source):
         result = run_python(source, "-c", NEW_CLIENT, self.address())
         assert result.returncode == 0, result.stderr
@@ -138,7 +149,7 @@ def test_rolling_upgrade_with_a_rollback(tmp_path, new):
             assert "held" in cluster.cli("upgrade", "hold")
             assert cluster.run_new_client(new).startswith(f"{CURRENT} a node runs an older release of Argosy than")
             for slot in (1, 2, 3):
-                assert ("mixed releases" in cluster.cli("status")) == (slot > 1)
+                assert ("mixed releases" in cluster.healthy_status()) == (slot > 1)
                 cluster.roll(slot, new)
                 check_progress()
             assert cluster.run_new_client(new).startswith(f"{CURRENT} SetSplitLoad needs cluster version {NEXT}, but")
@@ -170,7 +181,7 @@ def test_rolling_upgrade_with_a_rollback(tmp_path, new):
             cluster.restart(3)
             cluster.wait_healthy(3)
             check_progress()
-            assert "cluster version" not in cluster.cli("status")
+            assert "cluster version" not in cluster.healthy_status()
             assert "differ" not in cluster.cli("check")
 
             db.backup(tmp_path / "backup", throttle=False)

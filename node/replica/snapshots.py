@@ -27,13 +27,12 @@ from argosy.node.protocol.state_machine import StateMachine
 from argosy.node.raft.messages import (
     Configuration,
     EntryId,
-    Role,
     SnapshotApplied,
     SnapshotOffer,
     SnapshotRejected,
     SnapshotSent,
 )
-from argosy.node.raft.progress import ProgressState
+from argosy.node.raft.progress import Progress, ProgressState
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.lifecycle import ReplicaManager, initialized_replicas
 from argosy.node.replica.replica import Replica
@@ -121,7 +120,7 @@ class SnapshotManager:
             if store.settings.leases and not replica.raft.support.is_live(node, store.now):
                 # The node may be down, and other snapshots would queue behind its timeout.
                 self._report_sent(outgoing, None)
-            elif self._is_still_leader(outgoing):
+            elif self._is_wanted(outgoing):
                 assert replica.machine is not None, "a leader must have a state machine"
                 self._active_nodes.append(node)
                 self._last_export_id += 1
@@ -139,9 +138,7 @@ class SnapshotManager:
         """Send an export, and start the next snapshot. An empty replica state means that the export had no space."""
         if not export.replica_state or (yield from self._may_not_fit(outgoing, export)):
             yield Sleep(EXPORT_RETRY_SECONDS)
-        base = (
-            self._snapshot_base(outgoing, export) if export.replica_state and self._is_still_leader(outgoing) else None
-        )
+        base = self._snapshot_base(outgoing, export) if export.replica_state and self._is_wanted(outgoing) else None
         if base is None:
             self._report_sent(outgoing, None)
         else:
@@ -191,8 +188,7 @@ class SnapshotManager:
             is_window_full = len(chunk) > SNAPSHOT_CHUNKS_IN_FLIGHT * SNAPSHOT_CHUNK_BYTES  # It has a large value.
             if is_window_full or (count and count % SNAPSHOT_CHUNKS_IN_FLIGHT == 0):
                 reply = yield Send(node, replica.group_id, 0, GetProgress(), SNAPSHOT_CHUNK_TIMEOUT_SECONDS)
-                # A leader of a later term sends its own snapshot.
-                ok = reply is not None and self._is_still_leader(outgoing)
+                ok = reply is not None and self._is_wanted(outgoing)
             position, chunk = (count, export.chunks[count]) if count < last else (-1 - last, export.replica_state)
             row = (replica.group_id, replica.replica_id, outgoing.follower, position, chunk, base.index)
             if not (ok and peers.send_snapshot_chunk(node, row)):
@@ -209,23 +205,24 @@ class SnapshotManager:
         Returns False if the follower's node is not connected. The chunks in transit are then lost, although polls may
         still be answered through a proxy (node/raftstore/proxy.py).
         """
-        leader_state = (
-            outgoing.replica.raft.leader_state
-            if self._is_still_leader(outgoing) and outgoing.node in self._peers.connection_by_node
-            else None
-        )
-        progress = None if leader_state is None else leader_state.progress_of(outgoing.follower)
+        progress = self._progress_of(outgoing) if outgoing.node in self._peers.connection_by_node else None
         return progress is not None and progress.state is ProgressState.PROBE
 
     def _report_sent(self, outgoing: _OutgoingSnapshot, base: EntryId | None) -> None:
-        """Tell the Raft core that the snapshot was sent, or failed (`base` None), if it still leads in that term."""
-        if self._is_still_leader(outgoing):
+        """Tell the Raft core that the snapshot was sent, or failed (`base` None), if it is still wanted."""
+        if self._is_wanted(outgoing):
             self._store.schedule(outgoing.replica)
             outgoing.replica.raft.step(SnapshotSent(outgoing.follower, base))
 
-    def _is_still_leader(self, outgoing: _OutgoingSnapshot) -> bool:
+    def _is_wanted(self, outgoing: _OutgoingSnapshot) -> bool:
+        return self._progress_of(outgoing) is not None
+
+    def _progress_of(self, outgoing: _OutgoingSnapshot) -> Progress | None:
+        """Return the follower's progress, or None if it has left the group or the leader's term has ended."""
         raft = outgoing.replica.raft
-        return self._replicas.contains(outgoing.replica) and raft.role == Role.LEADER and raft.term == outgoing.term
+        if raft.leader_state is None or raft.term != outgoing.term or not self._replicas.contains(outgoing.replica):
+            return None
+        return raft.leader_state.progress_of(outgoing.follower)
 
     def handle_chunk(self, row: tuple[int, int, int, int, bytes, int]) -> None:
         """Store a received chunk of rows or, at a negative position, the replica state that ends the snapshot."""

@@ -34,6 +34,7 @@ from argosy.testing.sim.disk import DiskLatency, DurableRow, ScheduleEvent, SimD
 from argosy.testing.sim.page_cache import SimPageCache
 
 ROWS_PER_CHUNK = 16  # small, so that snapshots have several chunks
+CHUNKS_MAX = 256  # Each pair takes a round trip, and a snapshot must end before its learner is abandoned.
 ROWS_PER_BLOCK = 32  # small, so that samples have several blocks
 PREFIXES_END = b"\xff" * 8  # sorts after every prefix
 
@@ -258,7 +259,8 @@ class MemoryStateStore:
         rows = tuple(
             chain(*[durable[prefix] for prefix in sorted(prefix for prefix in durable if start <= prefix < end)])
         )
-        chunks = [encode(rows[offset : offset + ROWS_PER_CHUNK]) for offset in range(0, len(rows), ROWS_PER_CHUNK)]
+        step = max(ROWS_PER_CHUNK, len(rows) // CHUNKS_MAX + 1)
+        chunks = [encode(rows[offset : offset + step]) for offset in range(0, len(rows), step)]
         self._schedule(self._latency(), lambda: SnapshotExported(export_id, index, replica_state, chunks))
 
     def restore(

@@ -37,7 +37,7 @@ from argosy.node.raft.messages import (
     ProbeLeader,
     SteppedDown,
 )
-from argosy.node.raft.progress import ProgressState
+from argosy.node.raft.progress import Progress, ProgressState
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.testing.sim.disk import MemoryLogStore, SimDisk
@@ -338,8 +338,17 @@ def become_leader(node: Node) -> Any:
     return replica
 
 
+def await_snapshot(replica: Any, member: Member) -> None:
+    """Put a follower into the state in which the Raft core asks for its snapshot."""
+    leader = replica.raft.leader_state
+    if leader.progress_of(member.replica_id) is None:
+        leader.followers += (Progress(member, 1),)
+    leader.progress_of(member.replica_id).state = ProgressState.SNAPSHOT
+
+
 def export_snapshot(node: Node, replica: Any, machine_state: bytes, chunks: list[bytes]) -> Any:
     """Queue a snapshot, complete its export, and return the effects of that step."""
+    await_snapshot(replica, Member(1, 1))
     node.store.snapshots.queue_snapshot(replica, 1)
     return node.step(
         SnapshotExported(

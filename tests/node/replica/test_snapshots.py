@@ -11,7 +11,7 @@ from argosy.node.protocol.events import Connected, Disconnected, Frame, FrameKin
 from argosy.node.protocol.messages import NotLeader
 from argosy.node.protocol.replica_state import encode_replica_state
 from argosy.node.raft.membership import EMPTY_CONFIGURATION
-from argosy.node.raft.messages import Entry
+from argosy.node.raft.messages import Entry, Member
 from argosy.node.raft.progress import ProgressState
 from argosy.node.replica import lifecycle
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
@@ -21,6 +21,7 @@ from tests.node.raftstore.test_store import (
     GROUP,
     TWO_VOTERS,
     Node,
+    await_snapshot,
     become_leader,
     chunk_positions,
     export_snapshot,
@@ -52,9 +53,21 @@ def test_snapshot_chunks_are_read_as_they_are_sent() -> None:
     assert chunks.read == [0, 1, 2, 3]
 
 
+def test_snapshot_ends_when_its_follower_leaves_the_group() -> None:
+    node = Node()
+    replica = become_leader(node)
+    effects = export_snapshot(node, replica, b"echo", [b"rows"] * 8)
+    ((request_id, *_),) = next(rows for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS)
+    replica.raft.leader_state.set_configuration(replica.raft.configuration, 1)
+    effects = node.step(Frame(CONN_ID, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 2))),)))
+    assert not chunk_positions(effects)
+    assert not node.store.snapshots._active_nodes
+
+
 def test_export_of_uninitialized_state_is_not_sent() -> None:
     node = Node()
     replica = become_leader(node)
+    await_snapshot(replica, Member(1, 1))
     node.state.export_snapshot = lambda *_: None  # type: ignore[method-assign]
     node.store.snapshots.queue_snapshot(replica, 1)
     replica.machine.span_of_state = unpack_range_state  # A range's decoder rejects an empty state.
@@ -125,6 +138,7 @@ def test_concurrent_snapshots_are_limited_per_node() -> None:
         node.store.snapshots.queue_snapshot(replica, 1)
     assert export_ids == [1, 2]
     replica.pending().node_by_replica[7] = 3
+    await_snapshot(replica, Member(7, 3))
     node.store.snapshots.queue_snapshot(replica, 7)
     assert export_ids.pop() == 3, "a node does not wait for another, whose disk may be full"
     progress.state = ProgressState.SNAPSHOT

@@ -30,7 +30,6 @@ T = TypeVar("T")
 EXACT_RESERVATIONS = 16  # An engine's first reservations from a counter take no more values than are needed.
 SPARE_VALUES_MIN, SPARE_VALUES_MAX = 16, 1_024
 GIVE_BACK_SECONDS = 1.0  # Closing a connection must not wait long for a cluster that is down.
-RESERVATION_WAIT_SECONDS = 1.0  # how long a session waits for another one's reservation before it makes its own
 BLOCKS_MAX = 4_096  # counters for which an engine keeps a block
 
 # Runs before each attempt to change a counter commits, with its snapshot and whether it is a retry. It may raise.
@@ -214,18 +213,20 @@ class Counters:
         """
         if self.honors_cache and counter.cache == 1:
             return (yield from self._take_uncached(counter, count, floor, guard))
+        called_at = self._database.router.now()
         while (values := (yield from self._take_from_block(counter, count, floor))) is None:
-            if not (yield from self._wait_for_reservation(counter)):
+            if not (yield from self._wait_for_reservation(counter, called_at)):
                 return (yield from self._lead_reservation(counter, count, floor, guard))
         return values
 
     def _take_uncached(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[range]:
         """Get values from a later reservation of another call, or else reserve for all calls that are waiting."""
+        called_at = self._database.router.now()
         claim = _Claim(counter, count)
         if floor is None:
             self._claims[claim] = None
         try:
-            while not claim.values and (yield from self._wait_for_reservation(counter)):
+            while not claim.values and (yield from self._wait_for_reservation(counter, called_at)):
                 pass
         finally:
             self._claims.pop(claim, None)
@@ -240,10 +241,17 @@ class Counters:
             values = values[each.count :]
         return claim.values
 
-    def _wait_for_reservation(self, counter: Counter) -> Coro[bool]:
+    def _wait_for_reservation(self, counter: Counter, called_at: float) -> Coro[bool]:
         """Return whether a reservation was in progress, and has ended in time."""
         other = self._in_progress.get(counter.key)
-        return other is not None and (yield from Wait(other, RESERVATION_WAIT_SECONDS))
+        return other is not None and (yield from self._wait_for_other(other, called_at))
+
+    def _wait_for_other(self, done: Signal, called_at: float) -> Wait:
+        """Wait for another call's request, until the timeout has passed since `called_at`.
+
+        A slow request must not make its waiters send their own, because those would conflict and slow it further.
+        """
+        return Wait(done, max(0.0, called_at + self._database.timeout - self._database.router.now()))
 
     def _lead_reservation(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[range]:
         own = self._in_progress[counter.key] = Signal()
@@ -312,10 +320,11 @@ class Counters:
         """Return the position from a read that begins after this call, and so sees every earlier `setval`."""
         key = counter.key
         if (earlier := self._reads.get(key)) is not None:
-            yield from Wait(earlier.done, RESERVATION_WAIT_SECONDS)
+            called_at = self._database.router.now()
+            yield from self._wait_for_other(earlier.done, called_at)
             later = self._reads.get(key)
             if later is not None and later is not earlier:
-                yield from Wait(later.done, RESERVATION_WAIT_SECONDS)
+                yield from self._wait_for_other(later.done, called_at)
                 if later.position is not None:
                     return later.position
         own = self._reads[key] = _SharedRead()

@@ -30,19 +30,18 @@ def slow_counters(pg, method, before_reply):
         return reply
 
     members = {"get": database.get, "run": database.run, "router": database.router, method: delayed}
-    counters = Counters(SimpleNamespace(**members))
+    counters = Counters(SimpleNamespace(timeout=600.0, **members))
     counters.honors_cache = True
     return counters
 
 
 @pytest.mark.parametrize(("cache", "method"), [(1, "run"), (100, "get")])
-def test_concurrent_calls_share_a_request(pg, monkeypatch, cache, method):
-    monkeypatch.setattr("argosy.sql.storage.counters.RESERVATION_WAIT_SECONDS", None)
+def test_concurrent_calls_share_even_a_slow_request(pg, cache, method):
     requests = []
 
     def count_request():
         requests.append(method)
-        yield Sleep(0.001)
+        yield Sleep(1.2 if len(requests) == 1 else 0.001)
 
     counters = slow_counters(pg, method, count_request)
     counter = Counter(sequence_counter_key(cache), "s", settable=True, cache=cache)

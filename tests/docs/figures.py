@@ -15,6 +15,7 @@ from statistics import median
 
 from argosy.bench.results.compare import read_results
 from argosy.bench.suite.sections import SECTION_NAMES
+from argosy.bench.suite.sections.resilience import RANGE_COUNTS
 from argosy.bench.suite.sections.scaling import SIZES
 from argosy.bench.suite.suite import RESULTS_FILE
 
@@ -208,6 +209,20 @@ def planes(rows):
     return table(("Longest pause of", "Leader killed", "Second member killed, and restarted after 4 s"), lines)
 
 
+def many_ranges(rows):
+    steps = {
+        "read": "Reading every range",
+        "kill": "The same, from the kill of a node",
+        "restart": "Until the restarted node has its leaders",
+        "join": "Until a fourth node has its replicas",
+    }
+    lines = []
+    for step, label in steps.items():
+        found = [find(rows, "many-ranges", operation=f"many-ranges-{step}", ranges=each) for each in RANGE_COUNTS]
+        lines.append((marked(label, found[0]), *(number(row["seconds"], 2) for row in found)))
+    return table(("Seconds, in one run", *(f"{each:,} ranges" for each in RANGE_COUNTS)), lines)
+
+
 def resilience(rows):
     lines = []
     for label, part in (("a range's leader", "failover"), ("the owner of a shared directory", "takeover")):
@@ -239,7 +254,8 @@ def bulk(rows):
 
 
 TABLES = {
-    each.__name__: each for each in (summary, headlines, machine, latency, scaling, simulated, planes, resilience, bulk)
+    each.__name__: each
+    for each in (summary, headlines, machine, latency, scaling, simulated, planes, many_ranges, resilience, bulk)
 }
 
 

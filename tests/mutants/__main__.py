@@ -15,6 +15,7 @@ from rich.progress import Progress
 from rich.table import Table
 
 from argosy.testing.workloads import WORKLOADS
+from tests.mutants import seeds
 from tests.mutants.mutant import LISTS, PACKAGES, ROOT, Mutant, listed, plant
 
 SECONDS = 900.0  # CPU time per mutant. The hardest needs more than 100 seeds.
@@ -24,13 +25,13 @@ COLUMNS = ("mutant", "rule", "detected by", "seeds", "seconds")
 Result = dict[str, object]
 
 
-def run_mutant(mutant: Mutant | None, seconds: float, files: bool) -> Result:
+def run_mutant(mutant: Mutant | None, seconds: float, files: bool, seed: int = seeds.FIRST_SEED) -> Result:
     """Run seeds in a child process, on a copy of the source with this mutant applied. None applies no patch."""
     with tempfile.TemporaryDirectory(prefix="argosy-mutant-") as directory:
         plant(mutant, Path(directory))
         workloads = sorted(WORKLOADS) if mutant is None else mutant.workloads
         disk = "files" if files else "simulated"
-        command = [sys.executable, "-m", "tests.mutants.sweep", f"{seconds:g}", disk, *workloads]
+        command = [sys.executable, "-m", "tests.mutants.sweep", f"{seconds:g}", disk, str(seed), *workloads]
         environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONHASHSEED": "0", "PYTHONPATH": directory}
         process = subprocess.run(command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True)
     if process.returncode and mutant is not None:  # The other mutants go on, and this one counts as a survivor.
@@ -39,6 +40,31 @@ def run_mutant(mutant: Mutant | None, seconds: float, files: bool) -> Result:
     process.check_returncode()
     result: Result = json.loads(process.stdout)
     return result
+
+
+def run_mutants(selected: list[Mutant], seconds: float, jobs: int) -> dict[Mutant, Result]:
+    """Run mutants in parallel, and record the seed that finds each."""
+    last_seeds = seeds.load()
+    results: dict[Mutant, Result] = {}
+    with Progress(console=Console(stderr=True)) as progress, ThreadPoolExecutor(jobs) as pool:
+        bar = progress.add_task("mutants", total=len(selected))
+        futures = {
+            pool.submit(run_mutant, each, seconds, each.files, last_seeds.get(each.name, seeds.FIRST_SEED)): each
+            for each in selected
+        }
+        try:
+            for future in as_completed(futures):
+                mutant = futures[future]
+                row = results[mutant] = future.result()
+                if row["found"]:
+                    last_seeds[mutant.name] = row["seed"]
+                    seeds.save(last_seeds)
+                summary = f"{row['found'] or 'SURVIVED'} ({row['seeds']} seeds, {row['seconds']:.0f} s)"
+                progress.console.print(f"{mutant.name}: {summary}", soft_wrap=True)
+                progress.advance(bar)
+        finally:
+            pool.shutdown(wait=False, cancel_futures=True)
+    return {mutant: results[mutant] for mutant in selected}
 
 
 def table_rows(results: dict[Mutant, Result]) -> list[tuple[str, ...]]:
@@ -73,20 +99,7 @@ def main(arguments: list[str]) -> int:
         if control["found"]:
             print(f"the unmodified source fails, so no mutant was run: {control['found']} ({control['at']})")
             return 1
-    results: dict[Mutant, Result] = {}
-    with Progress(console=Console(stderr=True)) as progress, ThreadPoolExecutor(options.jobs) as pool:
-        bar = progress.add_task("mutants", total=len(selected))
-        futures = {pool.submit(run_mutant, each, options.seconds, each.files): each for each in selected}
-        try:
-            for future in as_completed(futures):
-                mutant = futures[future]
-                row = results[mutant] = future.result()
-                summary = f"{row['found'] or 'SURVIVED'} ({row['seeds']} seeds, {row['seconds']:.0f} s)"
-                progress.console.print(f"{mutant.name}: {summary}", soft_wrap=True)
-                progress.advance(bar)
-        finally:
-            pool.shutdown(wait=False, cancel_futures=True)
-    results = {mutant: results[mutant] for mutant in selected}
+    results = run_mutants(selected, options.seconds, options.jobs)
     _print(table_rows(results), options.markdown)
     missed = [mutant.name for mutant, row in results.items() if not row["found"]]
     survivors = f"; survived: {', '.join(missed)}" if missed else ""

@@ -1,13 +1,14 @@
 """A loop over seeds that stops at the first failure, and prints the result as one line of JSON.
 
-    python -m tests.mutants.sweep SECONDS DISK WORKLOAD …        DISK is `files` or `simulated`
+    python -m tests.mutants.sweep SECONDS DISK SEED WORKLOAD …        DISK is `files` or `simulated`
 
-A WORKLOAD may also name a scenario of tests/simulator/load_scenarios.py or zone_scenarios.py, or be `upgrade`.
+SEED is tried first. A WORKLOAD may also name one of the `SCENARIOS`.
 
 The command runs in a patched copy of the source. A seed fails if it hangs or raises an exception. `AttributeError` and
 `NameError` do not count, because they indicate an outdated patch.
 """
 
+import itertools
 import json
 import signal
 import sys
@@ -16,6 +17,7 @@ from collections.abc import Sequence
 from types import FrameType
 
 from argosy.testing.runner.simulation import Simulation
+from tests.mutants.seeds import FIRST_SEED
 from tests.simulator import (
     load_scenarios,
     test_counts,
@@ -38,7 +40,6 @@ SCENARIOS["grants"] = test_grants.run_grants
 SCENARIOS["relays"] = test_relays.run_with_relays
 SCENARIOS["surveys"] = test_collection.run_with_slow_surveys
 SCENARIOS["survey-pages"] = test_survey.run_interleavings
-FIRST_SEED = 1000
 SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
 
 
@@ -46,17 +47,20 @@ class SeedTimeout(Exception):
     """A seed did not finish within its CPU time limit."""
 
 
-def sweep(seconds: float, workloads: Sequence[str], files: bool) -> dict[str, object]:
+def sweep(seconds: float, workloads: Sequence[str], files: bool, likely_seed: int = FIRST_SEED) -> dict[str, object]:
     """Return the first failure, with the number of seeds and the CPU time used. `found` is empty if no seed failed."""
     started_at, count = time.process_time(), 0
+    other_seeds = (seed for seed in itertools.count(FIRST_SEED) if seed != likely_seed)
     while time.process_time() - started_at < seconds:
-        seed, workload = FIRST_SEED + count, workloads[count % len(workloads)]
+        seed = next(other_seeds) if count else likely_seed
+        workload = workloads[(seed - FIRST_SEED) % len(workloads)]
         count += 1
         failure = _failure(seed, workload, files)
         if failure:
             return {
                 "found": failure,
                 "at": f"{workload} {seed}",
+                "seed": seed,
                 "seeds": count,
                 "seconds": time.process_time() - started_at,
             }
@@ -86,4 +90,6 @@ def _on_timeout(_: int, __: FrameType | None) -> None:
 
 if __name__ == "__main__":
     signal.signal(signal.SIGPROF, _on_timeout)
-    print(json.dumps(sweep(float(sys.argv[1]), sys.argv[3:], sys.argv[2] == "files")))
+    print(
+        json.dumps(sweep(float(sys.argv[1]), sys.argv[4:], files=sys.argv[2] == "files", likely_seed=int(sys.argv[3])))
+    )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.mutants import __main__, sweep
+from tests.mutants import __main__, seeds, sweep
 from tests.mutants.mutant import LISTS, listed
 
 MUTANTS = [mutant for part in LISTS for mutant in listed(part)]
@@ -25,12 +25,30 @@ def test_attribute_error_does_not_count_as_a_detection(monkeypatch):
         sweep.sweep(60.0, ["bank"], False)
 
 
-def test_disk_mutants_and_their_control_run_use_real_files(monkeypatch):
+@pytest.fixture
+def own_seeds(monkeypatch, tmp_path):
+    monkeypatch.setattr(seeds, "SEEDS_FILE", tmp_path / "seeds.json")
+    seeds.save({})
+
+
+def test_seed_that_found_a_mutant_is_tried_first(monkeypatch, own_seeds):
+    def count_runs(failing):
+        monkeypatch.setattr(sweep, "_failure", lambda seed, workload, _: "Violation" * ((seed, workload) == failing))
+        return __main__.run_mutants(MUTANTS[:1], seconds=60.0, jobs=1)[MUTANTS[0]]["seeds"]
+
+    monkeypatch.setattr(__main__, "run_mutant", lambda _, seconds, files, seed: sweep.sweep(seconds, "ab", files, seed))
+    assert count_runs((1007, "b")) == 8
+    assert count_runs((1007, "b")) == 1
+    assert count_runs((1002, "a")) == 4
+    assert seeds.load() == {MUTANTS[0].name: 1002}
+
+
+def test_disk_mutants_and_their_control_run_use_real_files(monkeypatch, own_seeds):
     runs = []
 
-    def run_mutant(mutant, _, files):
+    def run_mutant(mutant, _, files, seed=0):
         runs.append((mutant and mutant.part, files))
-        return {"found": mutant and "Violation", "seeds": 1, "seconds": 1.0}
+        return {"found": mutant and "Violation", "seed": seed, "seeds": 1, "seconds": 1.0}
 
     monkeypatch.setattr(__main__, "run_mutant", run_mutant)
     assert __main__.main(["--part", "link", "--part", "disk", "--jobs", "1"]) == 0

@@ -1,13 +1,14 @@
 # Development commands; `make help` lists them. `check` never modifies the source tree, but `fix` may.
-# Every target works in a fresh clone. The first one creates .venv from the version ranges in pyproject.toml.
+# Every target works in a fresh clone. It installs the extras that it needs into .venv, at the versions in $(LOCK).
 
 PYTHON ?= python3
 VENV ?= .venv
 BIN := $(VENV)/bin
-READY := $(VENV)/.ready
+LOCK := .ci/constraints.txt
+WITH := $(VENV)/.with
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo docs test test-long stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants clean
+.PHONY: help demo docs test test-long stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
 .DEFAULT_GOAL := help
 
 help:
@@ -32,39 +33,46 @@ help:
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
 	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (3 minutes). Options: SEED=, COUNT=, DURATION=."
 	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
+	@echo "make release-check  Run all long checks, or resume them, and print one table (up to 3 hours). ONLY=soak repeats one."
+	@echo "make release-figures  Take all measurements of the manual, or resume them (about 3 hours)."
+	@echo "make lock           Update the locked versions after a change to pyproject.toml. UPGRADE=1 takes the newest."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
 
-$(READY): pyproject.toml
-	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[test,check,demo,bench]'
-	@touch $(READY)
+$(BIN)/python:
+	$(PYTHON) -m venv $(VENV)
 
-demo: $(READY)
-	$(BIN)/python -m argosy.bench.demo
-
-# The generator is installed on first use, so that the other targets do not need it. The build itself uses no network.
-$(VENV)/.docs: $(READY)
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[docs]'
+# $(WITH)-demo stands for an environment with the extra `demo`.
+$(WITH)-%: pyproject.toml $(LOCK) | $(BIN)/python
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint $(LOCK) --editable '.[$*]'
 	@touch $@
 
-docs: $(VENV)/.docs
+# One file covers all extras and every supported Python. Its versions stay while pyproject.toml allows them.
+lock: | $(BIN)/python
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check uv
+	$(BIN)/uv pip compile --quiet pyproject.toml --all-extras --universal --python-version 3.11 --no-annotate \
+		--custom-compile-command 'make lock' --output-file $(LOCK) $(if $(UPGRADE),--upgrade)
+
+demo: $(WITH)-demo
+	$(BIN)/python -m argosy.bench.demo
+
+docs: $(WITH)-docs
 	$(BIN)/python -m sphinx --quiet --fresh-env --fail-on-warning --conf-dir docs . build/site
 	@echo "Open build/site/docs/index.html"
 
 # Three workers suit two cores, because some tests mostly wait for node processes while others are CPU-bound.
-test: $(READY)
+test: $(WITH)-test
 	$(BIN)/python -m pytest --numprocesses 3 --dist worksteal -m 'not long' $(TESTS)
 
-test-long: $(READY)
+test-long: $(WITH)-test
 	$(BIN)/python -m pytest --numprocesses 3 --dist worksteal -m long $(TESTS)
 
 # SQLAlchemy's pytest plugin takes over collection, so its suite has a run and a configuration of its own.
-test-sqlalchemy: $(READY)
+test-sqlalchemy: $(WITH)-test
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
 		$(BIN)/python -m pytest tests/sqlalchemy_suite --dburi "argosy:///$$directory/data" $(TESTS)
 
 # This needs PostgreSQL's server programs, which `make test` does not.
-test-postgres: $(READY)
+test-postgres: $(WITH)-test
 	$(BIN)/python -m tests.postgres_differential $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))
 	$(BIN)/python -m tests.postgres_differential.histories $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
@@ -73,7 +81,7 @@ test-postgres: $(READY)
 		$(if $(DURATION),--seconds $(DURATION))
 
 # This needs them too. ONLY= names the start of the cases to run, or `memory`, and ROWS= replaces the million.
-stress: $(READY)
+stress: $(WITH)-test
 	$(if $(filter memory plans,$(ONLY)),,$(BIN)/python -m tests.stress $(if $(ROWS),--rows $(ROWS)) $(if $(ONLY),--only '$(ONLY)'))
 	$(if $(filter-out memory,$(ONLY)),,$(BIN)/python -m tests.stress.memory $(if $(ROWS),--rows $(ROWS)))
 	$(if $(filter-out plans,$(ONLY)),,$(BIN)/python -m tests.stress.plans)
@@ -81,17 +89,17 @@ stress: $(READY)
 
 # The first run downloads the applications into APPS. That is not under build/, which `make compiled` removes.
 APPS ?= $(VENV)/apps
-test-apps: $(READY)
+test-apps: $(WITH)-test
 	$(BIN)/python -m tests.apps --directory '$(APPS)' $(if $(ONLY),--only '$(ONLY)')
 
 MINUTES ?= 10
-soak: $(READY)
+soak: $(WITH)-test
 	$(BIN)/python -m tests.simulator.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
 
-fuzz: $(READY)
+fuzz: $(WITH)-test
 	$(BIN)/python -m tests.fuzz $(if $(SEED),--seed $(SEED))
 
-chaos: $(READY)
+chaos: $(WITH)-test
 ifeq ($(FAULTS),etcd)
 	ETCD_SEED=$(or $(SEED),$$$$) ETCD_KILLS=$(or $(KILLS),20) $(BIN)/python -m pytest -s tests/live/etcd/test_histories.py
 else
@@ -104,35 +112,35 @@ endif
 CHECKS := format lint types layers tidy
 check: $(CHECKS:%=check-%)
 
-check-format: $(READY)
+check-format: $(WITH)-check
 	$(BIN)/ruff format --check --no-cache $(SOURCES) tests
-check-lint: $(READY)
+check-lint: $(WITH)-check
 	$(BIN)/ruff check --no-cache $(SOURCES) tests
-check-types: $(READY)
+check-types: $(WITH)-check
 	$(BIN)/mypy --strict --cache-dir $(VENV)/mypy
 	$(BIN)/mypy --strict --cache-dir $(VENV)/mypy --explicit-package-bases examples
-check-layers: $(READY)
+check-layers: $(WITH)-check
 	$(BIN)/lint-imports --no-cache
-check-tidy: $(READY)
+check-tidy: $(WITH)-check
 	$(BIN)/python -B -m tests.tidy
 
-fix: $(READY)
+fix: $(WITH)-check
 	$(BIN)/ruff format --no-cache $(SOURCES) tests
 	$(BIN)/ruff check --no-cache --fix $(SOURCES) tests
 
 # OUTPUT=directory replaces bench-report. After Ctrl-C, the report covers the finished measurements.
-bench: $(READY)
+bench: $(WITH)-bench
 	$(BIN)/python -m argosy.bench suite $(if $(OUTPUT),--output $(OUTPUT))
 
-bench-full: $(READY)
+bench-full: $(WITH)-bench
 	$(BIN)/python -m argosy.bench suite --full --minutes 120 $(if $(OUTPUT),--output $(OUTPUT))
 
 # Copies the results of `make bench-full` into the manual, and rewrites its tables and plots from them.
-figures: $(READY)
+figures: $(WITH)-bench
 	$(BIN)/python -m tests.docs.figures $(or $(OUTPUT),bench-report)
 
 # build/ is removed first, or stale files would be included. The environment already has the build's requirements.
-wheel: $(READY)
+wheel: $(WITH)-compile
 	rm -rf build dist
 	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --no-deps --no-build-isolation --wheel-dir dist \
 		--config-settings compile=yes $(if $(OPTIMIZE),--config-settings optimize=$(OPTIMIZE)) .
@@ -144,15 +152,19 @@ compiled: wheel
 
 # The real-process tests and SQL's scripts run here. Many others inject their own components, which compiled classes refuse.
 # The upgrade tests patch a copy of the source tree, which the build does not have.
-test-compiled: compiled
+test-compiled: compiled $(WITH)-test
 	cp -r pyproject.toml Makefile *.md docs tests examples build/compiled
 	cd build/compiled && PYTHONPATH=$$PWD $(abspath $(BIN))/python -m pytest --numprocesses 3 --dist worksteal \
 		tests/live tests/bench tests/sql/logictest tests/argosy/gateway/postgres tests/argosy/gateway/rpc \
 		--ignore tests/live/test_upgrade.py -k "not test_internal_error_ends_only_the_statement"
 
 # The simulator must find every injected bug. PART names one of the lists in tests/mutants.
-mutants: $(READY)
+mutants: $(WITH)-test
 	$(BIN)/python -m tests.mutants $(if $(PART),--part $(PART))
+
+# These record each result in release-report/, and skip the steps that have passed. ONLY=soak,fuzz repeats those.
+release-check release-figures: release-%: $(WITH)-test
+	$(BIN)/python -m tests.release $* $(if $(ONLY),--only '$(ONLY)')
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info .pytest_cache .hypothesis .ruff_cache .mypy_cache

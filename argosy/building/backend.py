@@ -53,7 +53,7 @@ def get_requires_for_build_wheel(config_settings: dict[str, Any] | None = None) 
     if _compile_requested(config_settings):
         project = tomllib.loads(Path("pyproject.toml").read_text("utf-8"))["project"]
         extras = project["optional-dependencies"]
-        requirements += project["dependencies"] + [each for each in extras["check"] if each.startswith("types-")]
+        requirements += project["dependencies"]
         requirements += [each for name in TYPED_EXTRAS for each in extras[name] if not each.startswith("argosy[")]
     return requirements
 

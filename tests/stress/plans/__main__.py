@@ -1,5 +1,6 @@
 """The command line: loads both servers, and compares each query's answer and the rows that it reads."""
 
+import json
 import re
 import signal
 import sys
@@ -32,8 +33,8 @@ def rows_read(node) -> float:
     return own + sum(map(rows_read, node.get("Plans", ())))
 
 
-def judge(ours, theirs, name: str, text: str) -> str:
-    """Print the figures of one query, with its plan unless that is good, and return the verdict."""
+def judge(ours, theirs, name: str, text: str) -> dict:
+    """Print the figures of one query, with its plan unless that is good, and return them with the verdict."""
     plan = [line for (line,) in answer(ours, f"EXPLAIN ANALYZE {text}")]
     keys = int(re.search(r"([\d,]+) keys? read", plan[-1])[1].replace(",", ""))
     rows = rows_read(answer(theirs, f"EXPLAIN (ANALYZE, FORMAT JSON) {text}")[0][0][0]["Plan"])
@@ -42,7 +43,7 @@ def judge(ours, theirs, name: str, text: str) -> str:
     click.echo(f"{verdict:5} {keys:9,} {rows:10,.0f}  {name}")
     if verdict != "good":
         click.echo("\n".join(f"        {line}" for line in plan))
-    return verdict
+    return {"query": name, "verdict": verdict, "keys": keys, "postgresql_rows": round(rows)}
 
 
 def load(connection) -> None:
@@ -51,17 +52,21 @@ def load(connection) -> None:
             connection.execute(each)
 
 
-def compare(ours, theirs) -> bool:
+def compare(ours, theirs, results, analyzed: bool) -> bool:
     """Judge all queries, and return whether all answers are right and enough plans are good."""
     queries = re.findall(r"^-- (.*?)\n(.*?);$", (HERE / "queries.sql").read_text(), re.DOTALL | re.MULTILINE)
     click.echo(f"{'Argosy':>15} PostgreSQL")
-    verdicts = [judge(ours, theirs, *each) for each in queries]
+    rows = [judge(ours, theirs, *each) | {"analyzed": analyzed} for each in queries]
+    if results is not None:
+        results.writelines(json.dumps(row) + "\n" for row in rows)
+    verdicts = [row["verdict"] for row in rows]
     click.echo(f"{verdicts.count('good')} of {len(verdicts)} queries have a good plan.")
     return "WRONG" not in verdicts and verdicts.count("good") >= GOOD_SHARE_MIN * len(verdicts)
 
 
 @click.command()
-def main():
+@click.option("--results", type=click.File("w"), help="Write the figures to this file, as JSON lines.")
+def main(results):
     """Compare the keys that Argosy reads with the rows that PostgreSQL reads, before and after ANALYZE."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with ExitStack() as cleanup:
@@ -74,10 +79,10 @@ def main():
         load(theirs)
         theirs.execute("VACUUM ANALYZE")
         load(ours)
-        passed = compare(ours, theirs)
+        passed = compare(ours, theirs, results, analyzed=False)
         click.echo("After ANALYZE:")
         ours.execute("ANALYZE")
-        passed &= compare(ours, theirs)
+        passed &= compare(ours, theirs, results, analyzed=True)
     sys.exit(not passed)
 
 

@@ -1,0 +1,57 @@
+"""The results of the steps. Each step has a directory with its log, and with its result once it has ended."""
+
+import json
+import shutil
+from collections.abc import Iterable
+from pathlib import Path
+from typing import NamedTuple
+
+PASSED = "passed"
+
+
+class Result(NamedTuple):
+    outcome: str
+    commit: str
+    seconds: float
+
+
+class Journal:
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory.resolve()
+
+    def begin(self, name: str) -> Path:
+        """Forget a step's earlier result, and return its empty directory."""
+        directory = self._directory / name
+        shutil.rmtree(directory, ignore_errors=True)
+        directory.mkdir(parents=True)
+        return directory
+
+    def record(self, name: str, result: Result) -> None:
+        partial = self._path(name).with_suffix(".partial")
+        partial.write_text(json.dumps(result._asdict()))
+        partial.replace(self._path(name))
+
+    def result(self, name: str) -> Result | None:
+        path = self._path(name)
+        return Result(**json.loads(path.read_text())) if path.exists() else None
+
+    def has_passed(self, name: str) -> bool:
+        result = self.result(name)
+        return result is not None and result.outcome == PASSED
+
+    def table(self, names: Iterable[str], head: str) -> str:
+        """Return the results as Markdown. A result from another commit than `head` is marked."""
+        lines = ["| Step | Result | Commit | Minutes |", "|---|---|---|---|"]
+        total_seconds = 0.0
+        for name in names:
+            result = self.result(name)
+            if result is None:
+                lines.append(f"| {name} | not run | | |")
+                continue
+            commit = result.commit if result.commit == head else f"{result.commit} (not HEAD)"
+            lines.append(f"| {name} | {result.outcome} | {commit} | {result.seconds / 60:.1f} |")
+            total_seconds += result.seconds
+        return "\n".join([*lines, f"| Total | | | {total_seconds / 60:.1f} |"])
+
+    def _path(self, name: str) -> Path:
+        return self._directory / name / "outcome.json"

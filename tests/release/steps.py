@@ -1,0 +1,67 @@
+"""The steps of a release. Each is a shell command, which runs in the root of the clone."""
+
+from typing import NamedTuple
+
+from argosy.bench.suite.sections import SECTION_NAMES
+
+PYTHONS = ("python3.11", "python3.15")  # The oldest and the newest that Argosy supports.
+BUILDS = {"plain": "ARGOSY_BENCH_PLAIN=1 python -m argosy.bench", "compiled": "python -m argosy.bench"}
+HEADLINE_BENCHMARKS = (
+    "kv --write --peer etcd --seconds 2",
+    "kv --write --ranges 100 --peer etcd --seconds 2",
+    "kv --read --ranges 100 --peer etcd --seconds 2",
+    "etcd --peer etcd --seconds 2",
+    "pgbench --read-committed --seconds 2",
+    "tpcc --isolation read-committed --peer postgresql",
+    "embedded --seconds 0.5",
+)
+
+
+class Step(NamedTuple):
+    """A command that fails if it takes longer than `minutes_max`. It finds its own empty directory in `$OUTPUT`."""
+
+    name: str
+    command: str
+    minutes_max: float = 60
+
+
+def checks() -> list[Step]:
+    """Return the checks, with the quick ones first."""
+    return [
+        *(Step(target, f"make {target}") for target in ("check", "docs", "demo")),
+        *(
+            Step(f"{source}-{python}", f"python -m tests.release.install {python} {source}")
+            for python in PYTHONS
+            for source in ("wheel", "git")
+        ),
+        *(Step(target, f"make {target}") for target in ("test-sqlalchemy", "fuzz", "test-postgres", "chaos")),
+        Step("chaos-etcd", "make chaos FAULTS=etcd"),
+        Step("bench-keys", "python -m tests.compat check-bench"),
+        *(Step(target, f"make {target}") for target in ("test", "test-long", "test-apps", "test-compiled", "stress")),
+        Step("soak", "make soak MINUTES=20"),
+        Step("mutants", "make mutants", minutes_max=120),
+    ]
+
+
+def measurements() -> list[Step]:
+    """Return the measurements. A machine's speed drifts, so the rounds of the headline figures lie between them."""
+    bench = BUILDS["plain"]
+    sections = [
+        Step(name, f'{bench} suite --full --only {name} --output "$OUTPUT"', minutes_max=70) for name in SECTION_NAMES
+    ]
+    long_runs = [
+        Step("large", f'{bench} large --mib 8192 --value-bytes 16000 --json > "$OUTPUT/results.json"'),
+        Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"'),
+        Step("endurance", f'{bench} endurance --output "$OUTPUT" --json > "$OUTPUT/results.json"'),
+    ]
+    middle = SECTION_NAMES.index("tpcc")  # The sections before it take about as long as the rest.
+    steps = [Step("build", "make compiled")]
+    for number, others in enumerate((sections[:middle], sections[middle:], long_runs, ()), start=1):
+        steps += [_headline_round(build, number) for build in BUILDS]
+        steps += others
+    return steps
+
+
+def _headline_round(build: str, number: int) -> Step:
+    commands = [f'{BUILDS[build]} {each} --runs 2 --json >> "$OUTPUT/results.json"' for each in HEADLINE_BENCHMARKS]
+    return Step(f"headlines-{build}-{number}", " && ".join(commands))

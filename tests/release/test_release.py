@@ -1,0 +1,73 @@
+"""Tests of the runner, with small steps in a repository of their own."""
+
+import signal
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from tests.release import __main__ as runner
+from tests.release.steps import Step
+
+
+def commit():
+    runner.git("add", ".")
+    runner.git("-c", "user.name=test", "-c", "user.email=", "commit", "--allow-empty", "--no-gpg-sign", "-m", "Change")
+    return runner.head()
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    runner.git("init", "--quiet")
+    Path(".gitignore").write_text("release-report\n*.ignored\n")
+    commit()
+
+    def run(steps, *options):
+        monkeypatch.setitem(runner.LISTS, "check", lambda: steps)
+        return CliRunner().invoke(runner.main, ["check", *options], catch_exceptions=False)
+
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield run
+    signal.signal(signal.SIGINT, handler)
+
+
+def test_only_failed_steps_are_repeated_and_each_result_keeps_its_commit(run, monkeypatch):
+    steps = [Step("broken", "test -e fix"), Step("sound", 'echo "ran$ONLY" >> runs.ignored')]
+    first = runner.head()
+    result = run(steps)
+    assert result.exit_code == 1
+    assert f"| broken | FAILED with status 1 | {first} |" in result.stdout
+
+    Path("fix").touch()
+    assert "commit these changes first" in run(steps).stderr
+    second = commit()
+    result = run(steps)
+    assert result.exit_code == 0
+    assert f"| broken | passed | {second} |" in result.stdout
+    assert f"| sound | passed | {first} (not HEAD) |" in result.stdout
+
+    monkeypatch.setenv("ONLY", "sound")
+    assert "not HEAD" not in run(steps, "--only", "sound").stdout
+    assert Path("runs.ignored").read_text() == "ran\nran\n"
+    assert run(steps, "--only", "misspelt").exit_code == 2
+
+
+def test_interrupted_step_loses_its_earlier_result_and_is_resumed(run, monkeypatch):
+    def interrupt(step, directory):
+        raise KeyboardInterrupt
+
+    steps = [Step("one", "true")]
+    assert run(steps).exit_code == 0
+    with monkeypatch.context() as patch:
+        patch.setattr(runner, "execute", interrupt)
+        result = run(steps, "--only", "one")
+    assert result.exit_code == 130
+    assert "| one | not run |" in result.stdout
+    assert "one: passed" in run(steps).stderr
+
+
+def test_step_that_hangs_or_changes_the_source_does_not_pass(run):
+    result = run([Step("hangs", "exec sleep 600", minutes_max=0.002), Step("edits", "touch source")])
+    assert "| hangs | TIMED OUT |" in result.stdout
+    assert "| edits | INVALID" in result.stdout

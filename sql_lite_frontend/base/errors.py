@@ -231,7 +231,8 @@ class SqlError(ArgosyError):
     @property
     def summary(self) -> str:
         """The SQLSTATE, its title and the message."""
-        return f"{self.state} {self.title}" + ("" if self.message == self.title else f": {self.message}")
+        has_title = self.message.partition(": ")[0] == self.title
+        return f"{self.state} {self.message}" if has_title else f"{self.state} {self.title}: {self.message}"
 
     def __str__(self) -> str:
         location = "" if self.position is None else " (line {}, column {})".format(*self.position)

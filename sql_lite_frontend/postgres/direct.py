@@ -20,6 +20,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters, ParameterSpec
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import Notice
+from argosy.sql.postgres.portals import Portal
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.state import NOTICES_MAX
 from argosy.sql.postgres.statements import Prepared
@@ -43,23 +44,23 @@ _READ_FROM_TEXT: Final[dict[str, Converter]] = {"float4": float, "numeric": Deci
 class DirectSession:
     """A session whose results are read in full. The caller may begin and roll back through `transactions`.
 
-    `notices` holds the latest notices, and `command` names the last statement. With `for_display`, all values but
-    numbers and booleans are PostgreSQL's texts. Otherwise only those are that have no Python class.
+    `command` names the last statement. Values that have no Python class are PostgreSQL's texts. With `for_display`,
+    so are all others but numbers and booleans.
     """
 
     def __init__(self, engine: PostgresEngine, database: str, login: LoginSettings, for_display: bool = False) -> None:
         self._engine = engine
-        self._session = PostgresSession(engine, USER, database, backend_pid=0, options={}, login=login)
+        self.session = PostgresSession(engine, USER, database, backend_pid=0, options={}, login=login)
         self._for_display = for_display
-        self.transactions = self._session.transactions
-        self.notices: deque[Notice] = deque(maxlen=NOTICES_MAX)
+        self.transactions = self.session.transactions
+        self._notices: deque[Notice] = deque(maxlen=NOTICES_MAX)
         self.command = ""
         self._roles_due_at = -inf
 
     @property
     def has_failed(self) -> bool:
         """Whether the open transaction can only be rolled back."""
-        return self._session.status == "E"
+        return self.session.status == "E"
 
     def controls_transaction(self, text: str) -> bool:
         """Return whether a statement is BEGIN, COMMIT or ROLLBACK. Raises SqlError."""
@@ -70,13 +71,25 @@ class DirectSession:
 
     def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
         """Return the coroutine that executes one statement, whose parameters are `$1` and so on."""
-        self._session.try_sync()  # This closes the cursors of a transaction that the caller has rolled back.
-        return self._complete(text, with_timeout(self._session, self._execute(text, parameters, is_last=True)))
+        self.session.try_sync()  # This closes the cursors of a transaction that the caller has rolled back.
+        return self._complete(text, with_timeout(self.session, self._execute(text, parameters, is_last=True)))
 
     def execute_many(self, text: str, rows: Iterable[Parameters]) -> Coro[int]:
         """Return the coroutine that executes a statement for each row, atomically, and counts the written rows."""
-        self._session.try_sync()
+        self.session.try_sync()
         return self._complete(text, self._execute_each(text, list(rows)))
+
+    def start_copy(self, text: str) -> Coro[Portal]:
+        """Bind a COPY FROM STDIN or TO STDOUT. The caller drives the portal through `session`, and then syncs that."""
+        self.session.try_sync()
+        return self.session.bind("", (yield from self.session.prepare("", text)), ())
+
+    def take_notices(self) -> list[Notice]:
+        """Return the latest notices, and forget them."""
+        notices = [*self._notices, *self.session.notices]
+        self._notices.clear()
+        self.session.notices.clear()
+        return notices
 
     def commit(self) -> Coro[None]:
         """Commit the open transaction. Unlike COMMIT, this raises 25P02 if it can only roll back."""
@@ -86,11 +99,11 @@ class DirectSession:
 
     def close(self) -> Coro[None]:
         """Roll back, release the advisory locks, and drop the temporary tables."""
-        return self._session.close()
+        return self.session.close()
 
     def _complete(self, text: str, work: Coro[T]) -> Coro[T]:
         """Run `work`, and commit its implicit transaction or let the open one fail."""
-        session = self._session
+        session = self.session
         try:
             yield from self._refresh_roles()
             result = yield from work
@@ -99,12 +112,12 @@ class DirectSession:
         except SqlError as error:
             session.fail()
             yield from session.sync()
-            raise error.with_text(text) from None
+            raise with_details(error).with_text(text) from None
         except Exception:
             session.fail()
             raise
         finally:
-            self.notices += session.notices
+            self._notices += session.notices
             session.notices.clear()
 
     def _refresh_roles(self) -> Coro[None]:
@@ -113,7 +126,7 @@ class DirectSession:
         if router.now() < self._roles_due_at:
             return
         try:
-            self._session.state.rules = yield from read_rules(router, ROLES_FRESH_SECONDS)
+            self.session.state.rules = yield from read_rules(router, ROLES_FRESH_SECONDS)
         except PermissionDenied:
             self._roles_due_at = inf
             return
@@ -124,12 +137,12 @@ class DirectSession:
     def _execute_each(self, text: str, rows: list[Parameters]) -> Coro[int]:
         total = 0
         for each in rows:
-            result = yield from with_timeout(self._session, self._execute(text, each, is_last=False))
+            result = yield from with_timeout(self.session, self._execute(text, each, is_last=False))
             total += max(0, result.count)
         return total
 
     def _execute(self, text: str, parameters: Parameters, is_last: bool) -> Coro[Result]:
-        session = self._session
+        session = self.session
         values = self._positional(text, parameters)
         prepared = yield from session.prepare("", text, [_oid_of(each) for each in values])
         self.command = prepared.tag
@@ -156,7 +169,7 @@ class DirectSession:
 
     def _decode(self, prepared: Prepared, values: Sequence[Value]) -> tuple[Value, ...]:
         pairs = zip(values, prepared.parameter_types, strict=True)
-        return tuple(None if each is None else self._session.text_decoder(kind)(_text_of(each)) for each, kind in pairs)
+        return tuple(None if each is None else self.session.text_decoder(kind)(_text_of(each)) for each, kind in pairs)
 
     def _converter(self, kind: TypeInfo) -> Converter:
         """Return the function that turns a non-NULL value into the one that the caller gets."""
@@ -164,11 +177,19 @@ class DirectSession:
             element = self._converter(TypeInfo(kind.type.element, True, kind.declared))
             return lambda array: _convert(element, array.to_lists())
         name = pg_type_of(kind).name
-        write = self._session.text_encoder(kind)
+        write = self.session.text_encoder(kind)
         if name in (_SHOWN_AS_VALUES if self._for_display else _PYTHON_TYPES):
             return lambda value: write(value) if isinstance(value, Infinity) else value
         read = _READ_FROM_TEXT.get(name, str)
         return lambda value: read(write(value))
+
+
+def with_details(error: SqlError) -> SqlError:
+    """Add to an error's message the fields that psql shows on further lines, and return the error."""
+    for name in ("detail", "context"):
+        if text := error.fields.get(name):
+            error.message += f" ({'; '.join(text.splitlines()).removesuffix('.')})"
+    return error
 
 
 def _convert(converter: Converter, value: Value) -> Value:
@@ -181,21 +202,28 @@ def _oid_of(value: Value) -> int:
     """Return the type of a parameter. As for a quoted literal, that of a string or a list follows from its use."""
     if value is None or isinstance(value, str | list):
         return INFERRED_OID
-    if isinstance(value, datetime) and value.tzinfo is not None:
-        return pg_type_of(TypeInfo(Type.TIMESTAMPTZ)).oid
-    value = check_parameter(value)
     if type(value) is int and -(1 << 31) <= value < 1 << 31:
         return INT4_OID
-    return pg_type_of(TypeInfo(SQL_TYPES[type(value)])).oid
+    if isinstance(value, datetime) and value.tzinfo is not None:
+        kind = Type.TIMESTAMPTZ
+    elif isinstance(value, float):  # Unlike Argosy's dialect, this one takes NaN, infinity and integers of any size.
+        kind = Type.REAL
+    elif isinstance(value, Decimal) or (type(value) is int and not -(1 << 63) <= value < 1 << 63):
+        kind = Type.NUMERIC
+    else:
+        kind = SQL_TYPES[type(check_parameter(value))]
+    return pg_type_of(TypeInfo(kind)).oid
 
 
 def _text_of(value: Value) -> str:
     if isinstance(value, list):
         return "{" + ",".join(map(_element_text, value)) + "}"
-    if isinstance(value, datetime | Decimal):
+    if isinstance(value, datetime | Decimal | float):
         return str(value)
+    if type(value) is int:
+        return str(Decimal(value))  # `str` limits the digits of an int.
     value = check_parameter(value)
-    return f"\\x{value.hex()}" if isinstance(value, bytes) else repr(value) if type(value) is float else to_text(value)
+    return f"\\x{value.hex()}" if isinstance(value, bytes) else to_text(value)
 
 
 def _element_text(value: Value) -> str:

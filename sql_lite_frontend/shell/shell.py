@@ -156,7 +156,15 @@ class Shell:
         is_meta = is_command(statement.text)
         argument = statement.text[keyword.end() :]
         argument = argument.rstrip("; \t") if is_meta else strip_comments(argument)
-        copy_rows(self.transfer_context(), argument.strip(), statement.data, is_meta)
+        if self.postgres is None:
+            copy_rows(self.transfer_context(), argument.strip(), statement.data, is_meta)
+            return
+        from argosy.sql.shell.psql_copy.postgres import copy_in_postgres
+
+        try:
+            copy_in_postgres(self.postgres, self.transfer_context(), argument.strip(), statement.data, is_meta)
+        finally:
+            self._show_notices(self.postgres)
 
     def _fail_if_cancelled(self, error: Exception) -> None:
         if isinstance(error, SqlError) and error.state in CANCELLED_STATES and self.session.transaction is not None:
@@ -182,10 +190,12 @@ class Shell:
             self.session.fail()  # Ctrl-C closes the coroutine, which then cannot do this.
             raise
         finally:
-            while postgres.notices:
-                notice = postgres.notices.popleft()
-                self.screen.write_error(escape_control_chars(f"{notice.severity}: {notice.message}") + "\n")
+            self._show_notices(postgres)
         self._show_result(postgres.command, result)
+
+    def _show_notices(self, postgres: "DirectSession") -> None:
+        for notice in postgres.take_notices():
+            self.screen.write_error(escape_control_chars(f"{notice.severity}: {notice.message}") + "\n")
 
     def _show_result(self, name: str, result: Result) -> None:
         if result.columns:

@@ -5,6 +5,7 @@ formats themselves are in sql_lite_frontend/copying/.
 
     command.py   the entry point, and copies from and to files
     inline.py    FROM STDIN, whose rows follow the statement in a script
+    postgres.py  the same copies in PostgreSQL's dialect
     target.py    the table that is filled, and batches of its rows
     syntax.py    the arguments, in the old and the new option syntax
 """

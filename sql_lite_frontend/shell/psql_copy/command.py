@@ -32,22 +32,34 @@ BLOCK_CHARS = 1 << 18
 def copy_rows(context: TransferContext, argument: str, data: CopyData | None = None, is_command: bool = True) -> None:
     """Run `\\copy` or COPY. `data` holds the lines that follow it. Raises `ShellError`, `ArgosyError` or `OSError`."""
     copy = parse_copy(argument)
-    path = None if copy.file is None else Path(copy.file).expanduser()
-    if path is not None and not is_command:
-        raise SqlError("0A000", "COPY cannot use a file of the server", hint="use \\copy for a file on this machine")
-    if path is not None and path.exists() and not path.is_file():
-        raise ShellError(f"{path} is not a regular file")
+    path = checked_path(copy, data, is_command)
     if not copy.is_from:
         count = _copy_to(context, copy, path)
     elif path is not None:
         count = _copy_from(context, copy, path)
-    elif data is None:
-        raise ShellError("FROM STDIN is not supported here, because no rows follow", "name a file in single quotes")
-    elif copy.options.encoding != "utf-8":
-        raise ShellError("the rows have the encoding of the script", "put SET client_encoding = 'NAME'; before COPY")
     else:
+        assert data is not None, "a copy without a file has inline rows"
         count = InlineCopy(context, copy, data).run()
     context.screen.print_status(f"COPY: {format_row_count(count)}")
+
+
+def checked_path(copy: Copy, data: CopyData | None, is_command: bool) -> Path | None:
+    """Check the source or the destination of a copy, and return its file if it has one."""
+    if copy.file is None:
+        if copy.is_from and data is None:
+            raise ShellError("FROM STDIN is not supported here, because no rows follow", "name a file in single quotes")
+        if copy.is_from and copy.options.encoding != "utf-8":
+            hint = "put SET client_encoding = 'NAME'; before COPY"
+            raise ShellError("the rows have the encoding of the script", hint)
+        return None
+    path = Path(copy.file).expanduser()
+    if not is_command:
+        raise SqlError("0A000", "COPY cannot use a file of the server", hint="use \\copy for a file on this machine")
+    if path.exists() and not path.is_file():
+        raise ShellError(f"{path} is not a regular file")
+    if not copy.is_from and not path.parent.is_dir():
+        raise ShellError(f"directory {path.parent} does not exist")
+    return path
 
 
 def _copy_to(context: TransferContext, copy: Copy, path: Path | None) -> int:
@@ -56,8 +68,6 @@ def _copy_to(context: TransferContext, copy: Copy, path: Path | None) -> int:
     text = copy.query or f"SELECT {columns} FROM {quote_identifier(copy.table)}"
     if not isinstance(context.engine.parse(text).statement, ast.Query):
         raise ShellError("only the rows of a table or a query can be copied")
-    if path is not None and not path.parent.is_dir():
-        raise ShellError(f"directory {path.parent} does not exist")
     result = context.run(context.session.execute(text))
     writer, guard, count = RowWriter(result.columns, copy.options), FormulaGuard(False), 0
 

@@ -114,6 +114,15 @@ def parse_copy(argument: str) -> Copy:
     return Copy(table, columns, query, is_from, file, options)
 
 
+def stream_statement(argument: str) -> str:
+    """Return the COPY statement for valid arguments, with STDIN or STDOUT in the place of any file."""
+    _, rest = _split_query(argument)
+    tokens = TOKEN.finditer(argument, len(argument) - len(rest))
+    direction = next(each for each in tokens if each[0].lower() in ("from", "to"))
+    stream = "STDIN" if direction[0].lower() == "from" else "STDOUT"
+    return f"COPY {argument[: direction.end()]} {stream} {argument[next(tokens).end() :]}"
+
+
 def _split_query(argument: str) -> tuple[str, str]:
     """Return the query in the leading parentheses, if there is one, and the rest."""
     if not argument.startswith("("):

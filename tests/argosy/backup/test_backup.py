@@ -207,6 +207,10 @@ def test_the_commands(tmp_path, monkeypatch):
     assert "intact: 2 backups" in run("backup", "verify", "backups")
     assert "s earlier" in run("restore", "backups", "--data", "new", "--time", between.isoformat())
     assert "not empty" in run("restore", "backups", "--data", "new", status=1)
+    for option in ("--keep-settings", "--timestamp-gap=1"):
+        assert "only to a full restore" in run(
+            "restore", "backups", "--prefix=a", "--to=b", option, "--data=new", status=2
+        )
     assert "neither" in run("restore", "backups", "--time", "noon", status=2)
     assert "cannot read" in run("backup", "verify", "missing", status=1)
     assert "compacted new" in run("compact", "--data", "new")

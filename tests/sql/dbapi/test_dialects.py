@@ -4,6 +4,7 @@ import asyncio
 from contextlib import closing
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from math import inf
 from uuid import UUID
 
 import pytest
@@ -38,7 +39,7 @@ def pg(db):
 def test_values_keep_their_types(pg):
     moment = datetime(2020, 1, 2, 3, 4, 5, 6, UTC)
     times = moment, moment.replace(tzinfo=None), date(2020, 1, 2), time(1, 2), timedelta(1, 2)
-    for value in (None, True, 1, 1 << 40, 0.1 + 0.2, Decimal("1.50"), "é'", b"\0", UUID(int=1), *times):
+    for value in (None, True, 1, 1 << 40, 1 << 70, -inf, 0.1 + 0.2, Decimal("1.50"), "é'", b"\0", UUID(int=1), *times):
         assert pg.execute("SELECT $1", [value]).fetchall() == [(value,)]
     array = [['a"\\', None], ["NULL", ""]]
     row = pg.execute("SELECT $1::text[], doubled($2), ROW(1, 'a'), 't'::regclass, '{}'::jsonb", (array, 2)).fetchone()
@@ -56,7 +57,7 @@ def test_transactions_follow_postgres(db, pg):
     db.queue("jobs").put("job", tx=pg)
     pg.commit()
     pg.execute("INSERT INTO t VALUES (3)")
-    with pytest.raises(dbapi.IntegrityError):
+    with pytest.raises(dbapi.IntegrityError, match=r"Key \(n\)=\(1\) already exists"):
         pg.execute("INSERT INTO t VALUES (1)")
     with pytest.raises(dbapi.InternalError, match="25P02"):
         pg.commit()
@@ -157,3 +158,20 @@ def test_statement_timeout(db, pg, statement):
     pg.execute("INSERT INTO t VALUES (1)")
     pg.commit()
     assert pg.execute("TABLE t").fetchall() == [(1,)]
+
+
+def test_copy_in_the_shell_follows_the_session(db, pg, tmp_path):
+    script = rf"""CREATE TEMP TABLE t (n int PRIMARY KEY);
+\copy (SELECT doubled(n) FROM generate_series(1, 3000) AS n) TO '{tmp_path}/rows' CSV HEADER
+\copy t FROM '{tmp_path}/rows' (FORMAT csv, HEADER)
+COPY t FROM STDIN;
+1
+one
+\.
+COPY (SELECT ARRAY[count(*)] FROM t) TO STDOUT;
+"""
+    options = ["--connect", address_of(db), "-d", "shop", "--dialect", "postgres", "--keep-going"]
+    result = CliRunner().invoke(main, ["sql", *options], input=script)
+    assert result.stdout == "{3000}\n"
+    assert "line 2, column n" in result.stderr
+    assert pg.execute("TABLE t").fetchall() == []

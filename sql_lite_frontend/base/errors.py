@@ -82,7 +82,7 @@ SQLSTATE_NAMES = {
     "42701": "duplicate name",
     "42702": "ambiguous column",
     "42703": "undefined column",
-    "42704": "undefined index",
+    "42704": "undefined object",
     "42710": "duplicate constraint",
     "42712": "duplicate alias",
     "42723": "duplicate function",

@@ -15,15 +15,17 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
+from math import inf
 from types import FrameType
 from typing import Any, Protocol, TypeVar
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Wait
 from argosy.sql.base.errors import SqlError
 from argosy.txn.client.database import KvDatabase
 
 T = TypeVar("T")
 COMMIT_IN_PROGRESS_MESSAGE = b"\nWaiting a few seconds for the outcome of the commit. Press Ctrl-C again to stop.\n"
+WAIT_SLICE_SECONDS = 0.2
 FORCE_INTERRUPT_COUNT = 3  # This many interrupts raise KeyboardInterrupt, wherever the code is.
 
 
@@ -95,12 +97,23 @@ class Canceller:
                 reply = error = None
                 self._committing = self._committing or self._database.is_committing
                 try:
-                    reply = yield instruction
+                    reply = (yield from self._wait(instruction)) if type(instruction) is Wait else (yield instruction)
                 except Exception as raised:
                     error = raised
         finally:
             self._running = False
             coroutine.close()
+
+    def _wait(self, wait: Wait) -> Coro[bool]:
+        """Perform a wait in slices, because a signal handler cannot wake it. It ends early for a cancellation."""
+        now = self._database.router.now
+        deadline = inf if wait.timeout is None else now() + wait.timeout
+        while (remaining := deadline - now()) > WAIT_SLICE_SECONDS:
+            if (yield from Wait(wait.signal, WAIT_SLICE_SECONDS)):
+                return True
+            if self.interrupts > (1 if self._database.is_committing else 0):
+                return False
+        return (yield from Wait(wait.signal, remaining))
 
     def _check_interrupts(self) -> None:
         if not self.interrupts:

@@ -5,6 +5,8 @@ import signal
 
 import pytest
 
+from argosy.node.base.coroutine import Signal, Wait
+from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.splitter import Statement
@@ -94,3 +96,12 @@ def test_cancelled_drop_reports_the_remaining_cleanup(shell):
     shell.engine.database.commit_resolving = commit
     assert not execute_ok(shell, "SELECT k FROM t")
     assert "42P01" in shell.screen.err.getvalue()
+
+
+def test_interrupt_ends_an_endless_wait(shell):
+    def wait():
+        shell.canceller.interrupts = 1
+        yield from Wait(Signal())
+
+    with pytest.raises(SqlError, match="57014"):
+        shell.canceller.run(wait())

@@ -163,8 +163,11 @@ mutants: $(WITH)-test
 	$(BIN)/python -m tests.mutants $(if $(PART),--part $(PART))
 
 # These record each result in release-report/, and skip the steps that have passed. ONLY=soak,fuzz repeats those.
-release-check release-figures: release-%: $(WITH)-test
-	$(BIN)/python -m tests.release $* $(if $(ONLY),--only '$(ONLY)')
+release-check: $(WITH)-test
+	$(BIN)/python -m tests.release check $(if $(ONLY),--only '$(ONLY)')
+
+release-figures: $(WITH)-test
+	$(BIN)/python -m tests.release figures $(if $(ONLY),--only '$(ONLY)')
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info .pytest_cache .hypothesis .ruff_cache .mypy_cache

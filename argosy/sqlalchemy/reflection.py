@@ -32,6 +32,8 @@ _TYPES: dict[str, Any] = {
     "TIME": lambda places=None: types.TIME() if places is None else postgresql.TIME(False, places),
     "TIMESTAMP": lambda places=None: types.TIMESTAMP() if places is None else postgresql.TIMESTAMP(False, places),
     "TIMESTAMPTZ": lambda places=None: types.TIMESTAMP(True) if places is None else postgresql.TIMESTAMP(True, places),
+    "TSQUERY": postgresql.TSQUERY,
+    "TSVECTOR": postgresql.TSVECTOR,
     "UUID": types.UUID,
     "VARCHAR": types.VARCHAR,
     # Only PostgreSQL connections create the following types.
@@ -42,7 +44,7 @@ _TYPES: dict[str, Any] = {
     "OID": postgresql.OID,
     "PG_ENUM": lambda *_: types.TEXT(),  # The arguments are the digits in the type's name.
     **dict.fromkeys(("BPCHAR", "NAME"), types.TEXT),
-    **dict.fromkeys(("INT4", "INT8", "XID"), types.INTEGER),
+    **dict.fromkeys(("INT4", "INT8", "REGCONFIG", "XID"), types.INTEGER),
 }
 
 

@@ -9,7 +9,10 @@ from argosy.bench.commands.options import SECONDS_TYPE, Command, json_option
 from argosy.bench.commands.output import run_and_print
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 
-LARGE_CASES = ("incremental-backup", "full-backup", "old-versions", "drop", "restart", "cold-gets", "cold-scan", "idle")
+LARGE_CASES = (
+    "incremental-backup", "full-backup", "old-versions", "drop", "text-search", "restart", "cold-gets", "cold-scan",
+    "idle",
+)  # fmt: skip
 
 
 def _bulk_options(command: Command) -> Command:

@@ -23,7 +23,7 @@ from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.base.errors import NodeError
 
 if TYPE_CHECKING:
-    from psycopg import Connection
+    from psycopg import Connection as Connection
 
 PROGRAM_DIRECTORIES = ("/usr/lib/postgresql/[1-9][0-9]/bin", "/usr/pgsql-[1-9][0-9]/bin")
 SERVER_PROGRAMS = ("initdb", "postgres", "pg_isready")

@@ -22,6 +22,7 @@ NORMALIZED_KEYS_VERSION: Final = 10  # the one that has normalized keys for json
 SUMMARIES_VERSION: Final = 10  # the one in which ranges store their summaries, and each node collects its garbage
 WARMING_VERSION: Final = 10  # the one whose heartbeats say that a node is still verifying its rows
 PRIVILEGES_VERSION: Final = 13  # the one that has SQL roles, owners and grants, and revoked certificates
+TEXT_SEARCH_VERSION: Final = 13  # the types, functions and GIN class of full-text search
 PLANS_VERSION: Final = 12  # the one that has the statistics of tables, and GIN indexes with entries
 SHARDED_KEYS_VERSION: Final = 13  # the one that has hash-sharded primary keys and indexes
 VERSION_MAX: Final = 65_535

@@ -6,12 +6,10 @@ from argosy.sql.base.errors import SqlError
 
 _RANGE = "(int4|int8|num|date|ts|tstz)(multi)?range"
 _SHAPE = "point|lseg|path|box|polygon|line|circle"
-# The patterns match the start of a phrase such as `type tsvector`, `function ts_rank` or `CREATE POLICY`.
+# The patterns match the start of a phrase such as `type point`, `function int4range` or `CREATE POLICY`.
 _FEATURES = {
-    "full-text search": (
-        r"type ts(vector|query)|operator @@@?$|\w+ (ON )?(TEXT SEARCH \w+|TS(DICTIONARY|CONFIGURATION|PARSER|TEMPLATE))"
-        r"|function ((\w+_)?to_tsvector|(plain|phrase|websearch_)?to_tsquery|setweight|numnode|tsvector_to_array"
-        r"|ts_(rank|rank_cd|headline|rewrite|debug|lexize|parse|stat)|get_current_ts_config)$"
+    "custom text search configurations": (
+        r"\w+ (ON )?(TEXT SEARCH \w+|TS(DICTIONARY|CONFIGURATION|PARSER|TEMPLATE))|function ts_(debug|lexize|parse)$"
     ),
     "partitioned tables": r"PARTITION (BY|OF)$|ALTER \w+ … (AT|DE)TACH PARTITION",
     "table inheritance": r"INHERITS|ALTER TABLE … \w+ INHERIT",

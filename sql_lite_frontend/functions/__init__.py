@@ -9,6 +9,7 @@ library/          further scalar functions and operators, by topic
 pg_library/       the functions, operators and casts of PostgreSQL's dialect
 arrays/           the functions on arrays, and those that return rows
 json_path/        the SQL/JSON path language
+text_search/      full-text search
 arithmetic.py     range-checked arithmetic
 exact.py          decimal arithmetic for literals such as 0.07
 date_time.py      extraction, truncation and formatting of dates and timestamps

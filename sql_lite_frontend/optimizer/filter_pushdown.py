@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 
+from argosy.sql.base.datatypes.text_search.queries import TsQuery
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import INEXACT_TYPES, Type
 from argosy.sql.expression import nodes
@@ -88,6 +89,8 @@ def _partition_conjuncts(node: plan.Join, conjuncts: Iterable[Expression]) -> tu
     right: list[Expression] = []
     rest: list[Expression] = []
     for conjunct in conjuncts:
+        if any(each.name == "@@" for each in plan.operations_in(conjunct)):
+            conjunct = nodes.substitute(conjunct, _fixed_queries(node).get)
         if is_bound_by(conjunct, node.left):
             left.append(conjunct)
         elif is_bound_by(conjunct, node.right):
@@ -95,6 +98,27 @@ def _partition_conjuncts(node: plan.Join, conjuncts: Iterable[Expression]) -> tu
         else:
             rest.append(conjunct)
     return tuple(left), tuple(right), tuple(rest)
+
+
+def _fixed_queries(node: plan.Node) -> dict[Expression, Expression]:
+    """Return the values of the tsquery fields that are the same in all rows, as in `FROM t, to_tsquery('a') q`.
+
+    With the value in place of the field, a match is a condition on one table, which an index can serve.
+    """
+    values: dict[Expression, Expression] = {}
+    match node:
+        case plan.Join(full=False):
+            return _fixed_queries(node.left) | (_fixed_queries(node.right) if node.kind == "inner" else {})
+        case plan.Project():
+            known = _fixed_queries(node.source)
+            values = {field: known.get(each, each) for field, each in zip(node.fields, node.expressions, strict=True)}
+        case plan.ProjectSet(calls=(call,)) if call.is_scalar:
+            values = {call.fields[0]: call.arguments[0]}
+    return {
+        field: fold(value)
+        for field, value in values.items()
+        if field.type is TsQuery.storage and not nodes.referenced_fields(value) and not nodes.is_volatile(value)
+    }
 
 
 def push_conjuncts(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:

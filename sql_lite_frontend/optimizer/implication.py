@@ -16,7 +16,7 @@ COMPARISONS = {
     ">": operator.gt,
     ">=": operator.ge,
 }
-STRICT_TESTS = (*COMPARISONS, "like", "@>", "<@", "&&", "?", "?|", "?&")
+STRICT_TESTS = (*COMPARISONS, "like", "@>", "<@", "&&", "?", "?|", "?&", "@@")
 COMMUTED = {"=": "=", "<>": "<>", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 

@@ -12,9 +12,9 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.stored.indexes import bind_index_predicate, key_expressions
 from argosy.sql.storage.descriptors import Index
 from argosy.sql.storage.statistics.model import ColumnStatistics, TableStatistics
-from argosy.sql.storage.terms import OPERATOR_CLASSES, term_query
+from argosy.sql.storage.terms import OPERATOR_CLASSES, is_prefix, term_query
 
-COMMUTED = {"@>": "<@", "<@": "@>", "&&": "&&"}
+COMMUTED = {"@>": "<@", "<@": "@>", "&&": "&&", "@@": "@@"}
 OPERATORS_OF_FUNCTIONS = {"jsonb_exists": "?", "jsonb_exists_any": "?|", "jsonb_exists_all": "?&"}
 DEFAULT_TERM_SHARE = 0.002
 
@@ -59,6 +59,12 @@ def lookup_share(
     known = statistics.terms.get(lookup.index.id)
     common = {} if known is None else known.common
     other_share = DEFAULT_TERM_SHARE if known is None else _uncommon_share(known, statistics.rows)
+
+    def share_of(term: bytes) -> float:
+        if is_prefix(term):
+            return min(1.0, other_share + sum(share for each, share in common.items() if each.startswith(term)))
+        return common.get(term, other_share)
+
     shares = []
     for test in lookup.tests:
         operand = value_of(test.operand)
@@ -69,7 +75,7 @@ def lookup_share(
             query = term_query(lookup.index, test.offset, test.operator, operand.value)
         except SqlError:  # The statement fails only if it evaluates the operand for a row.
             continue
-        shares += [1.0 - prod(1.0 - common.get(term, other_share) for term in sorted(terms)) for terms in query]
+        shares += [1.0 - prod(1.0 - share_of(term) for term in sorted(terms)) for terms in query]
     # The terms of one value are often correlated, and a lookup may fetch all rows of its rarest set.
     return min(shares, default=1.0)
 

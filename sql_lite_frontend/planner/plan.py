@@ -586,6 +586,7 @@ class SetCall:
     fields: tuple[Field, ...]
     function: Callable[..., Iterable[Row]] = field(compare=False)
     strict: bool = True
+    is_scalar: bool = False  # The only row holds the only argument, which is the call of an ordinary function.
 
     def __str__(self) -> str:
         return f"{self.name}({', '.join(map(str, self.arguments))})"

@@ -7,13 +7,15 @@ its condition again, but it must find all that do. The terms of a value are part
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from decimal import Decimal
 from hashlib import blake2b
-from itertools import zip_longest
+from itertools import islice, product, zip_longest
 from typing import NamedTuple
 
-from argosy.node.protocol.versions import PLANS_VERSION
+from argosy.node.protocol.versions import PLANS_VERSION, TEXT_SEARCH_VERSION
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array
-from argosy.sql.base.datatypes.keys import encode_bytes, encode_integer, encode_string
+from argosy.sql.base.datatypes.keys import END, encode_bytes, encode_integer, encode_string
+from argosy.sql.base.datatypes.text_search import queries
+from argosy.sql.base.datatypes.text_search.vectors import TsVector, Vector
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions.library.json_paths import text_array
@@ -23,6 +25,8 @@ from argosy.sql.storage.key_encoding import encode_value
 GIN = "gin"
 TERM_HEAD_BYTES = 64  # A longer term keeps this many bytes, followed by a digest.
 TERM_DIGEST_BYTES = 8
+DISJUNCTION_SETS_MAX = 16
+_PREFIX_MARK = b"\xff"  # In a query of lexemes, it follows a prefix. UTF-8 does not have this byte.
 _EMPTY_ARRAY = b""
 _KEY_TAG = b"?"  # No encoded value starts with this byte.
 
@@ -37,6 +41,7 @@ class OperatorClass(NamedTuple):
     terms: Callable[[Value], Iterable[bytes]]
     queries: Mapping[str, Callable[[Value], TermQuery]]
     since: int = PLANS_VERSION  # the cluster version from which an index can have its terms
+    has_prefixes: bool = False
 
 
 def _shorten(term: bytes) -> bytes:
@@ -91,6 +96,20 @@ def _containment_query(text: str) -> TermQuery:
     return _all_of(_key_terms(bare_keys).union(_leaf_terms(document)))
 
 
+def _lexeme_query(text: str) -> TermQuery:
+    """Require the lexemes of a tsquery that are not negated. Their weights and positions are left to the scan."""
+    query = queries.parse_query(text)
+    required = ([{each.lexeme.encode() + _PREFIX_MARK * each.is_prefix}] for each in queries.operands(query))
+    return queries.fold(query, required, lambda _: TermQuery(), _join_queries) if query else [set()]
+
+
+def _join_queries(node: queries.Connective, left: TermQuery, right: TermQuery) -> TermQuery:
+    """Combine two queries. OR multiplies their sets, of which any can be left out."""
+    if node is not queries.OR:
+        return left + right
+    return [one | other for one, other in islice(product(left, right), DISJUNCTION_SETS_MAX)]
+
+
 # The first class that accepts a type is its default.
 OPERATOR_CLASSES = {
     "array_ops": OperatorClass(
@@ -116,6 +135,13 @@ OPERATOR_CLASSES = {
         accepts=lambda kind: kind is Type.JSONB,
         terms=_path_terms,
         queries={"@>": lambda text: _all_of(_path_terms(text))},
+    ),
+    "tsvector_ops": OperatorClass(
+        accepts=lambda kind: kind is TsVector.storage,
+        terms=lambda text: map(str.encode, Vector(text)),
+        queries={"@@": _lexeme_query},
+        has_prefixes=True,
+        since=TEXT_SEARCH_VERSION,
     ),
 }
 
@@ -153,5 +179,15 @@ def term_query(index: Index, offset: int, operator: str, operand: Value) -> Term
     """Return the stored terms that `key operator operand` requires. Raises SqlError if the operand is invalid."""
     if operand is None:
         return [set()]
-    query = OPERATOR_CLASSES[index.term_classes[offset]].queries[operator](operand)
-    return [_stored_terms(offset, each) for each in query]
+    operator_class = OPERATOR_CLASSES[index.term_classes[offset]]
+    query = []
+    for terms in operator_class.queries[operator](operand):
+        marked = {each for each in terms if operator_class.has_prefixes and each.endswith(_PREFIX_MARK)}
+        heads = _stored_terms(offset, (each.removesuffix(_PREFIX_MARK)[:TERM_HEAD_BYTES] for each in marked))
+        query.append(_stored_terms(offset, terms - marked) | {each.removesuffix(END) for each in heads})
+    return query
+
+
+def is_prefix(term: bytes) -> bool:
+    """Return whether a term from `term_query` lacks its terminator, and so stands for all that start with it."""
+    return not term.endswith(END)

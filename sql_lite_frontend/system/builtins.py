@@ -23,7 +23,7 @@ OPERATOR_CLASSES = {
     "int4": (1978, 1976), "int8": (3124, 1976), "interval": (10022, 1982), "name": (10028, 1994),
     "numeric": (3125, 1988), "oid": (1981, 1989), "text": (3126, 1994), "time": (10038, 1996),
     "timestamptz": (3127, 434), "timestamp": (3128, 434), "uuid": (10065, 2968), "anyenum": (10069, 3522),
-    "jsonb": (10088, 4033),
+    "jsonb": (10088, 4033), "tsvector": (10071, 3626), "tsquery": (10074, 3683),
 }  # fmt: skip
 # The classes for LIKE. They order text as the default ones do here.
 PATTERN_CLASSES = {

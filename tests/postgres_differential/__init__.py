@@ -6,6 +6,7 @@ queries.py      queries
 scenario.py     one seed's schema, writes, transactions and schema changes
 idioms.py       the smaller features that applications rely on
 user_types.py   composite types and domains
+text_search.py  full-text search
 schemas.py      schemas, search paths and temporary tables
 comparison.py   the answers of both servers, and the documented differences between them
 histories/      write histories that combine all features, with a command line of its own

@@ -9,6 +9,7 @@ from tests.postgres_differential.idioms import Idioms
 from tests.postgres_differential.queries import Queries
 from tests.postgres_differential.routines import use_routines
 from tests.postgres_differential.schemas import use_schemas
+from tests.postgres_differential.text_search import use_text_search
 from tests.postgres_differential.user_types import use_types
 from tests.postgres_differential.values import KINDS, ORDERED, Statement, fill, quote
 
@@ -46,6 +47,7 @@ class Scenario:
         use_types(self.rng, self.execute)
         use_routines(self.rng, self.execute)
         use_schemas(self.rng, self.execute)
+        use_text_search(self.rng, self.execute)
 
     def send(self, pattern, style="literal", **options):
         return self.execute(fill(self.rng, pattern, style, **options))

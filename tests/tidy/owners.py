@@ -62,6 +62,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/parser/conversion.py",
         "sql_lite_frontend/parser/dialect/*",
     ),
+    "snowballstemmer": ("sql_lite_frontend/functions/text_search/dictionaries.py",),
     "pgparse": ("sql_lite_frontend/parser/pg_query/library.py",),
     "sqlalchemy": ("argosy/sqlalchemy/*",),
     "alembic": ("argosy/sqlalchemy/migrations.py",),

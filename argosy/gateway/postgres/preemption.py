@@ -26,8 +26,8 @@ from argosy.sql.expression.compiler import GENERATED_FILE
 
 TICK_SECONDS: Final = 0.01  # of CPU time, so an idle process gets no signals
 _STACKS: Final = f"{Stack.__module__}."
-_FUNCTIONS: Final = "argosy.sql.functions."
-_PURE_PACKAGES: Final = ("argosy.sql.base.", "argosy.sql.expression.", "re.", "regex.", "json.")
+_FUNCTIONS: Final = ("argosy.sql.functions.", "argosy.sql.base.datatypes.text_search.")
+_PURE_PACKAGES: Final = ("argosy.sql.base.", "argosy.sql.expression.", "re.", "regex.", "json.", "snowballstemmer.")
 _SUSPENDED: Final = Sleep(0.0)
 _FINISHED: Final = object()
 _Step = tuple[Coro[None], object, BaseException | None]  # a coroutine, and the value or the error to resume it with

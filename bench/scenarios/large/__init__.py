@@ -3,5 +3,6 @@
 - `store`: one node with its data, which can be restarted and dropped from the page cache.
 - `reads`: gets after a restart, cold gets, and cached gets beside a cold scan.
 - `upkeep`: backups, old versions, DROP TABLE and an idle node.
+- `search`: full-text search for a rare word.
 - `run`: loads the data and runs the chosen cases.
 """

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow
-from argosy.bench.scenarios.large import reads, upkeep
+from argosy.bench.scenarios.large import reads, search, upkeep
 from argosy.bench.scenarios.large.store import KEY_BYTES, LargeStore, Shape
 
 # The cases that want a full page cache come first, and the one that shortens the retention period comes last.
@@ -15,6 +15,7 @@ CASES: dict[str, Callable[[LargeStore], ResultRow]] = {
     "full-backup": upkeep.full_backup,
     "old-versions": upkeep.old_versions,
     "drop": upkeep.drop_table,
+    "text-search": search.rare_word,
     "restart": reads.restart,
     "cold-gets": reads.cold_gets,
     "cold-scan": reads.cold_scan,

@@ -2,6 +2,7 @@
 
 definition.py   `DataType`, the interface of a type
 builtin/        one module for each type, or family of types
+text_search/    the types of full-text search
 registry.py     the list of types, the look-ups that are derived from it, and the casts of Argosy's dialect
 pg_types.py     the rows of PostgreSQL's `pg_type`, and the type names of its dialect
 user_types.py   composite types and domains

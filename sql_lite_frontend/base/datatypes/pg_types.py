@@ -37,8 +37,7 @@ _WITHOUT_VALUES = (
     (1790, "refcursor", 2201, -1, "Uix"), (2275, "cstring", 1263, -2, "Pcp"),
     (2276, "any", 0, 4, "Pip", '"any"'), (2277, "anyarray", 0, -1, "Pdx"), (2279, "trigger", 0, 4, "Pip"),
     (2281, "internal", 0, 8, "Pdp"), (2283, "anyelement", 0, 4, "Pip"), (3220, "pg_lsn", 3221, 8, "Udp"),
-    (3500, "anyenum", 0, 4, "Pip"), (3614, "tsvector", 3643, -1, "Uix"), (3615, "tsquery", 3645, -1, "Uip"),
-    (4072, "jsonpath", 4073, -1, "Uix"),
+    (3500, "anyenum", 0, 4, "Pip"), (4072, "jsonpath", 4073, -1, "Uix"),
 )  # fmt: skip
 
 
@@ -126,7 +125,7 @@ def _all_types() -> Iterator[PgType]:
 PG_TYPES = tuple(sorted(_all_types(), key=lambda each: each.oid))
 TYPES_BY_OID = {each.oid: each for each in PG_TYPES}
 TYPES_BY_NAME = {each.name: each for each in PG_TYPES}
-OID_TYPES = frozenset(TYPES_BY_NAME[each] for each in ("oid", *OID_ALIASES))  # `oid` and the reg* types
+OID_TYPES = frozenset(TYPES_BY_NAME[each] for each in ("oid", "regconfig", *OID_ALIASES))  # `oid` and the reg* types
 
 
 def scalar_type(typed: Typed) -> DataType:

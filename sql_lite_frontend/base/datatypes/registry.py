@@ -20,6 +20,9 @@ from argosy.sql.base.datatypes.builtin.text import CHARACTER_TYPES
 from argosy.sql.base.datatypes.builtin.times import DATE_TIME_TYPES
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
 from argosy.sql.base.datatypes.definition import Converter, DataType, Reader, Writer
+from argosy.sql.base.datatypes.text_search.configurations import REGCONFIG
+from argosy.sql.base.datatypes.text_search.queries import TsQuery
+from argosy.sql.base.datatypes.text_search.vectors import TsVector
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_LIKE_TYPES, Type, TypeInfo
@@ -124,6 +127,7 @@ def _cast_array(read: Reader, cast: Converter, value: str | Array) -> Array:
 for _each in (
     BOOLEAN, *INTEGER_TYPES, *FRACTION_TYPES, *CHARACTER_TYPES, Inet(), *DATE_TIME_TYPES, Uuid(), Json(), Jsonb(),
     *DYNAMIC_TYPES, *VECTOR_TYPES, RecordType(PLAIN_TYPES, SQL_TYPES, _element_to_text), Bit(),
+    TsVector(), TsQuery(), REGCONFIG,
 ):  # fmt: skip
     register(_each)
 CASTS[Type.ANY] = to_any

@@ -7,27 +7,26 @@ from math import prod
 
 from argosy.sql.base.limits import KEYS_MAX, LOOKUP_SPANS
 from argosy.sql.base.rows import Rows, Value
-from argosy.sql.base.types import Type
 from argosy.sql.executor.key_sources.streams import (
+    KEY_ORDER,
     IntersectionStream,
     KeyStream,
     OperatorStream,
+    PrefixStream,
     TermStream,
     UnionStream,
     oriented,
 )
 from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operator
-from argosy.sql.executor.query.sort import RowOrder, SortOperator
+from argosy.sql.executor.query.sort import SortOperator
 from argosy.sql.executor.scan import BatchPointGet, ScanDecoder, SpanEvaluator, SpanScan
 from argosy.sql.expression.compiler import compile_scalar
-from argosy.sql.expression.nodes import Field
 from argosy.sql.planner import plan
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN
-from argosy.sql.storage.terms import TermQuery, term_query
+from argosy.sql.storage.terms import TermQuery, is_prefix, term_query
 
 INTERSECTED_SETS_MAX = 256
-_KEY_ORDER = RowOrder([plan.SortKey(Field("key", Type.BLOB, False), descending=False, nulls_first=True)], [0])
 
 
 class InvertedSource:
@@ -47,11 +46,11 @@ class InvertedSource:
             query += term_query(self._index, test.offset, test.operator, operand(execution.params))
         # The scan checks its condition anyway, so the sets that would cost too many reads can be left out.
         usable = sorted((each for each in query if len(each) <= KEYS_MAX), key=len)[:INTERSECTED_SETS_MAX]
-        unions = [
-            UnionStream([TermStream(execution, self._prefix + term, self._reverse) for term in sorted(each)])
-            for each in usable
-        ]
+        unions = [UnionStream([self._stream(execution, term) for term in sorted(each)]) for each in usable]
         return IntersectionStream(unions) if len(unions) > 1 else next(iter(unions), None)
+
+    def _stream(self, execution: ExecutionContext, term: bytes) -> KeyStream:
+        return (PrefixStream if is_prefix(term) else TermStream)(execution, self._prefix + term, self._reverse)
 
 
 class ScanSource:
@@ -85,7 +84,7 @@ class ScanSource:
             first_page = limit_hint if is_ordered else None
             entries = SpanScan(execution, span, self._decoder.decode_entries, self._reverse, first_page)
         keys = MapOperator(execution, entries, self._stream_keys)
-        return keys if is_ordered else SortOperator(execution, keys, _KEY_ORDER, None)
+        return keys if is_ordered else SortOperator(execution, keys, KEY_ORDER, None)
 
     def _stream_keys(self, primary_keys: Rows, _: Sequence[Value]) -> Rows:
         table = self._scan.table

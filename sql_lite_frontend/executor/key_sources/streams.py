@@ -13,10 +13,15 @@ from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.limits import LOOKUP_SPANS
+from argosy.sql.base.limits import BATCH_ROWS, LOOKUP_SPANS
+from argosy.sql.base.rows import Rows
+from argosy.sql.base.types import Type
 from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, Operator
 from argosy.sql.executor.query.interleaving import interleave
+from argosy.sql.executor.query.sort import RowOrder, SortOperator
+from argosy.sql.expression.nodes import Field
+from argosy.sql.planner.plan import SortKey
 from argosy.sql.storage.key_encoding import MAX_BYTE, prefix_end
 from argosy.sql.storage.long_keys import widen_to_groups
 from argosy.sql.storage.row_decoder import KeyValues
@@ -26,6 +31,8 @@ END = MAX_BYTE  # No encoded value starts with 0x00 or 0xFF, so this follows all
 UNION_PAGES = 8  # The inputs of a union share this many pages.
 UNION_KEYS_MIN = 16  # for each input
 FIRST_INTERSECTION_KEYS = 64
+PREFIX_PAGES = 8  # A prefix is read page by page for so many calls, and then all at once.
+KEY_ORDER = RowOrder([SortKey(Field("key", Type.BLOB, False), descending=False, nulls_first=True)], [0])
 _INVERTED_BYTES = bytes(reversed(range(256)))
 
 
@@ -35,7 +42,7 @@ def oriented(keys: list[bytes], reverse: bool) -> list[bytes]:
 
 
 class KeyPage(NamedTuple):
-    """All further keys of a stream up to and including `last`, which is END if no more follow."""
+    """All further keys of a stream up to and including `last`, which is END at the end. It need not advance."""
 
     keys: list[bytes]
     last: bytes
@@ -81,7 +88,7 @@ class OperatorStream(_BufferedStream):
     def _fetch(self, after: bytes, count: int) -> Coro[list[bytes]]:
         rows = yield from self._source.next()
         self._is_complete = rows is None or self._source.exhausted
-        return [key for (key,) in rows or ()]
+        return list(dict.fromkeys(key for (key,) in rows or ()))
 
 
 class TermStream(_BufferedStream):
@@ -112,6 +119,45 @@ class TermStream(_BufferedStream):
     def _skip_to(self, bound: bytes) -> None:
         start, end = self._span
         self._span = (start, min(end, bound)) if self._reverse else (max(start, bound), end)
+
+
+class PrefixStream:
+    """The stream of the rows that have any term with a prefix. `prefix` starts the keys of those terms' entries.
+
+    The entries are ordered by term, so all must be read and sorted before the first key is known. The first calls each
+    read one page, and report no progress unless it is the last. An intersection with a rare term ends in the meantime.
+    """
+
+    def __init__(self, execution: ExecutionContext, prefix: bytes, reverse: bool) -> None:
+        self._execution = execution
+        self._reverse = reverse
+        self._span: tuple[bytes, bytes] | None = (prefix, prefix_end(prefix))
+        self._pages: list[Rows] = []
+        self._sorted: KeyStream | None = None
+        self.exhausted = False
+
+    def read(self, after: bytes, count: int) -> Coro[KeyPage]:
+        """Return the next keys, or none while the entries are being read."""
+        if self._sorted is None:
+            self._pages.append((yield from self._read_page(max(count, FIRST_INTERSECTION_KEYS))))
+            if self._span is not None and len(self._pages) < PREFIX_PAGES:
+                return KeyPage([], after)
+            self._sorted = OperatorStream(SortOperator(self._execution, self, KEY_ORDER, None))
+        return (yield from self._sorted.read(after, count))
+
+    def next(self) -> Coro[Rows | None]:
+        """Return unsorted keys, as the operator that the sort reads."""
+        if self.exhausted:
+            return None
+        rows = self._pages.pop() if self._pages else (yield from self._read_page(BATCH_ROWS))
+        self.exhausted = self._span is None and not self._pages
+        return rows
+
+    def _read_page(self, count: int) -> Coro[Rows]:
+        assert self._span is not None, "entries remain"
+        page = yield from self._execution.scan_page(self._span, None, count, False)
+        self._span = None if page.resume_key is None else (page.resume_key, self._span[1])
+        return list(zip(oriented(_row_keys(page.rows), self._reverse)))
 
 
 def _row_keys(entries: KeyValues) -> list[bytes]:

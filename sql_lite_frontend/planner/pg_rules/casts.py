@@ -197,7 +197,7 @@ def _parameter_type(kind: PgType) -> TypeInfo:
 
     A client sends the name of an object for a reg* type, and only the statement can look that up.
     """
-    is_name = (kind.element or kind) in OID_TYPES and (kind.element or kind).name != "oid"
+    is_name = (kind.element or kind) in OID_TYPES and (kind.element or kind).name not in ("oid", "regconfig")
     return named_type("text[]" if kind.element else "text").info if is_name else kind.info
 
 

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
+from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
 from argosy.sql.base import json_text
 from argosy.sql.base.datatypes.builtin.enums import reference_of
 from argosy.sql.base.datatypes.builtin.integers import INT4, OID_ALIASES
@@ -83,6 +84,12 @@ def _quote(args: Arguments, site: Site) -> Expression | None:
 
 def _octet_length(args: Arguments, site: Site) -> Expression | None:
     return bind_overloaded((padded(args[0]),), site) if len(args) == 1 and padded_length(args[0].declared) else None
+
+
+def _typed_strip(args: Arguments, site: Site) -> None:
+    """Leave `strip` of an untyped value to the stored functions, among which that is a common name for one on text."""
+    if any(map(is_untyped, args)):
+        raise undefined_call(args, site)
 
 
 def _count_nulls(args: Arguments, site: Site) -> Expression | None:
@@ -230,6 +237,7 @@ FUNCTIONS = (
     form(_concat, "concat"),
     form(_with_outputs, "concat_ws", "format"),
     form(_quote, "quote_literal", "quote_nullable"),
+    form(_typed_strip, "strip", since=TEXT_SEARCH_VERSION),
     form(_octet_length, "octet_length"),
     form(_count_nulls, "num_nulls", "num_nonnulls"),
     form(_pg_typeof, "pg_typeof"),

@@ -287,6 +287,13 @@ def _concatenate(args: Arguments, site: Site) -> Expression | None:
     return bound
 
 
+def _untyped_containment(args: Arguments, site: Site) -> Expression | None:
+    """Read two untyped operands as jsonb, although they could be queries too. PostgreSQL refuses them."""
+    if not all(map(is_untyped, args)):
+        return None
+    return bind_overloaded(tuple(implicit(each, named_type("jsonb"), site) for each in args), site)
+
+
 FUNCTIONS = (
     form(_comparison, *COMPARISONS),
     form(_distinct_from, "distinct_from"),
@@ -300,4 +307,5 @@ FUNCTIONS = (
     form(_like, "like", "ilike", "~~", "~~*", "!~~", "!~~*"),
     form(_match, "~", "~*", "!~", "!~*"),
     form(_concatenate, "||"),
+    form(_untyped_containment, "@>", "<@"),
 )

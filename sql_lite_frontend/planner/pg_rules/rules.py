@@ -24,6 +24,7 @@ from argosy.sql.functions.pg_library import (
     times,
     trigrams,
 )
+from argosy.sql.functions.text_search import functions as text_search
 from argosy.sql.parser import ast
 from argosy.sql.planner.arrays import aggregate as array_aggregate
 from argosy.sql.planner.arrays import operations as array_operations
@@ -50,7 +51,7 @@ from argosy.sql.storage.catalog import Column
 # The forms of an earlier module see a call first.
 _MODULES = (
     builtin, documents, extensions, fields, hashing, mathematics, patterns, strings, templates, times, trigrams,
-    json_path, system_functions, set_functions, records, connection, enums, forms,
+    json_path, text_search, system_functions, set_functions, records, connection, enums, forms,
     array_aggregate, array_operations, quantified, operators, resolution,
 )  # fmt: skip
 

@@ -84,4 +84,5 @@ def _bind(call: ast.Call, clause: ClauseBinder) -> plan.SetCall:
             tuple(map(clause.bind, inner.arguments)), columns, clause.binder.site(inner.name, call.location)
         )
     value = resolve_unknown(clause.bind(call))
-    return plan.SetCall(call.name, (value,), (Field("", value.type, True, declared=value.declared),), _one_row, False)
+    result = Field("", value.type, True, declared=value.declared)
+    return plan.SetCall(call.name, (value,), (result,), _one_row, strict=False, is_scalar=True)

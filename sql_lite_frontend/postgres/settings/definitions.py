@@ -7,6 +7,11 @@ from functools import lru_cache, partial
 from math import inf
 from typing import NamedTuple
 
+from argosy.sql.base.datatypes.text_search.configurations import (
+    CONFIGURATION_SETTING,
+    DEFAULT_CONFIGURATION,
+    configuration_name,
+)
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.settings import BOOLEANS, DURATION, DURATION_UNITS, SETTINGS, checked_value, seconds_of
 from argosy.sql.base.system.backend import SERVER_VERSION, Backend
@@ -100,7 +105,7 @@ _FIXED = {
 ADMIN_ONLY = {"log_min_duration_statement": "-1", "log_parameter_max_length": "0", "pg_stat_statements.track": "top"}
 DEFAULTS = {name: each.default for name, each in SETTINGS.items()} | READ_ONLY | _WITHOUT_EFFECT | _FIXED
 DEFAULTS |= {"search_path": '"$user", public', "role": "none", "session_authorization": ""} | ADMIN_ONLY
-DEFAULTS |= TRIGRAM_THRESHOLDS
+DEFAULTS |= TRIGRAM_THRESHOLDS | {CONFIGURATION_SETTING: DEFAULT_CONFIGURATION}
 
 _SPELLINGS = {"datestyle": "DateStyle", "intervalstyle": "IntervalStyle", "timezone": "TimeZone"}
 # As a setting these have summer time, whereas in a timestamp they are fixed offsets.
@@ -207,6 +212,13 @@ def _fraction(name: str, value: str) -> str:
     return f"{float(value):.15g}"
 
 
+def _text_search_configuration(name: str, value: str) -> str:
+    try:
+        return f"pg_catalog.{configuration_name(value)}"
+    except SqlError as error:
+        raise _invalid(name, value, error.hint) from None
+
+
 def _application_name(_: str, value: str) -> str:
     return re.sub("[^ -~]", "?", value[:APPLICATION_NAME_CHARS_MAX])
 
@@ -215,6 +227,7 @@ _CHECKS: dict[str, Callable[[str, str], str]] = {
     **dict.fromkeys(TIMEOUTS, _duration),
     **dict.fromkeys(_FIXED, _fixed),
     **dict.fromkeys(TRIGRAM_THRESHOLDS, _fraction),
+    CONFIGURATION_SETTING: _text_search_configuration,
     "application_name": _application_name,
     "bytea_output": partial(_choice, ("hex", "escape")),
     "client_encoding": lambda _, value: find_encoding(value).name,

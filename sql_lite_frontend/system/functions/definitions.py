@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection
 from functools import partial
 
+from argosy.sql.base.datatypes.text_search.configurations import CONFIGURATIONS
 from argosy.sql.base.datatypes.user_types import Domain
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
@@ -218,6 +219,7 @@ FUNCTIONS: dict[str, Callable[..., Value]] = {
     "pg_function_is_visible": routines.for_stored(routines.is_visible, _builtin_visibility(builtins.functions)),
     "pg_operator_is_visible": _builtin_visibility(builtins.operators),
     "pg_collation_is_visible": _builtin_visibility(builtins.COLLATIONS.values),
+    "pg_ts_config_is_visible": _builtin_visibility(CONFIGURATIONS.values),
     "pg_opclass_is_visible": _builtin_visibility(lambda: [each[0] for each in _OPERATOR_CLASSES]),
     "pg_opfamily_is_visible": _builtin_visibility(lambda: [each[1] for each in _OPERATOR_CLASSES]),
     "pg_relation_is_publishable": partial(_relation_property, lambda relation: relation.is_writable),

@@ -9,6 +9,7 @@ from datetime import UTC
 
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.pg_types import text_decoder
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.lexical import quote_text
 from argosy.sql.base.rows import Value
@@ -16,8 +17,10 @@ from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import stored_name
 from argosy.sql.base.system.relations import find_system_relation
 from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.functions.pg_library.overloads import UNKNOWN, best_overloads
 from argosy.sql.parser import ast
 from argosy.sql.planner.binder import Binder
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.system.printing.fragments import (
     AND,
     ATOM,
@@ -38,6 +41,7 @@ NUMBERS = INT2, INT4, INT8, NUMERIC, FLOAT4, FLOAT8 = tuple(
     OIDS[each] for each in ("int2", "int4", "int8", "numeric", "float4", "float8")
 )
 JSONB = OIDS["jsonb"]
+CONCATENATED = (JSONB, OIDS["tsvector"], OIDS["tsquery"])  # `||` does not convert these to text.
 MOMENTS = (OIDS["timestamp"], OIDS["timestamptz"], OIDS["time"])
 COMPARISONS = ("=", "<>", "<", "<=", ">", ">=", "IS DISTINCT FROM")
 SYMBOLS = {"like": "~~", "ilike": "~~*", "distinct_from": "IS DISTINCT FROM"}
@@ -148,6 +152,20 @@ class ExpressionPrinter:
         text = f"({value.text})" if value.literal is None else quote_text(value.literal)
         return Fragment(f"{text}::jsonpath", ATOM, 0)
 
+    def _typed_literals(self, name: str, values: list[Fragment]) -> list[Fragment]:
+        """Give the untyped literals among the arguments the types that the function or the operator expects."""
+        actual = tuple(
+            find_type(each.type_oid) if each.literal is None and each.type_oid else UNKNOWN for each in values
+        )
+        candidates = best_overloads(name, rules_of(Dialect.POSTGRES).functions.overloads.get(name, ()), actual)
+        if len(candidates) != 1:
+            return values
+        ((_, expected),) = candidates
+        return [
+            self._coerce(each, kind.oid) if each.literal is not None and kind.type and kind.oid != TEXT else each
+            for each, kind in zip(values, expected, strict=True)
+        ]
+
     def _unify(self, values: Sequence[Fragment]) -> tuple[list[Fragment], int]:
         """Cast values to their common type, as CASE and ARRAY do."""
         types = [each.type_oid for each in values if each.literal is None and each.type_oid]
@@ -158,6 +176,9 @@ class ExpressionPrinter:
     def _operands(self, symbol: str, left: Fragment, right: Fragment) -> tuple[Fragment, Fragment]:
         left, right = self._as_text(left), self._as_text(right)
         if symbol in TEXT_OPERATORS:
+            return left, right
+        if symbol == "@@" and left.type_oid != JSONB:
+            left, right = self._typed_literals(symbol, [left, right])
             return left, right
         if symbol in ("@?", "@@"):
             return self._coerce(left, JSONB), self._json_path(right)
@@ -176,7 +197,7 @@ class ExpressionPrinter:
             return self._coerce(value, array_oid(TEXT))
         if symbol in ("+", "-") and other.type_oid in MOMENTS:
             return self._coerce(value, OIDS["interval"])
-        is_joined = symbol == "||" and other.type_oid != OIDS["jsonb"] and not element_oid(other.type_oid)
+        is_joined = symbol == "||" and other.type_oid not in CONCATENATED and not element_oid(other.type_oid)
         return value if is_joined else self._coerce(value, other.type_oid)
 
     # -- Operators ---------------------------------------------------------------------------------------------------
@@ -253,6 +274,8 @@ class ExpressionPrinter:
         if name.startswith("jsonb_path_") and len(values) > 1:
             typed = [self._coerce(*each) for each in zip(values, (JSONB, 0, JSONB, BOOL), strict=False)]
             values = [typed[0], self._json_path(typed[1]), *typed[2:]]
+        if node.dialect is Dialect.POSTGRES:
+            values = self._typed_literals(name, values)
         texts = [each.text for each in values]
         if name == "extract" and values[0].literal is not None:
             text = f"EXTRACT({values[0].literal} FROM {texts[1]})"

@@ -5,6 +5,7 @@ from functools import cache
 
 from argosy.sql.base.arrays import vector
 from argosy.sql.base.datatypes.pg_types import PG_TYPES, PgType, pg_type_of, type_modifier
+from argosy.sql.base.datatypes.text_search.configurations import CONFIGURATIONS
 from argosy.sql.base.datatypes.user_types import Domain
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.system.relations import PG_CATALOG
@@ -155,6 +156,11 @@ def _languages(_: SystemContext) -> Iterator[Row]:
         )
 
 
+def _text_search_configurations(_: SystemContext) -> Iterator[Row]:
+    for name, oid in CONFIGURATIONS.items():
+        yield dict(oid=oid, cfgname=name, cfgnamespace=NAMESPACE, cfgowner=OWNER_OID)
+
+
 def _tablespaces(_: SystemContext) -> Iterator[Row]:
     for name, oid in builtins.TABLESPACES.items():
         yield dict(oid=oid, spcname=name, spcowner=OWNER_OID)
@@ -171,4 +177,5 @@ ROW_SOURCES = (
     RowSource("pg_collation", _collations),
     RowSource("pg_language", _languages),
     RowSource("pg_tablespace", _tablespaces),
+    RowSource("pg_ts_config", _text_search_configurations),
 )

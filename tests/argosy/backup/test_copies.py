@@ -39,6 +39,8 @@ INSERT INTO t (k, name, tags, p, big)
         repeat('v', 2000000 * (n = 7)::int)
     FROM generate_series(1, 60) n;
 ALTER TABLE t DROP gone, ADD late int DEFAULT 5;
+ALTER TABLE t ADD words tsvector GENERATED ALWAYS AS (to_tsvector('english', 'figs ' || k)) STORED;
+CREATE INDEX by_words ON t USING gin (words);
 CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
 CREATE TRIGGER audit BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION keep();
 CREATE VIEW v AS SELECT count(*) FROM t;
@@ -117,6 +119,7 @@ def test_copies_come_from_an_encrypted_chain_of_another_cluster(db, pg, tmp_path
         assert other.restore_copy(table="t", to="t", at=before, **options).rows == 55
         assert other.restore_copy(table="t", to="first", backup=1, **options).rows == 60
         assert_intact(client)
+        assert client("SELECT count(*) FROM t WHERE words @@ to_tsquery('fig <-> kk:*')") == [(55,)]
         client("DROP INDEX by_tags; SELECT nextval('t_id_seq')")
         assert other.restore_copy(prefix="a/", to="c/", **options).time == last.time
         assert list(other.scan()) == [(b"c/1", b"old")]

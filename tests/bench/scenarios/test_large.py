@@ -38,3 +38,11 @@ def test_kept_rows_serve_a_later_run(tmp_path, monkeypatch):
     incremental, full = run(1, 1000, ("incremental-backup", "full-backup"), 60.0, tmp_path, print)
     assert incremental["finished"]
     assert full["rows_per_second"] > 0
+
+
+@pytest.mark.long
+def test_text_search_compares_two_tables(monkeypatch):
+    monkeypatch.setattr(LargeStore, "wait_until_quiet", lambda _: True)
+    _, row = run(1, 1000, ("text-search",), 0.1, None, print)
+    assert row["documents"] == row["shape"]["rows"]
+    assert row["rare_ratio"] > 0 and row["rare_and_common_ratio"] > 0

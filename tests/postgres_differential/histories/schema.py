@@ -4,6 +4,7 @@ from tests.postgres_differential.histories.model import ENUM, JSONB, LABELS, NUM
 
 ACTIONS = ("CASCADE", "CASCADE", "CASCADE", "CASCADE", "SET NULL", "SET NULL", "SET DEFAULT", "NO ACTION", "RESTRICT")
 TIMINGS = ("", "", " DEFERRABLE", " DEFERRABLE INITIALLY DEFERRED")
+WORDS = "to_tsvector('english', 'the numbers ' || a::text)"
 COMMON_OBJECTS = (
     f"CREATE TYPE label AS ENUM ({', '.join(repr(f'k{each}') for each in range(LABELS))})",
     "CREATE DOMAIN small AS int CHECK (VALUE < 90)",
@@ -46,6 +47,7 @@ class Schema:
         ]
         if table.has_generated_column:
             parts.append(f"g int GENERATED ALWAYS AS ({dice.pick('a * 2', 'a + b', 'coalesce(b, z)')}) STORED")
+            parts.append(f"words tsvector GENERATED ALWAYS AS ({WORDS}) STORED")
         parts.append(f"CONSTRAINT {table.name}_key {'PRIMARY KEY' if dice.chance(0.8) else 'UNIQUE'} (id)")
         if self._has_composite_keys:
             parts.append("UNIQUE (z, id)")
@@ -86,6 +88,7 @@ class Schema:
             keys = dice.pick("(v)", "(v) WHERE a > 2", "(v, (a + b))", "(v) INCLUDE (b)", "(p, id)")
             return f"CREATE UNIQUE INDEX {name} ON {table.name} {keys}"
         options = ["(p)", "(p, z)", "(q)", "(v)", "(a DESC, b)", "((a + b))", "(a) INCLUDE (v)", "USING hash (v)"]
-        options += ["(g)"] * table.has_generated_column
+        options += ["(g)", "USING gin (words)"] * table.has_generated_column
+        options.append(f"USING gin ({WORDS})")
         predicate = dice.maybe(0.3, dice.pick(" WHERE b > 2", " WHERE p IS NOT NULL"))
         return f"CREATE INDEX {name} ON {table.name} {dice.choice(options)}{predicate}"

@@ -68,7 +68,8 @@ class Rewrites(Unchanged):
 class ShardedKeys(MoreIndexes):
     def after_setup(self):
         super().after_setup()
-        for index in self.argosy.send("SELECT indexname::text FROM pg_indexes WHERE schemaname = 'public'").rows:
+        shardable = "SELECT indexname::text FROM pg_indexes WHERE schemaname = 'public' AND indexdef !~ 'USING gin'"
+        for index in self.argosy.send(shardable).rows:
             self.execute(f"ALTER INDEX {index} SET (bucket_count = 3)")
 
 

@@ -7,9 +7,8 @@ import pytest
 
 SECTIONS = Path(__file__).with_name("application_idioms.txt").read_text().split("\n== ")[1:]
 ABSENT = {
-    "full-text search": (
-        "CREATE TABLE u (words tsvector)", "SELECT 'a'::tsquery", "SELECT to_tsvector('english', body) FROM t",
-        "SELECT body @@ 'a' FROM t", "SELECT websearch_to_tsquery('a')", "DROP TEXT SEARCH DICTIONARY d",
+    "custom text search configurations": (
+        "SELECT * FROM ts_debug('a')", "DROP TEXT SEARCH DICTIONARY d",
         "CREATE TEXT SEARCH CONFIGURATION c (COPY = english)",
     ),
     "partitioned tables": (

@@ -162,7 +162,7 @@ RANGE_CHECKS = {"int2": _range_check("smallint"), "int4": _range_check("integer"
 INTEGER, INT4, SMALLINT, OID = Integer(), _Int4(), _SmallInt(), _Oid(26, "oid", 1028, postgres_only=True)
 _OID_ALIASES = {
     "regproc": (24, 1008), "regprocedure": (2202, 2207), "regoper": (2203, 2208), "regoperator": (2204, 2209),
-    "regclass": (2205, 2210), "regtype": (2206, 2211), "regconfig": (3734, 3735), "regdictionary": (3769, 3770),
+    "regclass": (2205, 2210), "regtype": (2206, 2211), "regdictionary": (3769, 3770),
     "regnamespace": (4089, 4090), "regrole": (4096, 4097), "regcollation": (4191, 4192),
 }  # fmt: skip
 # The reg* types, whose values are written as the names of objects. Their `reader` takes only plain OIDs.

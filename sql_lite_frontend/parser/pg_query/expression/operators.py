@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from argosy.sql.parser.pg_query.translator import Translator
 
 PATTERN_OPERATORS = {"~~": "like", "~~*": "ilike", "!~~": "like", "!~~*": "ilike"}
-PREFIX_OPERATORS = {"+": "+", "-": "neg", "~": "~", "@": "abs", "|/": "sqrt", "||/": "cbrt"}
+PREFIX_OPERATORS = {"+": "+", "-": "neg", "~": "~", "@": "abs", "|/": "sqrt", "||/": "cbrt", "!!": "!!"}
 _CONNECTIVES = {"AND_EXPR": "and", "OR_EXPR": "or", "NOT_EXPR": "not"}
 _SUBQUERY_KINDS = {"EXISTS_SUBLINK": "exists", "EXPR_SUBLINK": "scalar", "ARRAY_SUBLINK": "array"}
 
@@ -36,6 +36,9 @@ def _operator(translator: "Translator", name: str, left: Node | None, right: Nod
         translator.expression(left),
         translator.expression(path_as_text(right) if name in ("@?", "@@") else right),
     )
+    if name == "@@" and path_as_text(right) is not right and left.keys() & {"A_Const", "ParamRef"}:
+        # Without the cast to jsonpath, two untyped operands would mean a text search.
+        operands = ast.Cast(operands[0], Type.JSONB, location, dialect=POSTGRES), operands[1]
     if name not in PATTERN_OPERATORS:
         return call(name, operands, location)
     match = call(PATTERN_OPERATORS[name], operands, location)

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from argosy.sql.executor.key_sources import operator
+from argosy.sql.executor.key_sources import operator, streams
 from argosy.sql.storage.transaction import SqlTransaction
 
 LONG = "x" * 500
@@ -153,3 +153,53 @@ def test_a_phantom_aborts_a_serializable_transaction(pg, lookups, condition, wri
     assert other("TABLE log") == []
     pg("INSERT INTO log VALUES (1)")
     assert pg.error("COMMIT").state == "40001" if conflicts else pg("COMMIT") == "COMMIT"
+
+
+LEXEMES = st.sampled_from(["a", "ab", "abc", "b", "é\x01", "é\x01b", LONG[:64], LONG, LONG + "a"])
+QUERIES = st.recursive(
+    st.builds(str.__add__, LEXEMES, st.sampled_from(["", ":*", ":*", ":A"])),
+    lambda inner: (
+        inner.map("!{}".format) | st.builds("({} {} {})".format, inner, st.sampled_from(["&", "|", "<->"]), inner)
+    ),
+    max_leaves=5,
+)
+
+
+@pytest.mark.parametrize("id_prefix", ["", LONG], ids=["short", "long"])
+def test_random_text_searches_agree_with_a_scan(pg, run, lookups, example_settings, monkeypatch, id_prefix):
+    monkeypatch.setattr(operator, "BATCH_ROWS", 2)
+    for name in ("BATCH_ROWS", "FIRST_INTERSECTION_KEYS", "PREFIX_PAGES"):
+        monkeypatch.setattr(streams, name, 2)
+    pg("CREATE TABLE t (id text PRIMARY KEY, words tsvector); CREATE INDEX ON t USING gin (words)")
+
+    @example_settings(12)
+    @given(
+        st.lists(st.lists(LEXEMES, max_size=4), min_size=8),
+        st.lists(QUERIES, min_size=4),
+        st.sampled_from(["", "DESC"]),
+    )
+    def check(rows, queries, order):
+        for n, row in enumerate(rows):
+            words = " ".join(f"{each}:{at}{'AD'[n % 2]}" for at, each in enumerate(row, 1))
+            pg("INSERT INTO t VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET words = $2", f"{id_prefix}{n}", words)
+        run.verify_indexes("t")
+        for each in (*queries, "", "a:*", f"{LONG}:*"):
+            expected = pg(f"SELECT id FROM t WHERE coalesce(words @@ $1, false) ORDER BY id {order}", each)
+            assert pg(f"SELECT id FROM t WHERE $1 @@ words ORDER BY id {order}", each) == expected, each
+
+    check()
+    assert lookups
+
+
+def test_a_rare_word_needs_few_keys_beside_common_words_and_prefixes(pg, reads):
+    pg("CREATE TABLE t (id int PRIMARY KEY, body text); CREATE INDEX ON t USING gin (to_tsvector('english', body))")
+    pg("INSERT INTO t SELECT n, 'common w' || n FROM generate_series(1, 2000) n; ANALYZE t")
+    for form in (
+        "t WHERE {} @@ to_tsquery($1)",
+        "t, to_tsquery('english', $1) q WHERE q @@ {}",
+        "(SELECT to_tsquery($1) AS q) s JOIN t ON {} @@ q",
+    ):
+        for query in ("w1777", "w1777:*", "common & w1777", "common <-> w1777", "w:* & w1777", "w1777:* & co:* & !x"):
+            reads.clear()
+            assert pg("SELECT id FROM " + form.format("to_tsvector('english', body)"), query) == [(1777,)]
+            assert 0 < sum(reads) < 80, (form, query)

@@ -1,0 +1,137 @@
+"""The functions and operators of full-text search."""
+
+from collections.abc import Callable, Iterator
+from functools import partial
+
+from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.text_search import configurations
+from argosy.sql.base.datatypes.text_search.lexemes import WEIGHTS
+from argosy.sql.base.datatypes.text_search.queries import (
+    AND,
+    NOT,
+    OR,
+    Connective,
+    followed_by,
+    format_query,
+    operands,
+    parse_query,
+)
+from argosy.sql.base.datatypes.text_search.vectors import POSITION_MAX, POSITIONS_MAX, Positions, Vector, format_vector
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
+from argosy.sql.functions.environment import Environment
+from argosy.sql.functions.registry import Function, in_postgres
+from argosy.sql.functions.text_search.dictionaries import analyze
+from argosy.sql.functions.text_search.headlines import headline
+from argosy.sql.functions.text_search.matching import Search
+from argosy.sql.functions.text_search.query_parsers import PARSERS
+from argosy.sql.functions.text_search.ranking import DEFAULT_WEIGHTS, rank, rank_by_covers
+
+_entry = partial(in_postgres, since=TEXT_SEARCH_VERSION)
+
+
+def _to_vector(configuration: int, text: str) -> str:
+    vector: dict[str, Positions] = {}
+    for word in analyze(configuration, text):
+        if word.lexeme:
+            positions = vector.setdefault(word.lexeme, {})
+            if len(positions) < POSITIONS_MAX - 1:  # PostgreSQL keeps one less here than the type can hold.
+                positions[word.position] = 0
+    return format_vector(vector)
+
+
+def _concatenate(left: str, right: str) -> str:
+    vector = dict(Vector(left))
+    shift = max((max(each) for each in vector.values() if each), default=0)
+    for lexeme, added in Vector(right).items():
+        positions = vector.setdefault(lexeme, {})
+        for position, weight in added.items():
+            positions.setdefault(min(position + shift, POSITION_MAX), weight)
+    return format_vector(vector)
+
+
+def _set_weight(text: str, letter: str, only: Array | None = None) -> str:
+    if not letter or (weight := WEIGHTS.find(letter.upper())) < 0:
+        raise SqlError("22023", "a weight must be A, B, C or D")
+    vector = dict(Vector(text))
+    for lexeme in vector.keys() if only is None else vector.keys() & only.items:
+        vector[lexeme] = dict.fromkeys(vector[lexeme], weight)
+    return format_vector(vector)
+
+
+def _join(node: Connective, left: str, right: str) -> str:
+    return format_query((*parse_query(left), *parse_query(right), node)) if left and right else left or right
+
+
+def _phrase(left: str, right: str, distance: int = 1) -> str:
+    return _join(followed_by(distance), left, right)
+
+
+def _contains(outer: str, inner: str) -> bool:
+    present = {each.lexeme for each in operands(parse_query(outer))}
+    return all(each.lexeme in present for each in operands(parse_query(inner)))
+
+
+def _matches(vector: str, query: str) -> bool:
+    return Search(query).matches(Vector(vector))
+
+
+def _text_matches(configuration: int, text: str, query: str) -> bool:
+    return _matches(_to_vector(configuration, text), query)
+
+
+def _text_has_words(configuration: int, text: str, words: str) -> bool:
+    return _text_matches(configuration, text, PARSERS["plainto_tsquery"](configuration, words))
+
+
+def _default_configuration(environment: Environment) -> int:
+    """Return the session's configuration. A session of the other dialect has only the default."""
+    if environment.session is None:
+        message = "a default that this statement evaluates must name its text search configuration"
+        raise SqlError("0A000", message, hint="write to_tsvector('english', ...)")
+    name = environment.session("current_setting", configurations.CONFIGURATION_SETTING, True)
+    return configurations.CONFIGURATIONS[
+        configurations.configuration_name(name or configurations.DEFAULT_CONFIGURATION)
+    ]
+
+
+def _with_default(name: str, arguments: str, result: str, compute: Callable[..., Value]) -> Function:
+    def call(environment: Environment, *values: Value) -> Value:
+        return compute(_default_configuration(environment), *values)
+
+    return _entry(name, arguments, result, call, context="session")
+
+
+def _configurable(name: str, arguments: str, result: str, compute: Callable[..., Value]) -> Iterator[Function]:
+    yield _entry(name, f"regconfig {arguments}", result, compute)
+    yield _with_default(name, arguments, result, compute)
+
+
+FUNCTIONS = (
+    *_configurable("to_tsvector", "text", "tsvector", _to_vector),
+    *(each for name, parser in PARSERS.items() for each in _configurable(name, "text", "tsquery", parser)),
+    *_configurable("ts_headline", "text tsquery text?", "text", headline),
+    _entry("get_current_ts_config", "", "regconfig", _default_configuration, context="session"),
+    _entry("@@", "tsvector tsquery", "bool", _matches),
+    _entry("@@", "tsquery tsvector", "bool", lambda query, vector: _matches(vector, query)),
+    _with_default("@@", "text tsquery", "bool", _text_matches),
+    _with_default("@@", "text text", "bool", _text_has_words),
+    _entry("ts_rank", "float4[] tsvector tsquery int4?", "float4", rank),
+    _entry("ts_rank", "tsvector tsquery int4?", "float4", partial(rank, DEFAULT_WEIGHTS)),
+    _entry("ts_rank_cd", "float4[] tsvector tsquery int4?", "float4", rank_by_covers),
+    _entry("ts_rank_cd", "tsvector tsquery int4?", "float4", partial(rank_by_covers, DEFAULT_WEIGHTS)),
+    _entry("||", "tsvector tsvector", "tsvector", _concatenate),
+    _entry("length", "tsvector", "int4", lambda text: len(Vector(text))),
+    _entry("setweight", "tsvector char text[]?", "tsvector", _set_weight),
+    _entry("strip", "tsvector", "tsvector", lambda text: format_vector({each: {} for each in Vector(text)})),
+    _entry("tsvector_to_array", "tsvector", "text[]", lambda text: Array(tuple(Vector(text)))),
+    _entry("&&", "tsquery tsquery", "tsquery", partial(_join, AND)),
+    _entry("||", "tsquery tsquery", "tsquery", partial(_join, OR)),
+    _entry("!!", "tsquery", "tsquery", lambda text: text and format_query((*parse_query(text), NOT))),
+    _entry("<->", "tsquery tsquery", "tsquery", _phrase),
+    _entry("tsquery_phrase", "tsquery tsquery int4?", "tsquery", _phrase),
+    _entry("@>", "tsquery tsquery", "bool", _contains),
+    _entry("<@", "tsquery tsquery", "bool", lambda inner, outer: _contains(outer, inner)),
+    _entry("numnode", "tsquery", "int4", lambda text: len(parse_query(text))),
+)

@@ -26,7 +26,7 @@ help:
 	@echo "make mutants        Check that the simulator finds injected bugs (about 45 minutes; PART=raft for less)."
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
 	@echo "make bench-full     Run the same benchmarks and the long ones (about 90 minutes)."
-	@echo "make figures        Rewrite the tables and plots of the manual from the results of make bench-full."
+	@echo "make figures        Rewrite the tables and plots of the manual from the results of make release-figures."
 	@echo "make wheel          Build a faster, compiled Argosy as a wheel in dist/. Needs a C compiler. Option: OPTIMIZE=0 to 3."
 	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
@@ -135,9 +135,9 @@ bench: $(WITH)-bench
 bench-full: $(WITH)-bench
 	$(BIN)/python -m argosy.bench suite --full --minutes 120 $(if $(OUTPUT),--output $(OUTPUT))
 
-# Copies the results of `make bench-full` into the manual, and rewrites its tables and plots from them.
+# Copies the results of `make release-figures` into the manual, and rewrites its tables and plots from them.
 figures: $(WITH)-bench
-	$(BIN)/python -m tests.docs.figures $(or $(OUTPUT),bench-report)
+	$(BIN)/python -m tests.docs.figures
 
 # build/ is removed first, or stale files would be included. The environment already has the build's requirements.
 wheel: $(WITH)-compile

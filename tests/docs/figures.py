@@ -1,28 +1,27 @@
-"""Writes the measured figures of the manual from the results of one run of `make bench-full`.
-
-    python -m tests.docs.figures REPORT_DIRECTORY
+"""Writes the measured figures of the manual from the results of one run of `make release-figures`.
 
 The results and the plots are copied into docs/. In each page, the text between `<!-- figures: NAME -->` and
 `<!-- end -->` is then replaced with the output of `TABLES[NAME]`.
 """
 
+import json
 import re
 import shutil
-import sys
 import textwrap
 from pathlib import Path
 from statistics import median
 
 from argosy.bench.results.compare import read_results
-from argosy.bench.suite.sections import SECTION_NAMES
 from argosy.bench.suite.sections.resilience import RANGE_COUNTS
 from argosy.bench.suite.sections.scaling import SIZES
 from argosy.bench.suite.suite import RESULTS_FILE
+from tests.release.journal import REPORTS, Journal
+from tests.release.steps import measurements
 
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "docs/benchmarks.jsonl"
 PAGES = (ROOT / "README.md", ROOT / "docs/benchmarks.md")
-PLOTS = ("scaling.png", "elasticity.png", "planes.png")
+PLOTS = ("scaling", "elasticity", "planes")
 PAUSES = ("leader_pause_seconds", "quorum_pause_seconds")
 REGION = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 ONE, HUNDRED = {"connections": 64, "ranges": 1}, {"connections": 64, "ranges": 100}
@@ -264,18 +263,27 @@ def filled(text, rows):
     return REGION.sub(lambda match: f"{match[1]}\n{TABLES[match[2]](rows)}\n{match[3]}", text)
 
 
-def main(directory):
-    rows = read_results(directory / RESULTS_FILE)
+def collect(directory):
+    """Return the rows of all steps. Only the first description of the machine is kept."""
+    journal = Journal(directory)
+    names = [step.name for step in measurements() if step.name != "build"]
+    finished = [name for name in names if journal.has_passed(name)]
+    rows = [{"part": name, **row} for name in finished for row in read_results(directory / name / RESULTS_FILE)]
     problems = [f"{row['part']}: {row['note']}" for row in rows if "note" in row]
-    problems += [f"{name}: it was not run." for name in SECTION_NAMES if not matching(rows, name)]
+    problems += [f"{name}: it was not run, or has failed." for name in names if name not in finished]
     if problems:
-        raise SystemExit("\n".join(["The results are incomplete. Run `make bench-full` again.", *problems]))
+        raise SystemExit("\n".join(["The results are incomplete. Run `make release-figures ONLY=STEP`.", *problems]))
+    return [{"about": rows[0]["about"]}, *(row for row in rows if "about" not in row)]
+
+
+def main(directory):
+    rows = collect(directory)
     for page, text in [(page, filled(page.read_text(), rows)) for page in PAGES]:
         page.write_text(text)
-    shutil.copyfile(directory / RESULTS_FILE, RESULTS)
+    RESULTS.write_text("".join(json.dumps(row) + "\n" for row in rows))
     for name in PLOTS:
-        shutil.copyfile(directory / name, ROOT / "docs/images" / name)
+        shutil.copyfile(directory / name / f"{name}.png", ROOT / f"docs/images/{name}.png")
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]))
+    main(REPORTS / "figures")

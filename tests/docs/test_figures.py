@@ -4,6 +4,7 @@ import pytest
 
 from argosy.bench.results.compare import read_results
 from tests.docs import figures
+from tests.release.journal import PASSED, Journal, Result
 
 
 @pytest.mark.parametrize("page", figures.PAGES, ids=lambda page: page.name)
@@ -27,6 +28,8 @@ def test_verdict_states_losses_and_noise(ratios, expected):
 
 
 def test_incomplete_run_is_refused(tmp_path):
-    (tmp_path / "results.json").write_text("".join(figures.RESULTS.read_text().splitlines(keepends=True)[:5]))
-    with pytest.raises(SystemExit, match="bulk: it was not run"):
+    journal = Journal(tmp_path)
+    (journal.begin("kv") / "results.json").write_text('{"part": "kv", "note": "Failed."}')
+    journal.record("kv", Result(PASSED, commit="", seconds=1.0))
+    with pytest.raises(SystemExit, match=r"(?s)kv: Failed.*\nbulk: it was not run"):
         figures.main(tmp_path)

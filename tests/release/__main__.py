@@ -10,15 +10,13 @@ from pathlib import Path
 
 import click
 
-import argosy
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.results.errors import BenchFailed
 from tests.mutants.seeds import SEEDS_FILE
-from tests.release.journal import PASSED, Journal, Result
+from tests.release.journal import PASSED, REPORTS, Journal, Result
 from tests.release.steps import Step, checks, measurements
 
 LISTS = {"check": checks, "figures": measurements}
-REPORTS = Path("release-report", argosy.__version__)
 CLEANUP_SECONDS = 60.0
 EXIT_INTERRUPTED = 130
 # make exports its variables. These would narrow a step, which would then pass in place of the whole.

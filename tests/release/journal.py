@@ -6,6 +6,9 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
+import argosy
+
+REPORTS = Path("release-report", argosy.__version__)
 PASSED = "passed"
 
 

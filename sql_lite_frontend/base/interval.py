@@ -187,7 +187,7 @@ def _part_amounts(part: re.Match[str], fields: str) -> Amounts | None:
     if part["years"]:
         is_date = part.string.startswith("-", part.end("months"))
         return None if is_date else [(Fraction(part["years"]), "year"), (Fraction(part["months"]), "month")]
-    implied = "day" if part.end() < len(part.string) else fields.split()[-1]
+    implied = "day" if part.end() < len(part.string) else fields.rpartition(" ")[2]
     return [(Fraction(part["count"]), unit_name(part["unit"] or implied))]
 
 

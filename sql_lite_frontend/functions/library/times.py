@@ -67,7 +67,7 @@ def _divide(value: Interval, divisor: Decimal | float) -> Interval:
 
 def _qualified(value: Decimal | float | str, fields: str) -> Interval:
     """Evaluate `INTERVAL value fields`, as in INTERVAL '1:30' MINUTE TO SECOND or INTERVAL ? DAY."""
-    unit = interval.unit_name(fields.split()[-1])
+    unit = interval.unit_name(fields.rpartition(" ")[2])
     if not isinstance(value, str):
         return interval.from_units(Fraction(value), unit)
     result = interval.parse_interval(value, fields)

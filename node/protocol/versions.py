@@ -25,6 +25,9 @@ PRIVILEGES_VERSION: Final = 13  # the one that has SQL roles, owners and grants,
 TEXT_SEARCH_VERSION: Final = 13  # the types, functions and GIN class of full-text search
 PLANS_VERSION: Final = 12  # the one that has the statistics of tables, and GIN indexes with entries
 SHARDED_KEYS_VERSION: Final = 13  # the one that has hash-sharded primary keys and indexes
+# The one that has exclusion constraints, row-level security, the NULLS order of indexes, regclass columns, tables
+# without columns, and `json_populate_record`.
+TABLE_FEATURES_VERSION: Final = 13
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments

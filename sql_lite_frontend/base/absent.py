@@ -2,7 +2,7 @@
 
 import re
 
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SEPARATOR, SqlError
 
 _RANGE = "(int4|int8|num|date|ts|tstz)(multi)?range"
 _SHAPE = "point|lseg|path|box|polygon|line|circle"
@@ -15,6 +15,9 @@ _FEATURES = {
     "table inheritance": r"INHERITS|ALTER TABLE … \w+ INHERIT",
     "range types": rf"type {_RANGE}|function ({_RANGE}|range_agg|range_merge)$|CREATE TYPE … AS RANGE",
     "geometric types": rf"type ({_SHAPE})|function ({_SHAPE})$",
+    "ICU collations": r"COLLATE (\S+-x-icu|unicode)$|(CREATE|ALTER) COLLATION",
+    "hstore": r'(type|function) hstore$|extension "hstore"',
+    "vector types": r'type (vector|halfvec|sparsevec)$|extension "vector"|an index USING (hnsw|ivfflat)',
     "rules": r"(CREATE|ALTER|DROP|COMMENT ON) (OR REPLACE )?RULE|ALTER TABLE … [A-Z ]+ RULE",
     "row-level security": r"(CREATE|ALTER|DROP|COMMENT ON) POLICY|ALTER TABLE … \w+ ROW SECURITY",
 }
@@ -30,3 +33,10 @@ def unsupported(phrase: str, location: int = -1, hint: str = "") -> SqlError:
     feature = absent_feature(phrase)
     reason = f", because Argosy has no {feature}" if feature else ""
     return SqlError("0A000", f"{phrase} is not supported{reason}", location, hint)
+
+
+def missing_type(name: str, location: int) -> SqlError:
+    """Return the error for a type that is neither built in nor defined by a user."""
+    if absent_feature(phrase := f"type {name.rpartition(SEPARATOR)[2]}"):
+        return unsupported(phrase, location)
+    return SqlError("42704", f'type "{name[:63]}" does not exist', location)

@@ -56,6 +56,7 @@ SQLSTATE_NAMES = {
     "23502": "not-null violation",
     "23503": "foreign key violation",
     "23505": "unique violation",
+    "23P01": "exclusion violation",
     "23514": "check violation",
     "25001": "active transaction",
     "25006": "read-only transaction",

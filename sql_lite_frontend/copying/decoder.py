@@ -91,7 +91,7 @@ class RowDecoder:
         end = self._first_line_end
         if self._parts or self._ended or end not in ("\n", "\r\n") or any(self._force_null + self._force_not_null):
             return None
-        if "\n" not in text:
+        if "\n" not in text or not readers:
             return None
         block, _, rest = (self._unfinished() + text).rpartition(end)
         lines = block.split(end)
@@ -192,6 +192,8 @@ class RowDecoder:
     def _split(self, record: str) -> list[str]:
         """Return the undecoded fields of a row."""
         options, count = self._options, len(self._columns)
+        if not count and not record:
+            return []
         if (options.quote if options.is_csv else "\\") not in record:
             fields = record.split(options.delimiter, count)
         else:

@@ -136,6 +136,7 @@ class TransactionState:
         self.deferred_checks: list[Any] = []
         self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
         self.commands: list[RunningCommand] = []
+        self.rewritten_tables: tuple[int, ...] = ()  # the ids of the tables that stored functions are converting
         self.numbers = CommandNumbers()
         self.depth = self.trigger_depth = 0  # the numbers of running functions, and of the triggers among them
         self.stack: Stack | None = None  # the one on which the statement runs, if it calls functions

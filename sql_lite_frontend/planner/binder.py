@@ -18,6 +18,7 @@ from argosy.sql.planner.binding.coercion import (
     require_boolean,
 )
 from argosy.sql.planner.binding.composites import bind_table_row
+from argosy.sql.planner.binding.relation_names import with_relation_names
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.binding.whole_rows import bind_whole_row
@@ -153,20 +154,21 @@ class Binder:
             return expression
         match node:
             case ast.Variable():
-                return self._bind_variable(node)
+                return with_relation_names(self._bind_variable(node), self.environment)
             case ast.Constant(value, sql_type):
                 return Constant(value, sql_type, node.declared)
             case ast.Column("", name) if name in rules_of(node.dialect).bare_calls:
                 return self.scope.try_resolve(node) or self._bind_call(ast.Call(name, (), node.location))
             case ast.Column("", name) if node.dialect is Dialect.POSTGRES and self.scope.find_table(name):
-                return self.scope.try_resolve(node) or bind_table_row(name, self, node.location)
+                value = self.scope.try_resolve(node) or bind_table_row(name, self, node.location)
+                return with_relation_names(value, self.environment)
             case ast.Column():
-                return self.scope.resolve(node)
+                return with_relation_names(self.scope.resolve(node), self.environment)
             case ast.Star(table) if table:
                 return bind_table_row(table, self, node.location)
             case ast.ResolvedColumn(field):
                 assert isinstance(field, Field)
-                return field
+                return with_relation_names(field, self.environment)
             case ast.Parameter(name):
                 position = self._param_positions[name] if isinstance(name, str) else name
                 return bind_parameter(position, self._param_types)

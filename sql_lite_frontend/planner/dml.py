@@ -201,7 +201,10 @@ def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index,
     if name := on_conflict.constraint:
         if name == table.primary_key_constraint:
             return (table.primary_index,)
-        named = tuple(each for each in table.readable_indexes if each.unique and each.name == name)
+        candidates = (*table.readable_indexes, *(each for each in table.indexes if each.exclusion))
+        named = tuple(each for each in candidates if each.unique and each.name == name)[:1]
+        if named and named[0].exclusion and on_conflict.assignments is not None:
+            raise SqlError("42809", "ON CONFLICT DO UPDATE cannot use an exclusion constraint", on_conflict.location)
         if not named:
             raise SqlError("42704", f"table {table.name} has no key called {name}", on_conflict.location)
         return named
@@ -221,7 +224,7 @@ def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index,
 
 
 def _invalid_target(table: Table, target: Sequence[ast.Expression]) -> SqlError:
-    keys = dict.fromkeys(table.key_names(each) for each in table.unique_indexes if not each.predicate)
+    keys = dict.fromkeys(table.key_names(each) for each in table.unique_indexes if each.is_key and not each.predicate)
     names = ", ".join(each.name if isinstance(each, ast.Column) else "an expression" for each in target)
     message = f"({names}) is not the primary key or a unique index of table {table.name}"
     hint = "use one of: " + ", ".join(f"({each})" for each in keys)

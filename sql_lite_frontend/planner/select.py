@@ -11,6 +11,7 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import spelling_of
 from argosy.sql.planner.binding.coercion import replace_with_fields
+from argosy.sql.planner.binding.relation_names import without_relation_names
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.aggregates import AggregateBinder
@@ -195,6 +196,7 @@ class SelectPlanner:
     def _add_group_key(self, node: ast.Expression, outputs: list[ast.SelectItem]) -> Expression:
         output = node if self._is_group_input(node, outputs) else self._resolve_output_ref(node, outputs)
         key = self._row_binder.bind(node) if output is node else self._bind_output(output, self._row_binder)
+        key = without_relation_names(key)
         field = output_field(key, "key")
         self._group_keys.setdefault(key, replace(field, nullable=True) if self._select.grouping_sets else field)
         return key

@@ -2,10 +2,12 @@
 
 import codecs
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.fractions import value_type
+from argosy.sql.base.datatypes.builtin.integers import REGCLASS
 from argosy.sql.base.datatypes.columns import column_reader
 from argosy.sql.base.datatypes.pg_types import data_type, text_decoder
 from argosy.sql.base.dialect import Dialect
@@ -13,6 +15,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import RECORD_CHARS_MAX
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.text_formats.encodings import UTF8, find_encoding, invalid_bytes
+from argosy.sql.base.types import Type
 from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyDecoder, binary_row_encoder
 from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.copying.encoder import RowWriter
@@ -131,6 +134,13 @@ def start_copy_out(statement: Copy, text: str, style: TextStyle, transactions: S
 # -- COPY FROM -------------------------------------------------------------------------------------------------------
 
 
+def _as_written(column: Column) -> Column:
+    """Return a regclass column as a text, because only the INSERT can look up the names."""
+    if column.declared is not REGCLASS:
+        return column
+    return replace(column, type=Type.TEXT.array if column.type.element else Type.TEXT, declared=None)
+
+
 class _TextDecoder(RowDecoder):
     """A decoder of the text and CSV formats with PostgreSQL's values. `field` describes an invalid one."""
 
@@ -216,6 +226,8 @@ class CopyIn:
         columns = _copied_columns(self._statement, table)
         self._transactions.is_fresh = False
         self._table, self.column_count, self.count = table, len(columns), 0
+        if not self.binary:
+            columns = list(map(_as_written, columns))
         self._types = tuple(map(value_type, columns))
         names, values = tuple(ast.Column("", each.name) for each in columns), map(ast.Parameter, range(len(columns)))
         insert = ast.Insert(name, names, (tuple(values),), overriding="system", dialect=Dialect.POSTGRES)

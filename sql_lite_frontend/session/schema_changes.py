@@ -20,6 +20,7 @@ from argosy.sql.planner.routines.functions import load_functions
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums
 from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.session.routines.dependencies import keeping_bodies_valid
+from argosy.sql.statements.alter.constraints import add_unique
 from argosy.sql.statements.alter.statement import alter
 from argosy.sql.statements.definition.copies import copy_indexes_and_comments, expand_likes
 from argosy.sql.statements.definition.sequences import alter_sequence, create_sequence, drop_sequences
@@ -43,6 +44,7 @@ from argosy.sql.statements.schema.key_forms import with_key_forms
 from argosy.sql.statements.schema.removal import drop, truncate
 from argosy.sql.statements.schema.spelling import adopt_references
 from argosy.sql.statements.schema.views import bind_query, create_view, result_columns
+from argosy.sql.statements.types.attributes import alter_attributes
 from argosy.sql.statements.types.composites import create_type
 from argosy.sql.statements.types.dependents import keeping_row_type, note_row_type_uses, release_row_types
 from argosy.sql.statements.types.enums import alter_enum, create_enum, drop_enums
@@ -78,7 +80,7 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
         called = bare_name(error.message.removeprefix("function ").partition("(")[0].replace(".", SEPARATOR))
         if called not in stored or isinstance(parsed.statement, changes.CreateView | changes.CreateTableAs):
             raise
-        hint = "a query, a view, a trigger and the default of a new row can call it; check the types of the arguments"
+        hint = "a query, a view, a trigger, USING and the default of a new row can call it; check the argument types"
         raise SqlError(
             "0A000", f"calling the stored function {called} is not supported here", error.offset, hint
         ) from None
@@ -129,6 +131,8 @@ def _dispatch(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaC
             yield from truncate(context, statement)
         case changes.Comment():
             yield from set_comment(context, statement)
+        case enums_and_extensions.AlterEnum() if statement.attributes:
+            yield from alter_attributes(context, statement)
         case changes.NoChange(notice):
             context.state.session.notify(notice)
         case _:
@@ -143,12 +147,16 @@ def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bo
     for key in statement.foreign_keys if old is None and not context.rules.accepts_sqlite_scripts else ():
         if key.parent.name != name:  # Only SQLite's scripts reference a table that they create later.
             yield from context.table(key.parent)
+    exclusions = [each for each in statement.indexes if isinstance(each, changes.ExclusionDef)]
+    statement = replace(statement, indexes=tuple(each for each in statement.indexes if each not in exclusions))
     yield from create_table(statement, context.state, context.rng, context.rules.shortens_names)
     new = None if old is not None else (yield from schema.table(transaction, name))
     if new is not None:
         context.loading.add_storage(table_prefix(new.storage_id))
         if (formed := (yield from with_key_forms(context, new))) != new:
             new = context.save(new, formed)
+        for each in exclusions:
+            new = yield from add_unique(context, new, each)
         yield from adopt_references(context, new)
         if statement.on_commit in ("drop", "delete rows"):
             context.state.session.on_commit[new.id] = statement.on_commit

@@ -36,6 +36,7 @@ from math import inf
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import TABLE_FEATURES_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import sibling_name
@@ -58,6 +59,7 @@ from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder
 from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 from argosy.sql.storage.statistics.sampling import estimate_rows
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction, ScanPage
@@ -91,7 +93,8 @@ class BackfillBatch:
 def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
     """Execute CREATE INDEX, and schedule the backfill if it needs one. Raises 42P01, 42P07, 23505 and others."""
     transaction, table = context.transaction, (yield from context.table(statement.table))
-    index, autocommit = describe_index(table, statement), context.state.autocommit
+    index = yield from _describe(context, table, statement)
+    autocommit = context.state.autocommit
     existing = (
         (yield from context.schema.index(transaction, sibling_name(table.name, index.name))) if index.name else None
     )
@@ -131,6 +134,17 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
         context.state.schedule(backfill=Backfill(sibling_name(table.name, index.name), table.id, index.id))
 
 
+def _describe(context: SchemaContext, table: Table, statement: CreateIndex) -> Coro[Index]:
+    """Return the new index. Like earlier releases, it ignores a NULLS order that the cluster version cannot store."""
+    index = describe_index(table, statement)
+    database = context.transaction.database
+    if index.reversed_nulls and (
+        index.method or not (yield from has_cluster_version(database, TABLE_FEATURES_VERSION, 0.0))
+    ):
+        return replace(index, reversed_nulls=())
+    return index
+
+
 def _wait_for_writers(context: SchemaContext, table: Table) -> Coro[None]:
     """Lock the table if the session's locks are firm, because a new index would abort its open writers."""
     transaction = context.transaction
@@ -151,7 +165,9 @@ def _is_large(context: SchemaContext, table: Table) -> Coro[bool]:
 def _can_resume(existing: Index, wanted: Index) -> bool:
     """Return whether `existing` is an unfinished build of `wanted`."""
     expressions = tuple(replace(each, declared=None) for each in existing.expressions)
-    existing = replace(existing, expressions=expressions, normalized=(), term_classes=())
+    existing = replace(
+        existing, expressions=expressions, normalized=(), term_classes=(), reversed_nulls=wanted.reversed_nulls
+    )
     return replace(wanted, id=existing.id, building=True, constraint=existing.constraint) == existing
 
 

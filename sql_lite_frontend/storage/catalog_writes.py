@@ -4,7 +4,8 @@ from collections.abc import Callable
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.bits import Bit
-from argosy.sql.base.datatypes.builtin.integers import OID_ALIASES
+from argosy.sql.base.datatypes.builtin.integers import OID_ALIASES, REGCLASS
+from argosy.sql.base.datatypes.user_types import has_regclass
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.base.types import Typed
@@ -66,8 +67,10 @@ def skip_ids(transaction: KvTransaction, next_id: int) -> Coro[None]:
 def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
     """Write a table's descriptor, the names of its indexes and the references of its foreign keys. Raises 0A000."""
     for column in table.columns:
-        # Such a value is written as a name, but a row would keep only its number.
-        if column.declared in OID_ALIASES.values():
+        # A row keeps only the number of such a value, and only a regclass column gets its names back.
+        if column.declared is not REGCLASS and (
+            column.declared in OID_ALIASES.values() or has_regclass(column.declared)
+        ):
             message = f"a table column of type {str(column.declared).lower()} is not supported"
             raise SqlError("0A000", message, hint=f"make column {column.name} an oid or a text")
         refuse_bits(column)

@@ -15,11 +15,13 @@ from typing import NamedTuple, TypeVar
 
 from argosy.node.protocol.versions import (
     APPLICATIONS_VERSION,
+    FIRST_VERSION,
     NORMALIZED_KEYS_VERSION,
     PLANS_VERSION,
     POSTGRES_VERSION,
     ROUTINES_VERSION,
     SHARDED_KEYS_VERSION,
+    TABLE_FEATURES_VERSION,
 )
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
 from argosy.sql.base.datatypes.definition import Converter, DataType
@@ -127,6 +129,10 @@ class Index:
     - `normalized` holds the offsets in `columns` whose keys are made with `DataType.normalizer`. Such a column can be
       searched only for equal values, because its keys are in the order of neither dialect.
     - `bucket_count` is 0 unless the index is hash-sharded. A release that knows no buckets refuses the table.
+    - `exclusion` is the access method of an exclusion constraint. All its operators are `=`, so it is enforced like a
+      UNIQUE constraint.
+    - `reversed_nulls` holds the offsets in `columns` that were declared ASC NULLS FIRST or DESC NULLS LAST. Only the
+      catalog shows that.
     """
 
     id: int
@@ -149,6 +155,27 @@ class Index:
     normalized: tuple[int, ...] = field(default=(), metadata={"since": NORMALIZED_KEYS_VERSION})
     term_classes: tuple[str, ...] = field(default=(), metadata={"since": PLANS_VERSION})
     bucket_count: int = field(default=0, metadata={"since": SHARDED_KEYS_VERSION})
+    exclusion: str = field(default="", metadata={"since": TABLE_FEATURES_VERSION})
+    reversed_nulls: tuple[int, ...] = field(default=(), metadata={"since": TABLE_FEATURES_VERSION})
+
+    @property
+    def is_key(self) -> bool:
+        """Whether a foreign key or the column list of ON CONFLICT can refer to the index."""
+        return self.unique and not self.exclusion
+
+    @property
+    def constraint_kind(self) -> str:
+        """The letter of its constraint in `pg_constraint`, if it has one."""
+        return "p" if self.is_primary else "x" if self.exclusion else "u" if self.constraint else ""
+
+    @property
+    def name_suffix(self) -> str:
+        """The last word of a generated name."""
+        return "excl" if self.exclusion else "key" if self.constraint else "idx"
+
+    def has_nulls_first(self, offset: int) -> bool:
+        """Return whether the key at an offset in `columns` was declared to sort NULL first."""
+        return (offset in self.descending) != (offset in self.reversed_nulls)
 
     @property
     def is_inert(self) -> bool:
@@ -295,6 +322,11 @@ class Table:
             columns = tuple([each if each.id else replace(each, id=next(ids)) for each in self.columns])
             object.__setattr__(self, "columns", columns)
             object.__setattr__(self, "next_column_id", next(ids))
+
+    @property
+    def since(self) -> int:
+        """The cluster version that the table needs apart from its fields."""
+        return FIRST_VERSION if self.visible_columns else TABLE_FEATURES_VERSION
 
     @property
     def layout(self) -> RowLayout:

@@ -66,6 +66,7 @@ from argosy.sql.base.floats import NotANumber
 from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.system.named_oid import NamedOid
 from argosy.sql.base.types import Type
 
 MAX_BYTE = b"\xff"  # greater than the first byte of every encoded value
@@ -88,6 +89,7 @@ def _encode_record(row: RowValue) -> bytes:
 ENCODERS: dict[type, Sender] = {
     **{each: PLAIN_TYPES[kind].key for each, kind in SQL_TYPES.items() if each is not RowValue},
     Infinity: lambda value: encode_integer(value.stored(64)),
+    NamedOid: encode_integer,
     NotANumber: encode_real,
     tuple: PLAIN_TYPES[Type.ANY].key,
     Array: _encode_array,

@@ -235,7 +235,7 @@ def _link_foreign_key(constraint: Constraint, parent: Relation) -> None:
     names = constraint.source.parent_columns
     named = [each.number - 1 for each in map(parent.attribute, names) if each is not None]
     positions = named if names else parent.source.primary_key
-    unique = (each for each in parent.indexes if each.source.unique and each.source.is_plain)
+    unique = (each for each in parent.indexes if each.source.is_key and each.source.is_plain)
     constraint.parent = parent
     constraint.parent_columns = tuple(each + 1 for each in positions if each < len(parent.attributes))
     constraint.index = next((each for each in unique if sorted(each.source.columns) == sorted(positions)), None)

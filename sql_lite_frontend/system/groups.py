@@ -150,9 +150,8 @@ class ObjectGroup:
         self.relations[oid] = created
         relation.indexes.append(created)
         if index.is_primary or index.constraint:
-            kind = "p" if index.is_primary else "u"
-            numbers = tuple(each + 1 for each in index.columns)
-            self._add_constraint(relation, kind, name, numbers, index, comment).index = created
+            numbers = tuple(each + 1 if each < FIRST_EXPRESSION else 0 for each in index.columns)
+            self._add_constraint(relation, index.constraint_kind, name, numbers, index, comment).index = created
 
     def _add_constraint(
         self,

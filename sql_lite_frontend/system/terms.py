@@ -115,7 +115,7 @@ def _members(descriptor: Descriptor) -> Iterator[Member]:
             for index in (*(() if descriptor.has_hidden_key else (descriptor.primary_index,)), *descriptor.indexes):
                 yield "index", index.id
                 if index.is_primary or index.constraint:
-                    yield "p" if index.is_primary else "u", index.id
+                    yield index.constraint_kind, index.id
             yield from (("c", each.name) for each in descriptor.checks)
             yield from (("default", each.id) for each in descriptor.visible_columns if has_expression(each))
             yield from (("f", each.name) for each in descriptor.foreign_keys)

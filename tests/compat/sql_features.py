@@ -37,7 +37,12 @@ def _field_versions() -> dict[str, int]:
     for module in (descriptors, routines):
         classes += [each for each in vars(module).values() if is_dataclass(each) and each.__module__ == module.__name__]
     return {
-        f"field {owner.__name__}.{each.name}": each.metadata.get("since", getattr(owner, "since", FIRST_VERSION))
+        f"field {owner.__name__}.{each.name}": each.metadata.get("since", _class_version(owner))
         for owner in classes
         for each in fields(owner)
     }
+
+
+def _class_version(owner: type) -> int:
+    since = getattr(owner, "since", None)
+    return since if isinstance(since, int) else FIRST_VERSION

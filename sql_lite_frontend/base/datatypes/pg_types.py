@@ -7,7 +7,7 @@ from functools import lru_cache
 from itertools import starmap
 from weakref import WeakValueDictionary
 
-from argosy.sql.base.absent import unsupported
+from argosy.sql.base.absent import missing_type, unsupported
 from argosy.sql.base.datatypes.builtin.arrays import ArrayOf, Vector, checked_receiver
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
 from argosy.sql.base.datatypes.builtin.integers import OID_ALIASES
@@ -245,7 +245,7 @@ def resolve_postgres_type(name: str, modifiers: Sequence[int], is_array: bool, l
     if name not in TYPES_BY_NAME and not modifiers:
         return type_info(Enumeration(0, name, None, location), is_array)
     if name not in TYPES_BY_NAME:
-        raise SqlError("42704", f'type "{name[:63]}" does not exist', location)
+        raise missing_type(name, location)
     kind = TYPES_BY_NAME[name]
     if is_array and not name.startswith("_"):
         if not kind.array_oid:

@@ -12,8 +12,10 @@ from struct import Struct
 from typing import NamedTuple
 
 from argosy.node.protocol.versions import APPLICATIONS_VERSION
+from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.builtin.arrays import NULL_FIELD, checked_receiver, with_length
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
+from argosy.sql.base.datatypes.builtin.integers import REGCLASS
 from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue, format_record, malformed_record, parse_record
 from argosy.sql.base.datatypes.definition import (
     Converter,
@@ -189,6 +191,26 @@ def composite_of(typed: Typed) -> Composite | None:
     declared = typed.declared
     declared = declared.base_declared() if type(declared) is Domain else declared
     return declared if type(declared) is Composite else None
+
+
+def has_regclass(declared: DataType | None) -> bool:
+    """Return whether a type is regclass, or has such a field at any depth."""
+    declared = declared.base_declared() if isinstance(declared, Domain) else declared
+    if isinstance(declared, Composite):
+        return any(has_regclass(each.declared) for each in declared.members)
+    return declared is REGCLASS
+
+
+def reshaper(old: Typed, new: Typed) -> Converter:
+    """Return a function from the values of a type to those of its new definition. Fields are matched by name."""
+    before = composite_of(old)
+    after = composite_of(new)
+    if before is None or after is None:
+        return lambda value: value
+    sources = [before.positions.get(each.name) for each in after.members]
+    pairs = zip(sources, after.members, strict=True)
+    functions = [None if at is None else reshaper(before.members[at], each) for at, each in pairs]
+    return elementwise(lambda row: map_fields(functions, [None if at is None else row[at] for at in sources]), new.type)
 
 
 def depends_on_zone(typed: Typed) -> bool:

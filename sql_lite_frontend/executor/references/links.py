@@ -60,7 +60,7 @@ def referenced_key(child: Table, key: ForeignKey, parent: Table, location: int =
         raise SqlError(
             "42830", f"{subject} has {len(key.column_ids)} columns but references {len(positions)}", location
         )
-    indexes = (each for each in parent.readable_indexes if each.unique and sorted(each.columns) == sorted(positions))
+    indexes = (each for each in parent.readable_indexes if each.is_key and sorted(each.columns) == sorted(positions))
     index = next(indexes, None)
     if index is None:
         message = f"{subject} references ({parent.column_names(positions)}), which is not a key of table {parent.name}"

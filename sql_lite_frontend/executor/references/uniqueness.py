@@ -32,6 +32,8 @@ class UniqueCheck(NamedTuple):
 
 def unique_violation(table: Table, index: Index, value: bytes) -> SqlError:
     """Return the error for the row or index entry `value`, whose key another row has."""
+    if index.exclusion:
+        return exclusion_violation(table, index, value, "conflicting key value violates")
     constraint = "the primary key" if index.is_primary else f"unique index {index.name}"
     name = index.name or table.primary_key_constraint
     message = f"duplicate key {format_stored_key(table, index, value)} violates {constraint} of table {table.name}"
@@ -40,6 +42,14 @@ def unique_violation(table: Table, index: Index, value: bytes) -> SqlError:
         detail=f"Key {format_stored_key(table, index, value, postgres=True)} already exists.",
         table=table.name,
         constraint=name,
+    )
+
+
+def exclusion_violation(table: Table, index: Index, entry: bytes, problem: str) -> SqlError:
+    """Return the error for two rows with the same key in an exclusion constraint."""
+    key = format_stored_key(table, index, entry, postgres=True)
+    return SqlError("23P01", f'{problem} exclusion constraint "{index.name}"').for_postgres(
+        detail=f"Key {key} conflicts with existing key {key}.", table=table.name, constraint=index.name
     )
 
 

@@ -62,6 +62,8 @@ class RowOperation:
     def open(self) -> Coro[None]:
         """Find the table's foreign keys and triggers, and fire the BEFORE statement triggers."""
         state, table = self._state, self.table
+        if table.id in state.rewritten_tables:
+            raise SqlError("55006", f'cannot write to table "{table.name}" while ALTER TABLE converts its rows')
         if len(version := self.command.schema.version or b"") > VERSION_BYTES:
             yield from wait_at_fence(state.transaction.database, version, table.name)
         links = NO_LINKS

@@ -120,8 +120,24 @@ def _field_texts(name: str, source: str, row: Composite) -> list[str | None]:
     return [_column_text(members.get(each.name, json_text.NULL), each) for each in row.members]
 
 
-def json_records(name: str, row: Composite, text: str | None, zone: tzinfo) -> Iterator[RowValue]:
+def _with_base(record: RowValue, base: RowValue | None, source: str, row: Composite) -> RowValue:
+    """Return a record with the fields of `base` that its JSON object does not mention, at any depth."""
+    if base is None:
+        return record
+    members: dict[str, str] = dict(json_members("", False, source))
+    fields = list(record)
+    for at, each in enumerate(row.members):
+        if each.name not in members:
+            fields[at] = base[at]
+        elif members[each.name][0] == "{" and not each.type.element and (inner := composite_of(each)):
+            fields[at] = _with_base(record[at], base[at], members[each.name], inner)
+    return RowValue(fields)
+
+
+def json_records(
+    name: str, row: Composite, base: RowValue | None, text: str | None, zone: tzinfo
+) -> Iterator[RowValue]:
     """Yield a record for an object or, in a function named `…set`, for each object of an array."""
     readers = [text_decoder(each, zone) for each in row.members]
     for (each,) in json_elements(name, False, text or "[]") if name.endswith("set") else [(text or "{}",)]:
-        yield map_fields(readers, _field_texts(name, each, row))
+        yield _with_base(map_fields(readers, _field_texts(name, each, row)), base, each, row)

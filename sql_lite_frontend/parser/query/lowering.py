@@ -5,6 +5,7 @@ An aggregate takes one value per row and skips NULL. Calls that have two inputs 
 
 from dataclasses import replace
 
+from argosy.sql.base.absent import absent_feature, unsupported
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
@@ -26,7 +27,9 @@ def check_collation(name: str, location: int) -> None:
     """Raise 0A000 unless a collation orders text by code point."""
     if name.lower() not in BINARY_COLLATIONS:
         hint = "text compares by code point; to ignore case, use LOWER(x), also in an index, or ILIKE"
-        raise SqlError("0A000", f"COLLATE {name[:40]} is not supported here", location, hint)
+        if absent_feature(phrase := f"COLLATE {name[:40]}"):
+            raise unsupported(phrase, location, hint)
+        raise SqlError("0A000", f"{phrase} is not supported here", location, hint)
 
 
 def quantified(

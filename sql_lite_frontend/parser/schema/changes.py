@@ -20,6 +20,18 @@ class IndexKey:
 
     value: ast.Column | SourceExpression
     descending: bool = False
+    reverses_nulls: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExclusionDef(ast.IndexDef):
+    """An exclusion constraint whose operators are all `=`. It has `keys` in place of `columns`."""
+
+    method: str
+    keys: tuple[IndexKey, ...]
+    operator_classes: tuple[str, ...]
+    included: tuple[ast.Column, ...]
+    predicate: SourceExpression | None
 
 
 @dataclass(frozen=True, slots=True)

@@ -48,14 +48,25 @@ class RenameLabel:
 
 
 @dataclass(frozen=True, slots=True)
+class AttributeChange:
+    """A change of a field. ADD has no `old` name, and DROP has neither a `definition` nor a `new_name`."""
+
+    old: str = ""
+    definition: ast.ColumnDef | None = None
+    new_name: str = ""
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class AlterEnum:
-    """ALTER TYPE, ALTER DOMAIN or COMMENT ON TYPE. At most one of `action`, `new_name` and `comment` is set."""
+    """ALTER TYPE, ALTER DOMAIN or COMMENT ON TYPE. It has an `action`, a `new_name`, a `comment` or `attributes`."""
 
     name: str
     action: AddLabel | RenameLabel | None = None
     new_name: str = ""
     comment: str | None = None
     is_domain: bool = False
+    attributes: tuple[AttributeChange, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

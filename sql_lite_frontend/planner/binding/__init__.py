@@ -8,6 +8,7 @@ branches.py           the conditions under which the branches of CASE and COALES
 overloads.py          the choice among the overloads of a function
 json_forms.py         JSON functions that take values of any type
 composites.py         ROW, whole rows and the fields of composite values
+relation_names.py     the names of stored regclass values
 whole_rows.py         the row of a table as a JSON object
 clock.py              the clock, random values and SQLite's date functions
 site.py               the context of a call or a conversion

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, TypeGuard
 from argosy.sql.base.datatypes.builtin.fractions import value_type
 from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
 from argosy.sql.base.datatypes.pg_types import pg_type_of
-from argosy.sql.base.datatypes.user_types import Composite, base_type, composite_of, record_type
+from argosy.sql.base.datatypes.user_types import Composite, base_type, composite_of, record_type, reshaper
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.rows import Value
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 # The names of the AST's calls for `ROW(…)` and for `(value).name`, in which the name may be a `Star`.
 ROW, FIELD_OF = "row of", "field of"
+RESHAPE = "reshape\0"  # Only ALTER TYPE calls it, since no name in SQL can have this character.
 
 
 def _row(*values: Value) -> RowValue:
@@ -138,3 +139,10 @@ def has_null_fields(value: Expression, needs_all: bool) -> Expression:
         return row is None or test(each is None for each in row)
 
     return Operation(f"{test.__name__}_null", (value,), Type.BOOLEAN, False, compute, strict=False)
+
+
+def reshape(value: Expression, target: Expression) -> Expression:
+    """Convert a value to the type of `target`, which is its own type after a field was added or dropped."""
+    return Operation(
+        "reshape", (value,), target.type, value.nullable, reshaper(value, target), declared=target.declared
+    )

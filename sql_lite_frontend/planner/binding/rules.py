@@ -47,6 +47,7 @@ class DialectRules(ABC):
     needs_postgres_version = False  # Every schema change needs the cluster version that added PostgreSQL's dialect.
     shortens_names = False  # See `short_names` in `Table`.
     allows_null_default = False  # A NOT NULL column may have DEFAULT NULL.
+    allows_no_columns = False  # A table's last column can be dropped.
     alters_any_relation = False  # ALTER TABLE can rename an index, a sequence or a view.
     alters_in_passes = False  # The actions of ALTER TABLE run by kind, not in the written order.
     cascades_despite_other_keys = False  # CASCADE drops a foreign key even if another unique index could serve it.

@@ -15,7 +15,7 @@ from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.datatypes.user_types import depends_on_zone
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
-from argosy.sql.base.system.named_oid import NamedOid, named_oid
+from argosy.sql.base.system.named_oid import named_oid
 from argosy.sql.base.types import JSON_TYPES, TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, evaluate_once
@@ -125,7 +125,7 @@ def _row_key(args: Arguments, _: Site) -> Expression:
 
 
 def _encode_row(*values: Value) -> bytes:
-    return encode_tuple(int(each) if isinstance(each, NamedOid) else each for each in values)
+    return encode_tuple(values)
 
 
 def _input_is_valid(args: Arguments, site: Site) -> Expression | None:

@@ -23,6 +23,7 @@ from argosy.sql.planner.binding.argosy_operations import COMPARISONS, membership
 from argosy.sql.planner.binding.coercion import strict, to_client_type, to_result
 from argosy.sql.planner.binding.composites import is_row_constructor
 from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.relation_names import without_relation_names
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.pg_rules.casts import BOOLEAN, bare, coerce, common_type, implicit, is_untyped, type_of, unify
 from argosy.sql.planner.pg_rules.casts import resolve_unknown as typed
@@ -69,7 +70,7 @@ def _comparison_type(left: Expression, right: Expression, site: Site) -> PgType 
 
 def comparable(left: Expression, right: Expression, site: Site) -> tuple[Expression, Expression]:
     """Convert the operands of a comparison. Columns stay as they are where possible, so that indexes apply."""
-    left, right = (each if is_untyped(each) else to_client_type(each) for each in (left, right))
+    left, right = (each if is_untyped(each) else to_client_type(without_relation_names(each)) for each in (left, right))
     left, right = _beside(left, right, site), _beside(right, left, site)
     kind = _comparison_type(left, right, site)
     if kind is not None and kind.type is RECORD:

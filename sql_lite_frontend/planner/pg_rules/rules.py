@@ -67,6 +67,7 @@ class PostgresRules(DialectRules):
     reads_sequences_as_tables = converts_values_by_column = needs_postgres_version = shortens_names = True
     allows_null_default = alters_any_relation = drops_shared_constraints = retypes_by_assignment = True
     alters_in_passes = True
+    allows_no_columns = True
     cascades_despite_other_keys = True
     plan_table_function = staticmethod(plan_function_item)
     comparable = staticmethod(operators.comparable)
@@ -79,6 +80,8 @@ class PostgresRules(DialectRules):
         if node.name == composites.FIELD_OF:
             return composites.bind_field(node, binder)
         args = tuple(map(binder.bind, node.arguments))
+        if node.name == composites.RESHAPE:
+            return composites.reshape(*args)
         if node.name in (*COMPARISONS, "in") and all(map(composites.is_written_row, node.arguments)):
             return operators.compare_fields(args, binder.site(node.name, node.location))
         if node.name == "is_null" and args[0].type is RECORD:

@@ -79,7 +79,7 @@ def _expand_star(star: ast.Star, scope: Scope) -> list[ast.SelectItem]:
             return [ast.SelectItem(ast.Column(table, each.name, star.location), each.name) for each in fields]
     else:
         fields = list(scope.listed) or _explicit(each for each in scope.fields if each not in scope.hidden)
-    if not fields:
+    if not fields and not (scope.find_table(table) if table else scope.tables):
         name = f"{star.table}.*" if star.table else "*"
         raise SqlError("42P01", f"{name} does not match any table in FROM", star.location)
     return [ast.SelectItem(ast.ResolvedColumn(each, star.location), each.name) for each in fields]

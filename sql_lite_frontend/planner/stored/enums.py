@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.absent import missing_type
 from argosy.sql.base.datatypes.builtin.enums import Enumeration, EnumType, enum_of, reference_of
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.registry import type_info
@@ -81,8 +82,9 @@ def find_enum(wanted: Enumeration, enums: Iterable[D]) -> D:
     for each in enums:
         if _is_meant(wanted, each):
             return each
-    subject = f'"{wanted.name[:63]}"' if wanted.name else "of a parameter"
-    raise SqlError("42704", f"type {subject} does not exist", wanted.location)
+    if wanted.name:
+        raise missing_type(wanted.name, wanted.location)
+    raise SqlError("42704", "type of a parameter does not exist", wanted.location)
 
 
 def references_in(node: object) -> list[Enumeration]:

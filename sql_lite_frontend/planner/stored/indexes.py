@@ -49,7 +49,8 @@ def inferred_indexes(table: Table, target: Sequence[ast.Expression], where: ast.
     return tuple(
         each
         for each in table.unique_indexes
-        if not each.building
+        if each.is_key
+        and not each.building
         and set(key_expressions(each, fields)[: len(each.columns)]) == wanted
         and terms.issuperset(split_conjuncts(bind_index_predicate(each, fields)))
     )

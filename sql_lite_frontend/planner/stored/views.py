@@ -40,7 +40,7 @@ def relation_literal(node: object) -> tuple[str, int] | None:
     """Return the written name in `nextval('s')` or `'t'::regclass` and the like, and its location, or else None."""
     if isinstance(node, ast.Call) and node.name in ("nextval", "currval", "setval") and node.arguments:
         literal = node.arguments[0]
-    elif isinstance(node, ast.Cast) and node.declared == _REGCLASS:
+    elif isinstance(node, ast.Cast) and node.declared == _REGCLASS and not node.type.element:
         literal = node.argument
     else:
         return None

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import EnumType
+from argosy.sql.base.datatypes.builtin.integers import REGCLASS
 from argosy.sql.base.datatypes.user_types import Composite
 from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.planner.stored.defaults import default_sequence
@@ -42,10 +43,8 @@ def outline_dump(
     tables = [catalog.tables[each] for each in names if each in catalog.tables]
     objects: list[Table | View] = [*tables, *catalog.in_dependency_order(names)]
     for owner in objects:
-        if any(each.domain or isinstance(each.declared, Composite) for each in owner.columns):
-            raise ShellError(f"{owner.name} has a column of a composite type or a domain; use pg_dump or a backup")
-        if getattr(owner, "triggers", ()):
-            raise ShellError(f"{owner.name} has triggers; use pg_dump or a backup")
+        if feature := _inexpressible_feature(owner):
+            raise ShellError(f"{owner.name} has {feature}; use pg_dump or a backup")
     for enum in enums:
         if set(catalog.names) <= set(names) or any(uses_type(each, enum) for each in objects):
             outline.first.append(definitions.enum_statement(enum))
@@ -105,3 +104,18 @@ def _add_table(outline: Outline, stored: Table, catalog: Catalog, names: Sequenc
     for each in later:
         comment = definitions.constraint_comment(table, each.name, each.comment)
         outline.last.extend(require_loadable([definitions.add_constraint(table, each), *comment], subject))
+
+
+def _inexpressible_feature(owner: Table | View) -> str:
+    """Return a feature that Argosy's dialect cannot define, or the empty string."""
+    if any(each.domain or isinstance(each.declared, Composite) for each in owner.columns):
+        return "a column of a composite type or a domain"
+    if isinstance(owner, View):
+        return ""
+    features = {
+        "triggers": bool(owner.triggers),
+        "no columns": not owner.visible_columns,
+        "a column of type regclass": any(each.declared is REGCLASS for each in owner.columns),
+        "an exclusion constraint": any(each.exclusion for each in owner.indexes),
+    }
+    return next((name for name, is_present in features.items() if is_present), "")

@@ -85,7 +85,7 @@ def drop_column(context: SchemaContext, table: Table, action: changes.DropMember
         context.state.session.notify(f'column "{name}" of relation "{table.name}" does not exist, skipping')
         return
     column = table.columns[find_column(table, action.member)]
-    if len(table.visible_columns) == 1:
+    if len(table.visible_columns) == 1 and not context.rules.allows_no_columns:
         raise SqlError("42P16", f"cannot drop the only column of table {table.name}", location, "use DROP TABLE")
     table = yield from drop_column_dependents(context, table, action)
     remaining = with_columns(table, [each for each in table.columns if each.id != column.id])

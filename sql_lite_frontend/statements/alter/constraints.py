@@ -90,14 +90,23 @@ def _name_referenced_columns(context: SchemaContext, table: Table) -> Coro[None]
 
 
 def add_unique(context: SchemaContext, table: Table, definition: ast.IndexDef) -> Coro[Table]:
-    """Add a UNIQUE constraint and build its index. Raises 42P07, 42710 or 23505."""
+    """Add a UNIQUE or exclusion constraint and build its index. Raises 42P07, 42710, 23505 or 23P01."""
     keys, location = tuple(map(changes.IndexKey, definition.columns)), definition.location
     statement = changes.CreateIndex(
         definition.name, ast.TableName(table.name, table.name), keys, True, location=location
     )
+    method = ""
+    if isinstance(definition, changes.ExclusionDef):
+        method = definition.method
+        statement = replace(statement, keys=definition.keys, operator_classes=definition.operator_classes)
+        statement = replace(statement, included=definition.included, predicate=definition.predicate)
     index = replace(describe_index(table, statement), constraint=True, nulls_not_distinct=definition.nulls_not_distinct)
     index = replace(
-        index, unique=not definition.deferral, deferral=definition.deferral, bucket_count=definition.bucket_count
+        index,
+        unique=not definition.deferral,
+        deferral=definition.deferral,
+        bucket_count=definition.bucket_count,
+        exclusion=method,
     )
     index = replace(index, name=(yield from choose_index_name(context, table, index, location)))
     require_new_constraint(table, definition.name, location)
@@ -122,7 +131,7 @@ def adopt_index(context: SchemaContext, table: Table, action: changes.AdoptIndex
         key = tuple(ast.Column("", table.columns[each].name, location) for each in index.columns)
         yield from add_primary_key(context, table, key, action.name, index.bucket_count)
         return
-    adopted = replace(index, name=action.name, constraint=True)
+    adopted = replace(index, name=action.name, constraint=True, reversed_nulls=())
     if action.name != name:
         yield from choose_index_name(context, replace(table, indexes=()), adopted, location)
         require_new_constraint(table, action.name, location)

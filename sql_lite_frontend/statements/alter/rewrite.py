@@ -16,9 +16,12 @@ from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.privileges import limited_access
 from argosy.sql.executor.references.uniqueness import check_written
 from argosy.sql.executor.writes.change import RowChange
+from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.parser import ast
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.plan import Insert
+from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.storage import discard_storage, with_new_storage
 from argosy.sql.storage.catalog import Table
@@ -53,12 +56,27 @@ def rewrite_table(
         checks=tuple(each for each in new.checks if each.validated),
         triggers=(),  # The plan would leave NOT NULL to the row operation.
     )
-    compiled = compile_plan(prepare(insert, {old.name: old, TARGET.name: target}, (), {}))
-    yield from with_calls(partial(_copy_rows, context, compiled), compiled.prepared, context.schema, context.state)
+    routines = None
+    if find_nodes(outputs, ast.Call):
+        routines = yield from load_binder(context.schema, context.transaction, (yield from context.path()))
+    compiled = compile_plan(prepare(insert, {old.name: old, TARGET.name: target}, (), {}, routines=routines))
+    copy = partial(_copy_beside_code, old) if compiled.prepared.calls_routines else _copy_rows
+    yield from with_calls(partial(copy, context, compiled), compiled.prepared, context.schema, context.state)
     converted = {(new.id, each.id): new.storage_id for each in new.columns if each.name in (values or ())}
     context.state.schedule(conversions={**context.state.pending.conversions, **converted})
     discard_storage(context, table_prefix(old.storage_id))
     return context.save(old, new)
+
+
+def _copy_beside_code(old: Table, context: SchemaContext, compiled: Executable) -> Coro[None]:
+    """Copy rows with stored functions. These must not change the table, because the copy would lose that."""
+    state = context.state
+    state.rewritten_tables += (old.id,)
+    try:
+        with Command(state, context.schema, replace(compiled.prepared, tables=(old,), targets=())):
+            yield from _copy_rows(context, compiled)
+    finally:
+        state.rewritten_tables = state.rewritten_tables[:-1]
 
 
 def _copy_rows(context: SchemaContext, compiled: Executable) -> Coro[None]:

@@ -20,7 +20,7 @@ from argosy.sql.storage.namespaces import require_no_type
 def create_table(statement: ast.CreateTable, state: TransactionState, rng: Rng, short_names: bool) -> Coro[None]:
     """Execute CREATE TABLE. `short_names` is as in `Table`. Raises 42P07, 42P16 and others."""
     name, transaction = statement.table.name, state.transaction
-    if not statement.columns:  # This is a dump's sqlite_sequence, which needs no table.
+    if not statement.columns and name == ast.SQLITE_SEQUENCE:  # A dump creates it, but it needs no table.
         return
     if kind := (yield from Schema(caching=False).kind_of(transaction, name)):
         if statement.if_not_exists:

@@ -86,7 +86,7 @@ def _with_index_names(context: SchemaContext, table: Table, keeps_names: bool) -
         name = index.name if keeps_names else ""
         numbers = count()
         while not name or name in named or (yield from _is_taken(context, sibling_name(table.name, name))):
-            name = table.constraint_name(index.columns, "key" if index.constraint else "idx", next(numbers))
+            name = table.constraint_name(index.columns, index.name_suffix, next(numbers))
         named[name] = replace(index, name=name)
     return replace(table, indexes=tuple(named.values()))
 

@@ -269,6 +269,16 @@ def _signature_oids(found: Overloads) -> list[int]:
     return [oid for each in found.routines for oid in _type_oids(each)]
 
 
+def callers_through_type(context: SchemaContext, oids: Sequence[int]) -> Coro[list[str]]:
+    """Return the names of the views and tables that call a function which takes or returns one of these types."""
+    names: list[str] = []
+    for oid in oids:
+        for found in (yield from find_by_term(context.transaction, OVERLOADS, _signature_oids, oid)):
+            tables, views = yield from _named_by(context, found.name)
+            names += [each.name for each in tables] + [each.name for each in views]
+    return names
+
+
 def drop_users_of_type(context: SchemaContext, oids: Sequence[int], cascade: bool, subject: str) -> Coro[None]:
     """Drop the functions that take or return one of these types with `cascade`, and otherwise raise 2BP01."""
     users: dict[int, Routine] = {}

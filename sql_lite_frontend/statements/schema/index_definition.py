@@ -55,6 +55,7 @@ def describe_index(table: Table, statement: CreateIndex) -> Index:
         suffix_columns(table.primary_key, tuple(columns), included),
         statement.unique,
         descending=tuple(offset for offset, each in enumerate(statement.keys) if each.descending),
+        reversed_nulls=tuple(offset for offset, each in enumerate(statement.keys) if each.reverses_nulls),
         expressions=tuple(expressions),
         predicate=predicate,
         inputs=tuple(position for position, name in enumerate(names) if name in used),
@@ -80,6 +81,6 @@ def choose_index_name(context: SchemaContext, table: Table, index: Index, locati
         if index.name:
             hint = "choose another name, or use CREATE INDEX IF NOT EXISTS"
             raise SqlError("42P07", f"index {name} already exists", location, hint)
-        name = table.constraint_name(index.columns, "key" if index.constraint else "idx", count)
+        name = table.constraint_name(index.columns, index.name_suffix, count)
         count += 1
     return name

@@ -114,7 +114,7 @@ def references_through(context: SchemaContext, table: Table, index: Index, casca
 
     A foreign key names no index. Where CASCADE ignores the other indexes on those columns, it belongs to the first.
     """
-    keys = [each for each in table.readable_indexes if each.unique and set(each.columns) == set(index.columns)]
+    keys = [each for each in table.readable_indexes if each.is_key and set(each.columns) == set(index.columns)]
     if cascade and context.rules.cascades_despite_other_keys:
         keys = keys[:1]
     if [each.id for each in keys] != [index.id]:

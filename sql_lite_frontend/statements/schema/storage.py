@@ -7,7 +7,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.generation.keys import retire_keys
-from argosy.sql.executor.references.uniqueness import find_duplicates
+from argosy.sql.executor.references.uniqueness import exclusion_violation, find_duplicates
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.statements.schema.context import SchemaContext
@@ -94,6 +94,8 @@ def unique_entries(table: Table, encoder: IndexEncoder, rows: Rows) -> dict[byte
 
 def duplicate_key_error(table: Table, index: Index, entry: bytes) -> SqlError:
     """Return the error for a unique index that cannot be built."""
+    if index.exclusion:
+        return exclusion_violation(table, index, entry, "could not create")
     key = format_stored_key(table, index, entry)
     message = f"cannot create unique index {index.name}: table {table.name} has duplicate key {key}"
     name = index.name or table.primary_key_constraint

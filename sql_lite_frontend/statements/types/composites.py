@@ -1,5 +1,6 @@
 """CREATE TYPE ... AS (...) and CREATE DOMAIN."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import count
 
@@ -17,6 +18,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.parser import ast
 from argosy.sql.parser.schema.enums_and_extensions import CreateType
 from argosy.sql.planner.domains import bind_domain_check
 from argosy.sql.planner.stored.moments import with_offsets
@@ -34,6 +36,15 @@ def create_type(context: SchemaContext, statement: CreateType) -> Coro[None]:
     if statement.if_not_exists and (yield from context.transaction.get(user_type_key(name))):
         return
     yield from require_unused_type(context, name)
+    check_fields(fields)
+    type_id = yield from allocate_id(context.transaction)
+    composite = record_type(((each.name, each) for each in fields), type_id, name)
+    declared = (yield from _domain(context, statement, type_id, name)) if statement.is_domain else composite
+    put_type(context, TypeDescriptor(type_id, name, declared, statement.comment))
+
+
+def check_fields(fields: Sequence[ast.ColumnDef]) -> None:
+    """Raise 54011, 42P16, 0A000 or 42701 unless a type can have these fields."""
     if len(fields) > COLUMNS_MAX:
         raise SqlError("54011", f"a composite type can have at most {COLUMNS_MAX} fields")
     names = set[str]()
@@ -48,10 +59,6 @@ def create_type(context: SchemaContext, statement: CreateType) -> Coro[None]:
         if each.name in names:
             raise SqlError("42701", f'column "{each.name}" specified more than once', each.location)
         names.add(each.name)
-    type_id = yield from allocate_id(context.transaction)
-    composite = record_type(((each.name, each) for each in fields), type_id, name)
-    declared = (yield from _domain(context, statement, type_id, name)) if statement.is_domain else composite
-    put_type(context, TypeDescriptor(type_id, name, declared, statement.comment))
 
 
 def _domain(context: SchemaContext, statement: CreateType, type_id: int, name: str) -> Coro[Domain]:

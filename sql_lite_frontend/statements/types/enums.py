@@ -79,7 +79,8 @@ def put_type(context: SchemaContext, descriptor: NamedType) -> None:
     bump_catalog_version(context.transaction, context.rng)
 
 
-def _find(context: SchemaContext, name: str) -> Coro[NamedType]:
+def find_user_type(context: SchemaContext, name: str) -> Coro[NamedType]:
+    """Return an enum type, a composite type or a domain. Raises 42704 or 42809."""
     reference = Enumeration(0, name)
     found = find_enum(reference, (yield from load_types((reference,), context.schema, context.transaction)))
     if isinstance(found, TypeDescriptor) and found.is_row_type:
@@ -108,7 +109,7 @@ def _changed(context: SchemaContext, old: NamedType, statement: AlterEnum) -> Co
 
 def alter_enum(context: SchemaContext, statement: AlterEnum) -> Coro[None]:
     """Execute ALTER TYPE or COMMENT ON TYPE. Raises 42704, 42710, 22023 and others."""
-    old, action = (yield from _find(context, statement.name)), statement.action
+    old, action = (yield from find_user_type(context, statement.name)), statement.action
     if statement.is_domain and not isinstance(old.declared, Domain):
         raise SqlError("42809", f'"{statement.name}" is not a domain')
     if (new := (yield from _changed(context, old, statement))) == old:
@@ -188,7 +189,7 @@ def drop_enums(context: SchemaContext, statement: DropEnum) -> Coro[None]:
         ):
             context.state.session.notify(f'type "{name}" does not exist, skipping')
             continue
-        found = yield from _find(context, name)
+        found = yield from find_user_type(context, name)
         if statement.is_domain and not isinstance(found.declared, Domain):
             raise SqlError("42809", f'"{name}" is not a domain')
         yield from drop_type(context, found, statement.cascade, statement.names)

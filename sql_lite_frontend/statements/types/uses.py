@@ -45,7 +45,8 @@ def _locations(text: str, parse: Callable[[str], object], name: str) -> list[int
     return [each.location for each in references_in(parse(text)) if each.name == name] if postgres_source(text) else []
 
 
-def _texts(table: Table) -> list[str]:
+def table_texts(table: Table) -> list[str]:
+    """Return the texts of a table's defaults, generated columns, checks and indexes."""
     texts = [text for each in table.columns for text in (each.default_text, each.generated)]
     texts += [each.text for each in table.checks]
     texts += [text for each in table.indexes for text in (each.predicate, *(key.text for key in each.expressions))]
@@ -56,14 +57,16 @@ def require_type_unnamed(table: Table, removed: Column, location: int) -> None:
     """Raise 2BP01 if the table has lost its last column of a type that one of its expressions still names."""
     kept = {each.id for column in table.columns for each in nested_types(column.declared)}
     for name in (each.name for each in nested_types(removed.declared) if each.id not in kept):
-        if any(_locations(each, parse_stored_expression, name) for each in _texts(table)):
+        if any(_locations(each, parse_stored_expression, name) for each in table_texts(table)):
             message = f'an expression of table {table.name} casts to type "{name}", so it needs column {removed.name}'
             raise SqlError("2BP01", message, location, "drop that constraint, index or default first")
 
 
 def mentions_label(owner: Table | View, label: str) -> bool:
     """Return whether a literal in a stored text may be this label, or an array with it."""
-    trees = [parse_view_query(owner.text)] if isinstance(owner, View) else map(parse_stored_expression, _texts(owner))
+    trees = (
+        [parse_view_query(owner.text)] if isinstance(owner, View) else map(parse_stored_expression, table_texts(owner))
+    )
     texts = (each.value for tree in trees for each in find_nodes(tree, ast.Constant) if isinstance(each.value, str))
     return any(each == label or ("{" in each and (label in each or "\\" in each)) for each in texts)
 

@@ -177,7 +177,8 @@ def _index_column_property(context: SystemContext, oid: int, column: int, name: 
     if index is None or not 1 <= column <= len(index.source.columns):
         return None
     descending = column - 1 in index.source.descending
-    properties = dict(asc=not descending, desc=descending, nulls_first=descending, nulls_last=not descending)
+    nulls_first = index.source.has_nulls_first(column - 1)
+    properties = dict(asc=not descending, desc=descending, nulls_first=nulls_first, nulls_last=not nulls_first)
     constant = dict(orderable=True, distance_orderable=False, returnable=True, search_array=True, search_nulls=True)
     return (properties | constant).get(name.lower())
 

@@ -89,6 +89,8 @@ def check_text(constraint: Constraint, style: Style = PLAIN) -> str:
 def constraint_definition(constraint: Constraint, style: Style = PLAIN) -> str:
     """Return a constraint without its name, as in ALTER TABLE ... ADD."""
     source, table = constraint.source, constraint.table
+    if constraint.kind == "x" and constraint.index:
+        return _exclusion(table, constraint.index, style)
     if isinstance(source, Index):
         words = "PRIMARY KEY" if source.is_primary else "UNIQUE" + _nulls(source)
         return (
@@ -160,18 +162,34 @@ def index_keys(relation: Relation, style: Style = PLAIN) -> list[str]:
     return keys
 
 
+def _ordered_keys(relation: Relation, style: Style) -> Iterator[str]:
+    """Yield each key of an index with its operator class and its order."""
+    index = relation.source
+    keys = index_keys(relation, style)[: len(index.columns)]
+    for offset, (key, name) in enumerate(zip_longest(keys, index.operator_classes)):
+        nulls = " NULLS FIRST" if index.has_nulls_first(offset) else " NULLS LAST"
+        order = " DESC" * (offset in index.descending) + nulls * (offset in index.reversed_nulls)
+        yield f"{key} {quote_name(name)}{order}" if name else key + order
+
+
+def _exclusion(table: Relation, relation: Relation, style: Style) -> str:
+    index = relation.source
+    keys = ", ".join(f"{each} WITH =" for each in _ordered_keys(relation, style))
+    where = index.predicate and f" WHERE ({print_expression(table, index.predicate, style, BOOL).text})"
+    options = _included(table, index) + _parameters(index)
+    return f"EXCLUDE USING {index.exclusion} ({keys}){options}{where}{constraint_timing(index)}"
+
+
 def index_definition(relation: Relation, style: Style = PLAIN) -> str:
     """Return the CREATE INDEX of an index."""
     table, index = relation.table, relation.source
     assert table is not None, "an index must have a table"
-    keys = index_keys(relation, style)[: len(index.columns)]
-    keys = [f"{key} {quote_name(name)}" if name else key for key, name in zip_longest(keys, index.operator_classes)]
-    ordered = ", ".join(key + " DESC" * (offset in index.descending) for offset, key in enumerate(keys))
+    ordered = ", ".join(_ordered_keys(relation, style))
     target = style.spell(table.stored_name) if style.pretty else table.text(qualified=True)
     where = index.predicate and f" WHERE {print_expression(table, index.predicate, style, BOOL).text}"
-    head = f"CREATE {'UNIQUE ' * index.declared_unique}INDEX {quote_name(relation.name)}"
+    head = f"CREATE {'UNIQUE ' * (index.declared_unique and not index.exclusion)}INDEX {quote_name(relation.name)}"
     options = _included(table, index) + _nulls(index) + _parameters(index)
-    return f"{head} ON {target} USING {index.method or 'btree'} ({ordered}){options}{where}"
+    return f"{head} ON {target} USING {index.method or index.exclusion or 'btree'} ({ordered}){options}{where}"
 
 
 def _with_public(text: str, tree: object, routines: Container[str]) -> str:

@@ -13,7 +13,7 @@ from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
 from argosy.sql.planner.stored.defaults import default_sequence
-from argosy.sql.storage.descriptors import FIRST_EXPRESSION
+from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index
 from argosy.sql.storage.terms import is_unbuilt
 from argosy.sql.system.builtins import COLLATIONS, HEAP_OID, INDEX_METHODS, operator_class
 from argosy.sql.system.catalog import CatalogObjects
@@ -37,7 +37,6 @@ PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE, PG_TYPE, PG_EXTEN
     for each in ("class", "constraint", "attrdef", "namespace", "rewrite", "type", "extension")
 )
 ACTION_CODES = {"no action": "a", "restrict": "r", "cascade": "c", "set null": "n", "set default": "d"}
-DESCENDING = 3  # the indoption of DESC, which includes NULLS FIRST
 
 
 def node_tree(kind: str, oid: int) -> str:
@@ -112,6 +111,10 @@ def _defaults(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
         yield dict(oid=oid, adrelid=table.oid, adnum=attribute.number, adbin=node_tree("DEFAULT", oid))
 
 
+def _index_option(index: Index, offset: int) -> int:
+    return (offset in index.descending) | index.has_nulls_first(offset) << 1
+
+
 def _indexes(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for table in group.tables:
         for each in table.indexes:
@@ -122,13 +125,14 @@ def _indexes(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
             ]
             yield dict(
                 indexrelid=each.oid, indrelid=table.oid, indnatts=len(numbers), indnkeyatts=len(types),
-                indisunique=index.declared_unique, indisprimary=index.is_primary, indimmediate=not index.deferrable,
+                indisunique=index.declared_unique and not index.exclusion, indisexclusion=bool(index.exclusion),
+                indisprimary=index.is_primary, indimmediate=not index.deferrable,
                 indisready=True, indcheckxmin=is_unbuilt(table.source, index),
                 indisvalid=not index.building, indislive=True, indnullsnotdistinct=index.nulls_not_distinct,
                 indkey=vector(numbers),
                 indcollation=vector(list(map(_collation, each.attributes[: len(types)]))),
                 indclass=vector([operator_class(*pair) for pair in zip_longest(types, index.operator_classes)]),
-                indoption=vector([DESCENDING * (offset in index.descending) for offset in range(len(types))]),
+                indoption=vector([_index_option(index, offset) for offset in range(len(types))]),
                 indexprs=node_tree("KEYS", each.oid) if index.expressions else None,
                 indpred=node_tree("PREDICATE", each.oid) if index.predicate else None,
             )  # fmt: skip
@@ -146,7 +150,7 @@ def _constraints(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
         row: dict[str, Value] = dict(
             oid=each.oid, conname=each.name, contype=each.kind,
             connamespace=context.objects.namespaces[each.table.schema],
-            convalidated=each.kind in "pu" or source.validated, conrelid=each.table.oid,
+            convalidated=each.kind in "pux" or source.validated, conrelid=each.table.oid,
             conindid=each.index.oid if each.index else 0, confupdtype=" ", confdeltype=" ", confmatchtype=" ",
             conislocal=True, connoinherit=each.kind != "c", conkey=Array(columns) if columns else None,
             conbin=node_tree("CHECK", each.oid) if each.kind == "c" else None,

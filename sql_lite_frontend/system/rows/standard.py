@@ -242,8 +242,12 @@ def _constraint(context: SystemContext, constraint: Constraint, table: Relation 
     )
 
 
+def _standard_constraints(group: ObjectGroup) -> list[Constraint]:
+    return [each for each in group.constraints.values() if each.kind in CONSTRAINT_TYPES]
+
+
 def _constraints(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
-    for each in group.constraints.values():
+    for each in _standard_constraints(group):
         yield dict(
             _constraint(context, each), constraint_type=CONSTRAINT_TYPES[each.kind], enforced="YES",
             is_deferrable=_yes(each.kind != "c" and each.source.deferrable),
@@ -261,7 +265,7 @@ def _checks(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
 
 
 def _key_columns(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
-    for each in group.constraints.values():
+    for each in _standard_constraints(group):
         parent_key = each.index.source.columns if each.kind == "f" and each.index else None
         for offset, number in enumerate(each.columns):
             yield dict(
@@ -272,7 +276,7 @@ def _key_columns(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
 
 
 def _constraint_columns(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
-    for each in group.constraints.values():
+    for each in _standard_constraints(group):
         table = each.parent or each.table
         for number in each.parent_columns if each.kind == "f" else constraint_columns(each):
             yield dict(_constraint(context, each, table), column_name=table.attributes[number - 1].column.name)

@@ -21,6 +21,15 @@ ABSENT = {
         "CREATE TYPE r AS RANGE (subtype = float8)",
     ),
     "geometric types": ("CREATE TABLE u (p point)", "SELECT '(1,2)'::box", "SELECT point(1, 2)"),
+    "ICU collations": (
+        "CREATE COLLATION c (provider = icu, locale = 'und')", 'SELECT body COLLATE "sv-x-icu" FROM t',
+        'CREATE TABLE u (s text COLLATE "und-x-icu")',
+    ),
+    "no hstore": ("CREATE EXTENSION hstore", "CREATE TABLE u (h public.hstore)", "SELECT hstore('a', 'b')"),
+    "vector types": (
+        "CREATE EXTENSION vector", "CREATE TABLE u (v vector(3))", "SELECT '[1]'::vector",
+        "CREATE INDEX ON t USING hnsw (body)",
+    ),
     "rules": ("CREATE OR REPLACE RULE r AS ON INSERT TO t DO INSTEAD NOTHING", "ALTER TABLE t ENABLE RULE r"),
     "row-level security": ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "CREATE POLICY p ON t USING (true)"),
 }  # fmt: skip

@@ -17,7 +17,7 @@ from argosy.sql.parser.pg_query.schema.tables import IDENTITY_KINDS, TableElemen
 from argosy.sql.parser.pg_query.schema.tokens import Tokens, after, items, tokens_of
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.schema import changes
-from argosy.sql.parser.schema.enums_and_extensions import AlterEnum
+from argosy.sql.parser.schema.enums_and_extensions import AlterEnum, AttributeChange
 from argosy.sql.parser.schema.privileges import AlterRole, RoleOptions, WithOwner
 from argosy.sql.parser.schema.routines import AlterFunction, ChangeTrigger
 from argosy.sql.parser.statement import Tagged
@@ -38,6 +38,9 @@ def alter_table(translator: Translator, node: Node) -> Tagged:
     """Translate an ALTER statement with a list of actions."""
     kind, target = object_kind(node["objtype"]), relation(translator, node["relation"])
     tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
+    if kind == "type":
+        attributes = tuple(_attribute_change(translator, each["AlterTableCmd"]) for each in node["cmds"])
+        return AlterEnum(target.written, attributes=attributes), tag
     if kind not in ("table", "view", "index", "sequence"):
         raise unsupported(tag, target.location)
     actions: list[changes.Action] = []
@@ -62,6 +65,14 @@ def alter_table(translator: Translator, node: Node) -> Tagged:
     if kind == "sequence":
         statement = ast.AlterSequence(target, (), if_exists)
     return statement if owner is None else WithOwner(statement, owner), tag
+
+
+def _attribute_change(translator: Translator, command: Node) -> AttributeChange:
+    old = command.get("name", "")
+    if "def" not in command:
+        return AttributeChange(old, if_exists="missing_ok" in command)
+    column = command["def"]["ColumnDef"]
+    return AttributeChange(old, typed_column(translator, old or column["colname"], column))
 
 
 def _set_bucket_count(command: Node, tokens: Tokens) -> changes.SetBucketCount | None:
@@ -150,6 +161,9 @@ def rename(translator: Translator, node: Node) -> Tagged:
         return AlterFunction(signature(node["object"]), (("name", node["newname"]),)), tag
     if renamed == "trigger":
         return ChangeTrigger(node["subname"], relation(translator, node["relation"]), new_name=node["newname"]), tag
+    if renamed == "attribute":
+        change = AttributeChange(node["subname"], new_name=node["newname"])
+        return AlterEnum(relation(translator, node["relation"]).written, attributes=(change,)), "ALTER TYPE"
     if renamed in ("type", "domain"):
         name = type_name(translator, node["object"])
         return AlterEnum(name, new_name=node["newname"], is_domain=renamed == "domain"), tag

@@ -8,6 +8,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
 from argosy.sql.parser.pg_query.schema import source
+from argosy.sql.parser.pg_query.schema.indexes import exclusion
 from argosy.sql.parser.pg_query.schema.names import columns, relation
 from argosy.sql.parser.pg_query.schema.parameters import bucket_count
 from argosy.sql.parser.pg_query.schema.sequences import sequence_options
@@ -57,19 +58,15 @@ def create_table(translator: Translator, node: Node) -> Tagged:
         if field in node:
             raise unsupported(feature, table.location)
     _check_storage(node, table.location)
-    if "tableElts" not in node:
-        raise unsupported("a table without columns", table.location)
     elements, likes = TableElements(translator), []
     elements.bucket_count = bucket_count(node, table.location)
-    lists = items(after(tokens_of(translator.text, table.location), "("))
-    for element, tokens in zip(node["tableElts"], lists, strict=True):
+    lists = items(after(tokens_of(translator.text, table.location), "(")) if "tableElts" in node else []
+    for element, tokens in zip(node.get("tableElts", []), lists, strict=True):
         if (like := element.get("TableLikeClause")) is None:
             elements.add(element, tokens)
         else:
             options = frozenset(name for bit, name in enumerate(LIKE_OPTIONS) if like.get("options", 0) >> bit & 1)
             likes.append(changes.Like(relation(translator, like["relation"]), len(elements.columns), options))
-    if not elements.columns and not likes:
-        raise unsupported("a table without columns", table.location)
     definition = replace(
         elements.definition(table), if_not_exists="if_not_exists" in node, on_commit=ON_COMMIT[node["oncommit"]]
     )
@@ -133,7 +130,7 @@ class TableElements:
         keys, indexes = [[each.name for each in self._key]], []
         for index in self._indexes:
             names = [each.name for each in index.columns]
-            if index.name or index.nulls_not_distinct or index.deferral or names not in keys:
+            if index.name or index.nulls_not_distinct or index.deferral or not names or names not in keys:
                 keys += [] if index.deferral else [names]
                 indexes.append(index)
         constraints = tuple(indexes), tuple(self._checks), tuple(self._references)
@@ -168,7 +165,7 @@ class TableElements:
                 self._key_name, self._key = name, _key_columns(node, own_columns, location)
                 self.bucket_count = bucket_count(node, location) or self.bucket_count
             case _:
-                raise unsupported("an exclusion constraint", location)
+                self._indexes.append(exclusion(self._translator, node, tokens, _deferral(node, location)))
 
     def _reference(self, node: Node, own_columns: Columns, location: int) -> ast.ForeignKeyDef:
         if "fk_del_set_cols" in node:

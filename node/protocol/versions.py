@@ -26,7 +26,7 @@ TEXT_SEARCH_VERSION: Final = 13  # the types, functions and GIN class of full-te
 PLANS_VERSION: Final = 12  # the one that has the statistics of tables, and GIN indexes with entries
 SHARDED_KEYS_VERSION: Final = 13  # the one that has hash-sharded primary keys and indexes
 # The one that has exclusion constraints, row-level security, the NULLS order of indexes, regclass columns, tables
-# without columns, and `json_populate_record`.
+# without columns, `json_populate_record`, and `version` in Argosy's dialect.
 TABLE_FEATURES_VERSION: Final = 13
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"

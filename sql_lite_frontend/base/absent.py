@@ -19,7 +19,7 @@ _FEATURES = {
     "hstore": r'(type|function) hstore$|extension "hstore"',
     "vector types": r'type (vector|halfvec|sparsevec)$|extension "vector"|an index USING (hnsw|ivfflat)',
     "rules": r"(CREATE|ALTER|DROP|COMMENT ON) (OR REPLACE )?RULE|ALTER TABLE … [A-Z ]+ RULE",
-    "row-level security": r"(CREATE|ALTER|DROP|COMMENT ON) POLICY|ALTER TABLE … \w+ ROW SECURITY",
+    "row-level security policies": r"(CREATE|ALTER|DROP|COMMENT ON) POLICY|ALTER TABLE … \w+ ROW SECURITY",
 }
 
 

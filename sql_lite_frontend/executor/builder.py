@@ -76,9 +76,8 @@ def prepare(
     context = PlanContext(tables, param_types, param_positions, plan_query, routines)
     query_plan = _plan_statement(statement, context, for_client)
     # An expression that reaches the session can have effects, so then none that uses the environment is evaluated.
-    position = (
-        context.environment_parameter.position if context.environment_parameter and not context.uses_session else None
-    )
+    parameter = context.environment_parameter
+    position = parameter.position if parameter and not context.uses_session else None
     knowledge = Knowledge(statistics or {}, values(position) if values else None, position)
     search = Search(Estimator(knowledge), context.new_parameter, alternatives)
     root, init_plans = optimize(query_plan.root, context.init_plans, search)
@@ -102,6 +101,7 @@ def prepare(
         tables=tuple(filter(None, tables.values())),
         targets=targets,
         calls_table_function=context.calls_table_function,
+        hidden_table=context.hidden_table,
         calls_stable_reader=context.calls_stable_reader,
         measures=tuple(knowledge.measures.values()) if search.has_chosen else (),
     )

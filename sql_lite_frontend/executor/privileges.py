@@ -1,13 +1,15 @@
 """The rights of a session's user, and the check of a query or a write before it is planned (rule AC5)."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
-from argosy.sql.parser.utility.trees import find_nodes
+from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
+from argosy.sql.planner.context import Tables
 from argosy.sql.planner.query.locking import locked_names
 from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX
 from argosy.sql.planner.stored.views import parse_view_query
@@ -98,27 +100,41 @@ def limited_access(schema: Schema, state: TransactionState) -> Coro[Access | Non
     return schema.access
 
 
-def require_on_table(table: Table, letters: str, schema: Schema, state: TransactionState) -> Coro[None]:
-    """Raise 42501 unless the session has one of these privileges on a table."""
-    if (access := (yield from limited_access(schema, state))) is not None:
-        access.require_named(access.record("table", table), letters)
+def may_write_directly(table: Table, letters: str, schema: Schema, state: TransactionState) -> Coro[bool]:
+    """Check a write without a plan. Returns False under row-level security, and raises 42501 without a privilege."""
+    if (access := (yield from limited_access(schema, state))) is None:
+        return True
+    access.require_named(access.record("table", table), letters)
+    return not access.hides_rows(table, is_write=True)
+
+
+def with_hidden_rows(statement: T, tables: Tables, access: Access) -> T:
+    """Mark the references to tables whose rows row-level security keeps from a role (rule AC8)."""
+    written = {name for name, letter in _needs(statement) if letter != p.SELECT}
+    hidden = {name for name, table in tables.items() if table and access.hides_rows(table, name in written)}
+
+    def mark(node: object) -> ast.TableName | None:
+        return replace(node, hides_rows=True) if isinstance(node, ast.TableName) and node.name in hidden else None
+
+    return rewrite(statement, mark) if hidden else statement
 
 
 def without_hidden_key(error: SqlError, table: Table, state: TransactionState) -> SqlError:
     """Return a violation whose detail shows a key of `table`. It loses that if the session may not read the table."""
     access = state.catalog.checked_access()
-    if access is not None and not access.allows(access.record("table", table), p.SELECT):
+    if access is not None and not access.sees_rows(table):
         del error.fields["detail"]
     return error
 
 
-def check_statement(statement: object, schema: Schema, state: TransactionState) -> Coro[None]:
-    """Raise 42501 unless the session may run a statement, which has stored names and still names its views."""
+def check_statement(statement: object, schema: Schema, state: TransactionState) -> Coro[Access | None]:
+    """Check a statement that has stored names and still names its views. Returns `limited_access`, or raises 42501."""
     access = yield from limited_access(schema, state)
     if access is None:
-        return
+        return None
     for name, letter in dict.fromkeys(_needs(statement)):
         yield from check_relation(name, letter, access, schema, state)
+    return access
 
 
 def check_relation(name: str, letters: str, access: Access, schema: Schema, state: TransactionState) -> Coro[None]:

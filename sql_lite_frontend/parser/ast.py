@@ -221,6 +221,7 @@ class TableName:
     location: int = -1
     schema: str = ""
     dialect: Dialect = Dialect.ARGOSY
+    hides_rows: bool = False  # Row-level security applies to this use of the table.
 
     @property
     def written(self) -> str:

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import assert_never
 
+from argosy.sql.base.datatypes.builtin.integers import REGCLASS
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import find_spelling, fold_case
@@ -18,7 +19,7 @@ from argosy.sql.planner.binding.coercion import (
     require_boolean,
 )
 from argosy.sql.planner.binding.composites import bind_table_row
-from argosy.sql.planner.binding.relation_names import with_relation_names
+from argosy.sql.planner.binding.relation_names import require_no_relation_names, with_relation_names
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.binding.whole_rows import bind_whole_row
@@ -173,14 +174,19 @@ class Binder:
                 position = self._param_positions[name] if isinstance(name, str) else name
                 return bind_parameter(position, self._param_types)
             case ast.Cast():
-                return rules_of(node.dialect).bind_cast(node, self)
+                return self._checked(rules_of(node.dialect).bind_cast(node, self), node.location)
             case ast.WholeRow():
                 return bind_whole_row(node, self)
             case ast.Call():
-                return self._bind_with_shared_operands(node)
+                return self._checked(self._bind_with_shared_operands(node), node.location)
             case ast.WindowCall() | ast.Star() | ast.Default() | ast.Subquery():
                 raise _misplaced(node)
         assert_never(node)
+
+    def _checked(self, value: Expression, location: int) -> Expression:
+        if self.environment is None and any(each.declared is REGCLASS for each in self.scope.fields):
+            require_no_relation_names(value, location)
+        return value
 
     def _bind_variable(self, node: ast.Variable) -> Expression:
         """Bind a name that a variable has. Raises 42702 if a column has it too, unless the function settles that."""

@@ -69,6 +69,17 @@ def plan_checks(table: Table, changed: Container[int] | None = None) -> plan.Che
     return plan.CheckConstraints(fields, tuple(conditions)) if conditions else None
 
 
+def refuse_all_rows(table: Table) -> plan.CheckConstraints:
+    """Return the check of row-level security without policies, which raises 42501 for any new row."""
+
+    def refuse(_: object) -> bool:
+        raise SqlError("42501", f'new row violates row-level security policy for table "{table.name}"')
+
+    fields = table_fields(table, table.name)
+    condition = Operation("row_security", fields[:1], Type.BOOLEAN, False, refuse, strict=False)
+    return plan.CheckConstraints(fields, ((Check("", ""), condition),))
+
+
 def compile_checks(table: Table, constraints: plan.CheckConstraints | None) -> Callable[[Rows], None]:
     """Return a function that raises 23514 if any of the complete rows passed to it violates a constraint."""
     if constraints is None:

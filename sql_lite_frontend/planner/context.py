@@ -88,6 +88,7 @@ class PlanContext:
     calls_routines: bool = False
     calls_table_function: bool = False
     calls_stable_reader: bool = False
+    hidden_table: str = ""
     _subquery_count: int = 0
     _trial_count: int = 0
 
@@ -117,6 +118,12 @@ class PlanContext:
         if self.environment_parameter is None:
             self.environment_parameter = self.new_parameter(Field("", Type.NULL, False), "environment")
         return self.environment_parameter
+
+    def hide_rows(self, scan: plan.Scan) -> plan.Values:
+        """Return the empty source that row-level security puts in place of a scan."""
+        self.hidden_table = scan.table.name
+        self.environment(session=True)  # The session checks its setting `row_security` for each execution.
+        return plan.Values(scan.fields, ())
 
     def site(self, name: str, location: int) -> Site:
         """Return the context of the conversions in a clause."""

@@ -16,7 +16,7 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.check_constraints import plan_checks
+from argosy.sql.planner.check_constraints import plan_checks, refuse_all_rows
 from argosy.sql.planner.columns import (
     before_triggers,
     column_default,
@@ -70,6 +70,8 @@ class DmlPlanner:
             return None
         clause = ClauseBinder(self._context, scope)
         outputs = expand_stars(statement.returning, scope, clause.bind)
+        if not outputs:
+            raise SqlError("42601", "RETURNING must have at least one column", statement.table.location)
         expressions = tuple(self._convert(clause.bind(each.expression)) for each in outputs)
         clause.reject_correlated("RETURNING", outputs[0].expression.location)
         others = tuple(each for each in nodes.referenced_fields(*expressions) if each not in fields)
@@ -110,7 +112,8 @@ class DmlPlanner:
             conflict = self._on_conflict(statement.conflict, scan)
         scope = _table_scope(scan, _xmax_resolver(scan.alias, conflict) if self._dialect is Dialect.POSTGRES else None)
         returning = self._returning(statement, scope, scan.fields)
-        return plan.Insert(table, source, plan_checks(table), conflict, returning, rows.generated)
+        checks = refuse_all_rows(table) if statement.table.hides_rows else plan_checks(table)
+        return plan.Insert(table, source, checks, conflict, returning, rows.generated)
 
     def _on_conflict(self, on_conflict: ast.OnConflict | None, scan: plan.Scan) -> plan.OnConflict | None:
         """Plan the ON CONFLICT clause. An unqualified column name refers to the existing row."""
@@ -139,13 +142,13 @@ class DmlPlanner:
         """Return the table scan, the statement's scope, and the plan for the rows that match the WHERE clause."""
         scan = table_scan(statement.table, self._context.tables)
         scope = _table_scope(scan)
-        source: plan.Node = scan
+        source: plan.Node = self._context.hide_rows(scan) if statement.table.hides_rows else scan
         if statement.others is not None:
             others = FromPlanner(self._context, scope, None).build(statement.others.source, statement.others.joins)
             if scope.tables.count(scan.alias) > 1:
                 message = f"table name {scan.alias} appears more than once in the statement"
                 raise SqlError("42701", message, statement.table.location, "give one of them an alias, as in t AS u")
-            source = plan.Join(scan, others, "inner", None)
+            source = plan.Join(source, others, "inner", None)
         if statement.where is None:
             return scan, scope, source
         clause = ClauseBinder(self._context, scope)

@@ -861,6 +861,7 @@ class PreparedPlan:
     targets: tuple[Table, ...] = ()  # the table of each of its writes
     calls_table_function: bool = False  # whether it calls a volatile function that may use tables
     calls_stable_reader: bool = False  # whether it calls any other function that may do so
+    hidden_table: str = ""  # the name of a table whose rows row-level security hides
     names_user_type: bool = False  # whether a cast or a parameter has an enum type, a composite type or a domain
     measures: tuple[Measure, ...] = ()  # the estimates that depend on the values of the parameters
 

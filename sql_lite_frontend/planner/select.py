@@ -58,7 +58,9 @@ class SelectPlanner:
         )
         self._aggregate_binder = aggregate_binder = AggregateBinder(self._row_binder)
         self._group_keys: dict[Expression, Field] = {}
-        self._sets = GroupingSets(context, self._group_keys, self._row_binder.bind)
+        self._sets = GroupingSets(
+            context, self._group_keys, lambda node: without_relation_names(self._row_binder.bind(node))
+        )
         self._group_binder: ClauseBinder = ClauseBinder(
             context,
             self._scope,

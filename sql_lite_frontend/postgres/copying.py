@@ -21,7 +21,7 @@ from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options
 from argosy.sql.executor.locks import announce_write, keep_open
-from argosy.sql.executor.privileges import require_on_table
+from argosy.sql.executor.privileges import may_write_directly
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.events import TableEvents
@@ -220,7 +220,8 @@ class CopyIn:
             if kind := (yield from schema.kind_of(state.transaction, name.name)):
                 raise SqlError("42809", f'cannot copy to {kind} "{name.name}"')
             raise SqlError("42P01", f'relation "{name.name}" does not exist')
-        yield from require_on_table(table, INSERT, schema, state)
+        if not (yield from may_write_directly(table, INSERT, schema, state)):
+            raise SqlError("0A000", "COPY FROM is not supported with row-level security")
         yield from announce_write(state, table, contested=(), is_early=True)
         keep_open(state.transaction, table)
         columns = _copied_columns(self._statement, table)

@@ -21,7 +21,7 @@ from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_bulk_plan, prepare
 from argosy.sql.executor.executable import Executable
-from argosy.sql.executor.privileges import require_on_table
+from argosy.sql.executor.privileges import may_write_directly
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.command import Command
@@ -56,7 +56,8 @@ def insert_literals(statement: Statement | None, schema: Schema, state: Transact
     table = yield from schema.table(state.transaction, name)
     if table is None:
         return None
-    yield from require_on_table(table, INSERT, schema, state)
+    if not (yield from may_write_directly(table, INSERT, schema, state)):
+        return None
     try:
         compiled, param_rows = yield from _bind(statement, table, schema, state)
         if compiled.bulk_rows is None or compiled.writer is None or compiled.prepared.uses_session:

@@ -6,7 +6,7 @@ from functools import partial
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.executor.privileges import require_on_table
+from argosy.sql.executor.privileges import may_write_directly
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import CreateIndex
@@ -92,7 +92,8 @@ def prepare_load(name: str, engine: EngineResources, state: TransactionState) ->
         return False
     if loading is not None and loading.is_unpublished(table.prefix):
         return True
-    yield from require_on_table(table, INSERT, schema, state)
+    if not (yield from may_write_directly(table, INSERT, schema, state)):
+        return False
     state.catalog.open(table)
     # The scan is in the read set, so a row that another client inserts meanwhile fails the commit and is not lost.
     if (yield from state.transaction.scan(table.prefix, prefix_end(table.prefix), 1)):
@@ -122,7 +123,8 @@ def delete_all_rows(name: ast.TableName, state: TransactionState, engine: Engine
         return None
     if state.enforces_foreign_keys and (yield from schema.referencing(transaction, table.name)):
         return None
-    yield from require_on_table(table, DELETE, schema, state)
+    if not (yield from may_write_directly(table, DELETE, schema, state)):
+        return None
     yield from respect_fence(schema, table.name, engine)
     state.catalog.open(table).removals += 1
     count = yield from transaction.count(table.prefix, prefix_end(table.prefix))

@@ -24,7 +24,7 @@ from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.locks import lock_and_read, reading_at
 from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan
-from argosy.sql.executor.privileges import check_statement
+from argosy.sql.executor.privileges import check_statement, with_hidden_rows
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.command import Command
@@ -41,7 +41,7 @@ from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.stored.enums import resolve_types
 from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
-from argosy.sql.planner.stored.views import expand_views, load_views
+from argosy.sql.planner.stored.views import expand_views, load_views, parse_view_query
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.literal_insert import insert_literals
 from argosy.sql.session.resources import EngineResources
@@ -49,7 +49,7 @@ from argosy.sql.session.result import Result
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 from argosy.sql.statements.schema.spelling import with_stored_names
-from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.catalog import Schema, View
 from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
@@ -383,12 +383,22 @@ def _with_tables(
     """Check a statement's privileges. Returns it with subqueries in place of its views, and its tables."""
     tables = yield from load_named_tables(names, schema, state.transaction)
     if None not in tables.values():
-        yield from check_statement(statement, schema, state)
-        return statement, tables
+        access = yield from check_statement(statement, schema, state)
+        return statement if access is None else with_hidden_rows(statement, tables, access), tables
     statement = yield from with_stored_names(statement, schema, state.transaction)
-    yield from check_statement(statement, schema, state)
-    statement = expand_views(statement, (yield from load_views(statement, schema, state.transaction)))
-    return statement, (yield from load_tables(statement, schema, state.transaction))
+    access = yield from check_statement(statement, schema, state)
+    views = yield from load_views(statement, schema, state.transaction)
+    expanded = expand_views(statement, views)
+    tables = yield from load_tables(expanded, schema, state.transaction)
+    if access is None:
+        return expanded, tables
+
+    def query_of(view: View) -> ast.Query:
+        record = access.record("view", view)  # The view of a generated key has the id of its table.
+        reader = access.of_role(record.owner) if record.kind == "view" else access
+        return with_hidden_rows(parse_view_query(view.text), tables, reader)
+
+    return expand_views(with_hidden_rows(statement, tables, access), views, query_of), tables
 
 
 def _is_outdated(prepared: PreparedPlan, state: TransactionState) -> Coro[bool]:

@@ -39,7 +39,6 @@ from argosy.sql.storage.key_encoding import (
 from argosy.sql.storage.mirror.refresh import CatalogMirror
 from argosy.sql.storage.privileges import Access
 from argosy.sql.storage.routines import Overloads, Routine
-from argosy.txn.access.privileges import SELECT
 from argosy.txn.client.transaction import KvTransaction, Row, ScanPage
 
 __all__ = ["Check", "Column", "ForeignKey", "Index", "Sequence", "Table", "View", "decode_table", "encode_table"]
@@ -183,7 +182,7 @@ class SchemaCache:
             table
             for schema in reversed(self._versions.values())
             for table in schema.tables.values()
-            if table and (schema.access is None or schema.access.allows(schema.access.record("table", table), SELECT))
+            if table and (schema.access is None or schema.access.sees_rows(table))
         ]
 
     def retire(self, schema: Schema) -> None:

@@ -292,6 +292,7 @@ class Table:
     - With `triggers_disabled`, a write to the table neither checks foreign keys nor runs their actions.
     - `triggers` is ordered by name, as they fire.
     - `normalized_key` and `bucket_count` are `Index.normalized` and `Index.bucket_count` for the primary key.
+    - `row_security` hides all rows from users other than the owner (rule AC8).
     """
 
     id: int
@@ -313,6 +314,7 @@ class Table:
     triggers: tuple[Trigger, ...] = field(default=(), metadata={"since": ROUTINES_VERSION})
     normalized_key: tuple[int, ...] = field(default=(), metadata={"since": NORMALIZED_KEYS_VERSION})
     bucket_count: int = field(default=0, metadata={"since": SHARDED_KEYS_VERSION})
+    row_security: bool = field(default=False, metadata={"since": TABLE_FEATURES_VERSION})
 
     def __post_init__(self) -> None:
         """Give the table its first storage id, and ids to the columns that have none."""

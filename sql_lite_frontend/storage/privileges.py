@@ -133,6 +133,15 @@ class Access:
         """Return whether the role has the rights of the owner."""
         return not self.is_limited or record.owner in self.roles
 
+    def hides_rows(self, table: Identified, is_write: bool = False) -> bool:
+        """Return whether row-level security applies. Like REVOKE, it does not limit a cluster-wide role."""
+        reads_all = self.user is not None and self.user.reads_all_tables
+        return self.is_limited and (is_write or not reads_all) and self.record("table", table).hides_rows(self.roles)
+
+    def sees_rows(self, table: Identified) -> bool:
+        """Return whether an error may show values of a table."""
+        return self.allows(self.record("table", table), p.SELECT) and not self.hides_rows(table)
+
     def require(self, record: Record, letters: str) -> None:
         """Raise 42501 unless the role has one of these privileges."""
         if not self.allows(record, letters):

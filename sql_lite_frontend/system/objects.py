@@ -84,6 +84,11 @@ class Relation:
         return isinstance(self.source, Table)
 
     @property
+    def has_row_security(self) -> bool:
+        """Whether it is a table with row-level security."""
+        return self.kind == "r" and self.source is not None and self.source.row_security
+
+    @property
     def has_triggers(self) -> bool:
         """Whether it has triggers, or foreign keys, which PostgreSQL enforces with them. Only then does psql look."""
         return (

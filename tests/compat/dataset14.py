@@ -2,6 +2,7 @@
 
 import argosy
 from argosy.sql.integrity.check import SqlCheck
+from tests.compat import table_features
 from tests.compat.dataset8 import connect
 
 FIRST_FORMAT = 14
@@ -28,6 +29,9 @@ INSERT INTO articles VALUES
 def write(db: argosy.Database) -> None:
     with connect(db, "argosy") as pg:
         pg("CREATE DATABASE sharded")
+        pg("CREATE DATABASE migrated")
+    with connect(db, "migrated") as pg:
+        pg(table_features.SCHEMA)
     with connect(db, "sharded") as pg:
         pg(SCHEMA)
         pg("CREATE DATABASE searched")
@@ -41,6 +45,8 @@ def verify(db: argosy.Database) -> None:
         check = SqlCheck(pg.engine.workspace)  # It computes the lexemes again.
         pg.wait(pg.engine.database.run(check.check_database))
         assert (check.report.indexes, check.report.damaged, check.report.unchecked) == (1, [], [])
+    with connect(db, "migrated") as pg:
+        table_features.verify(pg)
     with connect(db, "sharded") as pg:
         assert pg("SELECT id FROM events ORDER BY id DESC LIMIT 3") == [(40,), (39,), (38,)]
         assert pg("SELECT n FROM events WHERE name = repeat('x', 600)") == [(20,)]

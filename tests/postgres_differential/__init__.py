@@ -9,6 +9,7 @@ user_types.py   composite types and domains
 text_search.py  full-text search
 schemas.py      schemas, search paths and temporary tables
 comparison.py   the answers of both servers, and the documented differences between them
+dumps.py        a round trip through pg_dump, with a command line of its own
 histories/      write histories that combine all features, with a command line of its own
 locks/          the same for concurrent connections, with a command line of its own
 """

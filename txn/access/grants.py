@@ -57,7 +57,7 @@ class DatabaseGrants:
             return None
         schemas = {each.id for each in self.records.values() if each.kind == "schema" and each.allows(roles, p.USAGE)}
         visible = [each for each in self._relations.values() if each.schema_id in schemas]
-        readable = [each for each in visible if each.allows(roles, p.SELECT)]
+        readable = [each for each in visible if each.shows_rows(roles)]
         tables = [each for each in readable if each.kind == "table" and each.allows(roles, _WRITES)]
         sequences = [each for each in visible if each.kind == "sequence" and each.allows(roles, p.USAGE + p.UPDATE)]
         sequences += [each for table in tables if table.allows(roles, p.INSERT) for each in self._own_sequences(table)]
@@ -83,7 +83,7 @@ class DatabaseGrants:
             for each in relations
             if each.id in droppable or not droppable.isdisjoint(each.type_ids) or each.allows(roles, _BEYOND_SELECT)
         ]
-        read = [each for each in relations if each.allows(roles, p.SELECT)]
+        read = [each for each in relations if each.shows_rows(roles)]
         writable = _storage_of(self._with_foreign_keys(self._with_view_sources(written, rules)))
         return Storage(writable | _storage_of(self._with_view_sources(read, rules)), writable)
 
@@ -105,7 +105,7 @@ class DatabaseGrants:
             reads_all = view.owner == p.NO_OWNER or (owner is not None and owner.reads_all_tables)
             roles = self._roles(rules, view.owner)
             for each in self._used_by(view):
-                if each.id not in found and (reads_all or each.allows(roles, p.SELECT)):
+                if each.id not in found and (reads_all or each.shows_rows(roles)):
                     found[each.id] = each
                     pending.append(each)
         return list(found.values())

@@ -98,11 +98,20 @@ class Record(NamedTuple):
     uses: tuple[str, ...] = ()
     defaults: tuple[DefaultAcl, ...] = ()
     type_ids: tuple[int, ...] = ()
+    row_security: bool = False
 
     @property
     def items(self) -> Acl:
         """The privileges that are in effect."""
         return initial_acl(self.kind, self.owner) if self.acl is None else self.acl
+
+    def hides_rows(self, roles: Container[int]) -> bool:
+        """Return whether row-level security keeps a table's rows from `roles`, whatever their grants (rule AC8)."""
+        return self.row_security and self.owner not in roles
+
+    def shows_rows(self, roles: Container[int]) -> bool:
+        """Return whether one of `roles` may read the contents of a relation."""
+        return self.allows(roles, SELECT) and not self.hides_rows(roles)
 
     def allows(self, roles: Container[int], letters: str) -> bool:
         """Return whether one of `roles` has one of these privileges."""

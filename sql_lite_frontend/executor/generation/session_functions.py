@@ -66,6 +66,9 @@ class SessionCalls:
     """The calls of one statement. It has a method for each of SESSION_FUNCTIONS."""
 
     def __init__(self, schema: Schema, state: TransactionState, prepared: PreparedPlan | None = None) -> None:
+        if prepared is not None and prepared.hidden_table and state.session.settings.value("row_security") == "off":
+            message = f'query would be affected by row-level security policy for table "{prepared.hidden_table}"'
+            raise SqlError("42501", message)  # pg_dump relies on this, so that a dump never lacks rows.
         self._calls_routines = prepared is not None and prepared.calls_routines
         self._targets = () if prepared is None else prepared.targets
         self._calls = state.session.calls

@@ -146,7 +146,10 @@ class StatementContext(SystemContext):
 
     def _may_read(self, relation: Relation) -> bool:
         access = self.roles.access
-        return not access.is_limited or access.allows(self.roles.of_relation(relation), SELECT + USAGE)
+        if not access.is_limited:
+            return True
+        record = self.roles.of_relation(relation)
+        return access.allows(record, SELECT + USAGE) and not access.hides_rows(record)
 
     def _read_catalog(self) -> Coro[None]:
         found = Sections(

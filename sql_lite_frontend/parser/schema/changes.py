@@ -244,9 +244,16 @@ class SetBucketCount:
     count: int
 
 
+@dataclass(frozen=True, slots=True)
+class SetRowSecurity:
+    """ENABLE or DISABLE ROW LEVEL SECURITY."""
+
+    is_enabled: bool
+
+
 Action = (
     Add | AdoptIndex | SetDeferrable | SetTriggers | DropMember | Validate | SetDefault | SetNotNull | SetType
-    | SetIdentity | SetBucketCount | Rename
+    | SetIdentity | SetBucketCount | SetRowSecurity | Rename
 )  # fmt: skip
 
 

@@ -5,9 +5,10 @@ from functools import partial
 
 from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.user_types import composite_of, has_regclass, map_fields
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
-from argosy.sql.base.types import Typed, TypeInfo
-from argosy.sql.expression.nodes import Expression, Operation
+from argosy.sql.base.types import JSON_TYPES, Type, Typed, TypeInfo
+from argosy.sql.expression.nodes import Expression, Operation, walk
 from argosy.sql.functions.environment import Environment
 from argosy.sql.planner.binding.clock import EnvironmentSource
 from argosy.sql.planner.binding.session import call_system_function
@@ -41,3 +42,12 @@ def with_relation_names(value: Expression, source: EnvironmentSource | None) -> 
 def without_relation_names(value: Expression) -> Expression:
     """Undo `with_relation_names` for a comparison or a group key, which must show the plain column."""
     return value.arguments[1] if isinstance(value, Operation) and isinstance(value.function, _Namer) else value
+
+
+def require_no_relation_names(value: Expression, location: int) -> None:
+    """Raise 42P17 if an expression that must be immutable writes a regclass value as text."""
+    for part in walk(value):
+        is_text = (part.type.element or part.type) in (Type.TEXT, *JSON_TYPES)
+        if is_text and isinstance(part, Operation) and any(has_regclass(each.declared) for each in part.arguments):
+            message = "the name of a relation can change, so a constraint or an index cannot use it"
+            raise SqlError("42P17", message, location, "cast the value to oid")

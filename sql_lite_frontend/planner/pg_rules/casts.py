@@ -10,7 +10,6 @@ from typing import TypeGuard
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
-from argosy.sql.base.datatypes.builtin.integers import REGCLASS
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.builtin.text import padded_length
 from argosy.sql.base.datatypes.builtin.times import IntervalType
@@ -214,8 +213,6 @@ def _to_base_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -
         return _convert(value, from_string(kind.info), kind.info, site)
     if (conversion := find_conversion(pg_type_of(value), kind)) is None or conversion.mode > mode:
         raise _cast_error(pg_type_of(value), kind, mode, site)
-    if value.declared is REGCLASS and Type.TEXT in (target.type, target.type.element):
-        site.environment()  # The name can change, so an immutable expression cannot use it.
     reads_spaces = padded_length(value.declared) and kind.type in (Type.BLOB, Type.JSON)
     return _convert(to_result(value) if reads_spaces else value, conversion, kind.info, site)
 

@@ -105,7 +105,9 @@ class FromPlanner:
             scan = table_scan(item, self._context.tables, nullable)
             self.primary_keys[item.alias] = scan.table.primary_key
             self._scope.sources[item.alias] = scan.table
-            return Relation(scan, (item.alias,), scan.visible_fields)
+            return Relation(
+                self._context.hide_rows(scan) if item.hides_rows else scan, (item.alias,), scan.visible_fields
+            )
         if isinstance(item, ast.SystemTable):
             system = system_scan(item, self._context, nullable)
             if system.fields[0].name == "oid":

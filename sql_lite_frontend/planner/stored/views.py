@@ -1,6 +1,6 @@
 """Expansion of views: before a statement is planned, each view that it reads becomes a subquery in FROM."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache
@@ -74,7 +74,11 @@ def pin_literal(node: object) -> object:
     return None if found is None or SEPARATOR in found[0] else with_relation_literal(node, found[0])
 
 
-def expand_views(statement: T, views: Mapping[str, View]) -> T:
+def expand_views(
+    statement: T,
+    views: Mapping[str, View],
+    query_of: Callable[[View], ast.Query] = lambda view: parse_view_query(view.text),
+) -> T:
     """Return the statement with subqueries in place of `views`, which must include the views that those read.
 
     Raises 42809 if the statement writes to a view, and 54001 if it reads too many.
@@ -98,9 +102,7 @@ def expand_views(statement: T, views: Mapping[str, View]) -> T:
         if depth == QUERY_DEPTH_MAX or count > VIEWS_PER_STATEMENT_MAX:
             message = f"a statement can read at most {VIEWS_PER_STATEMENT_MAX} views, nested {QUERY_DEPTH_MAX} deep"
             raise SqlError("54001", message, location)
-        query = rewrite(
-            parse_view_query(view.text), lambda each: expand(each, depth + 1, location) or pin_literal(each)
-        )
+        query = rewrite(query_of(view), lambda each: expand(each, depth + 1, location) or pin_literal(each))
         return ast.DerivedTable(query, node.alias, tuple(each.name for each in view.columns), True, location)
 
     return rewrite(statement, lambda each: expand(each, 0, -1))

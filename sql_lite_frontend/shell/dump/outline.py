@@ -114,6 +114,7 @@ def _inexpressible_feature(owner: Table | View) -> str:
         return ""
     features = {
         "triggers": bool(owner.triggers),
+        "row-level security": owner.row_security,
         "no columns": not owner.visible_columns,
         "a column of type regclass": any(each.declared is REGCLASS for each in owner.columns),
         "an exclusion constraint": any(each.exclusion for each in owner.indexes),

@@ -1,5 +1,7 @@
 """The execution of one action of ALTER TABLE."""
 
+from dataclasses import replace
+
 from argosy.node.base.coroutine import Coro
 from argosy.sql.parser.schema import changes
 from argosy.sql.statements.alter import columns, constraints, renaming
@@ -36,12 +38,20 @@ def apply_action(context: SchemaContext, table: Table, action: changes.Action) -
             return columns.set_identity(context, table, action)
         case changes.SetType():
             return set_types(context, table, (action,))
+        case changes.SetRowSecurity(is_enabled):
+            return _set_row_security(context, table, is_enabled)
         case changes.SetBucketCount(count):
             return set_bucket_count(context, table, table.primary_index, count)
     if action.member is None:
         return renaming.rename_table(context, table, action.name)
     rename = renaming.rename_column if action.kind == "column" else renaming.rename_constraint
     return rename(context, table, action.member, action.name)
+
+
+def _set_row_security(context: SchemaContext, table: Table, is_enabled: bool) -> Coro[None]:
+    yield from ()
+    if table.row_security != is_enabled:
+        context.save(table, replace(table, row_security=is_enabled))
 
 
 def _add(context: SchemaContext, table: Table, action: changes.Add) -> Coro[None]:

@@ -61,6 +61,7 @@ class Owned(NamedTuple):
                 storage=keys.table_prefix(source.storage_id),
                 uses=tuple(dict.fromkeys(uses)),
                 type_ids=tuple(sorted(set(used_type_ids(source)))),
+                row_security=source.row_security,
             )
         if isinstance(source, Sequence):
             return record._replace(storage=keys.sequence_counter_key(source.counter_id))

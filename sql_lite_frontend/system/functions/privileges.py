@@ -178,8 +178,8 @@ def _explode_acl(context: SystemContext, acl: Array) -> list[tuple[int, int, str
 
 
 def _row_security_active(context: SystemContext, table: str | int) -> bool:
-    find_relation(context, table)
-    return False
+    relation = find_relation(context, table)
+    return relation is not None and relation.has_row_security and context.roles.access.hides_rows(relation.source)
 
 
 FUNCTIONS: dict[str, Callable[..., Value]] = {

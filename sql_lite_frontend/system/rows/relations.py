@@ -74,6 +74,7 @@ def classes(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
             relnatts=len(each.attributes), relchecks=sum(constraint.kind == "c" for constraint in each.constraints),
             relhasrules=each.kind == "v", relhastriggers=each.has_triggers, relispopulated=True,
             relreplident="d" if each.kind == "r" and each.source else "n", reloptions=_options(each),
+            relrowsecurity=each.has_row_security,
         )  # fmt: skip
 
 

@@ -28,7 +28,8 @@ def _tables(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
         if each.kind == "r":
             yield dict(
                 schemaname=each.schema, tablename=each.name, tableowner=_owner(context, each),
-                hasindexes=bool(each.indexes), hasrules=False, hastriggers=each.has_triggers, rowsecurity=False,
+                hasindexes=bool(each.indexes), hasrules=False, hastriggers=each.has_triggers,
+                rowsecurity=each.has_row_security,
             )  # fmt: skip
 
 

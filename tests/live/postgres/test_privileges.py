@@ -154,6 +154,29 @@ def test_rights_of_the_nodes_follow_a_table(served):
         wait_for("the drop", lambda: not permitted(db, storage, ["read the past"]))
 
 
+def test_nodes_enforce_row_level_security(served, monkeypatch):
+    with served.connect(dbname="store") as root, served.connect("writer", dbname="store") as old:
+        root.execute("CREATE TABLE jobs (id serial PRIMARY KEY, n int UNIQUE); INSERT INTO jobs VALUES (1, 1)")
+        root.execute("ALTER TABLE jobs OWNER TO owner; GRANT ALL ON jobs TO writer; GRANT SELECT ON jobs TO reader")
+        storage = storage_of(served.db, "store", "jobs")
+        root.execute("CREATE FUNCTION busy() RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN EXISTS (TABLE jobs); END'")
+        sees_rows = "SELECT busy(), EXISTS (TABLE jobs)"
+        old.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        assert all(old.execute(sees_rows).fetchone())
+        with client(served, "writer") as writer, client(served, "owner") as owner:
+            assert permitted(writer, storage, ["read rows"])
+            root.execute("ALTER TABLE jobs ENABLE ROW LEVEL SECURITY")
+            wait_for("the nodes", lambda: not permitted(writer, storage, ["read rows"]))
+            assert not permitted(writer, storage) & (READS | WRITES)
+            assert permitted(owner, storage) >= READS | WRITES
+        wait_for("the old snapshot", lambda: not any(old.execute(sees_rows).fetchone()))
+        old.execute("ROLLBACK")
+        monkeypatch.setattr(checks, "is_limited", lambda state: False)
+        with served.connect("reader", dbname="store") as reader:
+            assert fails(reader, "SELECT n FROM jobs") == "42501"
+        root.execute("DROP TABLE jobs")
+
+
 def test_revoke_reaches_old_snapshots_and_watches(served):
     with served.connect(dbname="store") as root, served.connect("guest", dbname="store") as guest:
         root.execute("CREATE TABLE old (n int); GRANT SELECT, INSERT ON old TO guest")
@@ -316,7 +339,7 @@ def test_safeguards_that_are_not_supported_say_so(served):
         for each in (
             "CREATE FUNCTION f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1'",
             "CREATE POLICY p ON orders USING (true)",
-            "ALTER TABLE orders ENABLE ROW LEVEL SECURITY",
+            "ALTER TABLE orders FORCE ROW LEVEL SECURITY",
             "GRANT SELECT (n) ON orders TO guest",
         ):
             assert fails(root, each) == "0A000"

@@ -10,6 +10,8 @@ ADDED_COLUMNS = (
     "char(3) DEFAULT 'k1'",
     "label DEFAULT 'k2'",
     "int UNIQUE",
+    "regclass DEFAULT 'log'",
+    "duo DEFAULT '(1,2)'",
     "int DEFAULT 4 CHECK (x < a + 9)",
     "int GENERATED ALWAYS AS (z + 1) STORED",
     "int DEFAULT (random() * 0)::int",
@@ -32,11 +34,13 @@ class Changes:
             columns = dice.sample(list(table.families), dice.pick(1, 1, 2))
             return [f"ALTER TABLE {table.name} {', '.join(dice.choice(kinds)(table, each) for each in columns)}"]
         kinds = [self._index, self._trigger, self._rename, self._enum, self._key, self._replace_column, self._truncate]
-        return dice.choices(kinds, (4, 4, 2, 2, 2, 1, 1))[0](table)
+        kinds += [self._attribute, self._row_security]
+        return dice.choices(kinds, (4, 4, 2, 2, 2, 1, 1, 2, 1))[0](table)
 
     def _change_type(self, table: Table, column: str) -> str:
         dice = self._dice
-        number = dice.pick(f"{table.number(column)} + 1", table.number("id"), table.number("a"))
+        step = dice.pick("1", "one()", """(jsonb_populate_record(NULL::duo, '{"m": 1}')).m""")
+        number = dice.pick(f"{table.number(column)} + {step}", table.number("id"), table.number("a"))
         using = dice.maybe(0.6 if column in ("a", "b", "v") else 0.15, f" USING {table.value(column, number)}")
         return f"ALTER {column} TYPE {dice.choice(table.families[column].types)}{using}"
 
@@ -98,6 +102,12 @@ class Changes:
             return [f"ALTER TYPE label ADD VALUE IF NOT EXISTS 'k99' BEFORE 'k{first}'"]
         renames = [(first, 98), (first + 1, first), (98, first + 1)]
         return [f"ALTER TYPE label RENAME VALUE 'k{old}' TO 'k{new}'" for old, new in renames]
+
+    def _attribute(self, table: Table) -> list[str]:
+        return ["ALTER TYPE duo DROP ATTRIBUTE n, ADD ATTRIBUTE n bigint"]
+
+    def _row_security(self, table: Table) -> list[str]:
+        return [f"ALTER TABLE {table.name} {self._dice.pick('ENABLE', 'DISABLE')} ROW LEVEL SECURITY"]
 
     def _key(self, table: Table) -> list[str]:
         dice = self._dice

@@ -9,8 +9,10 @@ COMMON_OBJECTS = (
     f"CREATE TYPE label AS ENUM ({', '.join(repr(f'k{each}') for each in range(LABELS))})",
     "CREATE DOMAIN small AS int CHECK (VALUE < 90)",
     "CREATE DOMAIN code AS char(5) CHECK (VALUE <> 'k17')",
+    "CREATE TYPE duo AS (m int, n int)",
     "CREATE TABLE log (n int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, entry text)",
-    "CREATE TABLE tally (name text PRIMARY KEY, n int)",
+    "CREATE TABLE tally ()",
+    "ALTER TABLE tally ADD name text PRIMARY KEY, ADD n int",
     "CREATE FUNCTION one() RETURNS int LANGUAGE sql AS 'SELECT 1'",
 )
 
@@ -78,6 +80,9 @@ class Schema:
 
     def unique(self, table: Table) -> str:
         dice = self._dice
+        if dice.chance(0.25):
+            keys = dice.pick("(v WITH =)", "(v WITH =, (coalesce(b, 0)) WITH =)", "(v WITH =) WHERE (a > 2)")
+            return f"CONSTRAINT {dice.new_name('uq', table.constraints)} EXCLUDE {keys}{dice.choice(TIMINGS)}"
         columns = dice.pick("(v)", "(v)", "(a, v)", "(p, v)", "NULLS NOT DISTINCT (v, b)")
         return f"CONSTRAINT {dice.new_name('uq', table.constraints)} UNIQUE {columns}{dice.choice(TIMINGS)}"
 
@@ -88,6 +93,7 @@ class Schema:
             keys = dice.pick("(v)", "(v) WHERE a > 2", "(v, (a + b))", "(v) INCLUDE (b)", "(p, id)")
             return f"CREATE UNIQUE INDEX {name} ON {table.name} {keys}"
         options = ["(p)", "(p, z)", "(q)", "(v)", "(a DESC, b)", "((a + b))", "(a) INCLUDE (v)", "USING hash (v)"]
+        options.append("(b DESC NULLS LAST, v NULLS FIRST)")
         options += ["(g)", "USING gin (words)"] * table.has_generated_column
         options.append(f"USING gin ({WORDS})")
         predicate = dice.maybe(0.3, dice.pick(" WHERE b > 2", " WHERE p IS NOT NULL"))

@@ -1,4 +1,4 @@
-"""GRANT, REVOKE and TRUNCATE under faults, against the requests of clients and gateways (rules AC1 to AC4, AC7)."""
+"""GRANT, REVOKE and TRUNCATE under faults, against the requests of clients and gateways (AC1 to AC4, AC7, AC8)."""
 
 from collections import Counter
 from contextlib import suppress
@@ -25,6 +25,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import PermissionDenied
 
 TABLES = ("a", "b", "c", "d")
+SECURED_TABLE = "b"  # It keeps its grant, and row-level security denies its rows.
 BOUND_SECONDS = 1.1 * VALID_SECONDS  # The clock of a node can be slow.
 
 
@@ -81,8 +82,13 @@ class GrantsWorkload(Workload):
         old = self._periods[name]
         old.end = self.clock()
         is_granted = not old.is_granted or self.rng.random() < 0.6
-        text = f"TRUNCATE {name}" if old.is_granted else f"GRANT SELECT ON {name} TO ann"
-        outcome = yield from self._execute(database, text if is_granted else f"REVOKE SELECT ON {name} FROM ann")
+        allow = f"GRANT SELECT ON {name} TO ann"
+        deny = f"REVOKE SELECT ON {name} FROM ann"
+        if name == SECURED_TABLE:
+            allow = f"ALTER TABLE {name} DISABLE ROW LEVEL SECURITY"
+            deny = f"ALTER TABLE {name} ENABLE ROW LEVEL SECURITY"
+        text = f"TRUNCATE {name}" if old.is_granted else allow
+        outcome = yield from self._execute(database, text if is_granted else deny)
         if outcome is not Outcome.UNKNOWN:
             self._periods[name] = Period(is_granted if outcome is Outcome.OK else old.is_granted, self.clock())
 

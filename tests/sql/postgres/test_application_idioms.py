@@ -31,7 +31,7 @@ ABSENT = {
         "CREATE INDEX ON t USING hnsw (body)",
     ),
     "rules": ("CREATE OR REPLACE RULE r AS ON INSERT TO t DO INSTEAD NOTHING", "ALTER TABLE t ENABLE RULE r"),
-    "row-level security": ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "CREATE POLICY p ON t USING (true)"),
+    "row-level security": ("ALTER TABLE t FORCE ROW LEVEL SECURITY", "CREATE POLICY p ON t USING (true)"),
 }  # fmt: skip
 
 

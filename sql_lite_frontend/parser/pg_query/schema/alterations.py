@@ -28,7 +28,7 @@ NO_EFFECT = frozenset(
     for each in (
         *("ClusterOn", "DropCluster", "SetLogged", "SetUnLogged", "DropOids", "SetTableSpace"),
         *("SetRelOptions", "ResetRelOptions", "SetStatistics", "SetOptions", "ResetOptions", "SetStorage"),
-        *("SetCompression", "ReplicaIdentity", "DisableRowSecurity", "NoForceRowSecurity"),
+        *("SetCompression", "ReplicaIdentity", "NoForceRowSecurity"),
     )
 )
 _FIRING = {"Enable": "O", "Disable": "D", "EnableAlways": "A", "EnableReplica": "R"}
@@ -112,6 +112,8 @@ def _action(translator: Translator, table: ast.TableName, command: Node, tokens:
         case "AT_DropColumn" | "AT_DropConstraint":
             kind = subtype.removeprefix("AT_Drop").lower()
             return changes.DropMember(kind, member, if_exists, command["behavior"] == "DROP_CASCADE")
+        case "AT_EnableRowSecurity" | "AT_DisableRowSecurity":
+            return changes.SetRowSecurity(subtype == "AT_EnableRowSecurity")
         case "AT_ValidateConstraint":
             return changes.Validate(member)
         case "AT_ColumnDefault" if definition:

@@ -29,6 +29,7 @@ def test_cluster_version_12_stores_none_of_them(pg, at_version):
         for each in (
             "CREATE TABLE u ()",
             "ALTER TABLE t DROP n",
+            "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
             "ALTER TABLE t ADD r regclass",
             "ALTER TABLE t ADD EXCLUDE (n WITH =)",
             "CREATE VIEW v AS SELECT n FROM json_populate_recordset(NULL::t, '[]')",

@@ -64,11 +64,11 @@ def test_names_as_parameters(pg):
 
 
 def test_a_table_cannot_store_a_name_with_its_oid(pg):
-    assert pg.error("CREATE TABLE t (c regclass)").state == "0A000"
+    assert pg.error("CREATE TABLE t (c regtype)").state == "0A000"
     assert pg.error("CREATE TABLE t AS SELECT ARRAY[23::regtype] AS c").state == "0A000"
-    pg("CREATE TABLE t (c oid); INSERT INTO t VALUES ('t'::regclass)")
-    assert pg.text("SELECT c::regclass FROM t WHERE c = 't'::regclass") == [("t",)]
-    assert pg.error("ALTER TABLE t ALTER c TYPE regclass").state == "0A000"
+    pg("CREATE TABLE t (c oid); INSERT INTO t VALUES ('t'::regtype)")
+    assert pg.text("SELECT c::regtype FROM t WHERE c = 't'::regtype") == [("t",)]
+    assert pg.error("ALTER TABLE t ALTER c TYPE regtype").state == "0A000"
 
 
 def test_sequence_functions_take_an_oid(pg):

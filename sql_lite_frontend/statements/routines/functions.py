@@ -195,7 +195,7 @@ def drop_functions(context: SchemaContext, statement: routines.DropFunction) -> 
         try:
             routine = yield from find_function(context, each)
         except SqlError as error:
-            if not statement.if_exists or error.state not in ("42883", "42704"):
+            if not statement.if_exists or error.state not in ("42883", "42704", "0A000"):
                 raise
             context.state.session.notify(f"{error.message}, skipping")
         else:

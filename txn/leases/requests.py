@@ -150,7 +150,22 @@ class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
         return (key,) if leader_state.release_write(key, commit_ts) else ()
 
 
-class KeepLeasesAlive(RangeQuery, Message, frozen=True, tag=Tag.KEEP_LEASES_ALIVE):
+class _AtLeases:
+    """A mixin for requests on several leases of one range. It must come first in the bases."""
+
+    __slots__ = ()
+    lease_ids: tuple[int, ...]
+
+    def check(self) -> None:
+        """Validate the fields."""
+        _require_valid_ids(self.lease_ids)
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether all records are in [start, end)."""
+        return _are_within(self.lease_ids, start, end)
+
+
+class KeepLeasesAlive(_AtLeases, RangeQuery, Message, frozen=True, tag=Tag.KEEP_LEASES_ALIVE):
     """A query that gives each live lease a full TTL from now on, without a log write (rule E2).
 
     If `renew` is false, it only reports the deadlines. The reply is LeaseStatus.
@@ -160,17 +175,9 @@ class KeepLeasesAlive(RangeQuery, Message, frozen=True, tag=Tag.KEEP_LEASES_ALIV
     renew: bool
     permission: ClassVar[Permission] = "keys"
 
-    def check(self) -> None:
-        """Validate the fields."""
-        _require_valid_ids(self.lease_ids)
-
     def key_access(self) -> KeyAccess:
         """Return the records, as writes if the leases are renewed."""
         return _records_access(self.lease_ids) if self.renew else KeyAccess(_record_keys(self.lease_ids))
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether all records are in [start, end)."""
-        return _are_within(self.lease_ids, start, end)
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Renew the leases, and answer once none of them has an in-flight write of its record or a checkpoint.
@@ -200,7 +207,7 @@ class KeepLeasesAlive(RangeQuery, Message, frozen=True, tag=Tag.KEEP_LEASES_ALIV
         return Answer(LeaseStatus(ttl_ms, tuple(remaining_ms), table.rate_error))
 
 
-class ExpireLeases(RangeCommand, Message, frozen=True, tag=Tag.EXPIRE_LEASES):
+class ExpireLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.EXPIRE_LEASES):
     """A command that marks each lease as expired whose record is live and has the given version (rule E4).
 
     Unless `revoke` is set, leases whose deadline has not passed are left alone. The entry header holds a commit
@@ -227,10 +234,6 @@ class ExpireLeases(RangeCommand, Message, frozen=True, tag=Tag.EXPIRE_LEASES):
     def row_count(self) -> int:  # type: ignore[override]
         """The number of rows that it may change (node/admission/disk.py)."""
         return len(self.lease_ids)
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether all records are in [start, end)."""
-        return _are_within(self.lease_ids, start, end)
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Check the deadlines and register the in-flight writes in one step, so that no keep-alive comes between."""
@@ -287,7 +290,7 @@ class ExpireLeases(RangeCommand, Message, frozen=True, tag=Tag.EXPIRE_LEASES):
         return [key for key, write_ts in writes if write_ts and leader_state.release_write(key, write_ts)]
 
 
-class CheckpointLeases(RangeCommand, Message, frozen=True, tag=Tag.CHECKPOINT_LEASES):
+class CheckpointLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.CHECKPOINT_LEASES):
     """A command by which the leader of `term` tells all replicas the deadlines of inherited leases (rule E8).
 
     The entry header holds the remaining milliseconds of each lease, or 0 for one that is left alone. The reply is Done.
@@ -297,14 +300,6 @@ class CheckpointLeases(RangeCommand, Message, frozen=True, tag=Tag.CHECKPOINT_LE
     term: int
     since: ClassVar[int] = 3
     allowed_when_disk_full: ClassVar[bool] = True  # It writes no row.
-
-    def check(self) -> None:
-        """Validate the fields."""
-        _require_valid_ids(self.lease_ids)
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether all records are in [start, end)."""
-        return _are_within(self.lease_ids, start, end)
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Read the deadlines and hold back the keep-alives in one step. A lease gets one checkpoint in each term."""
@@ -327,20 +322,12 @@ class CheckpointLeases(RangeCommand, Message, frozen=True, tag=Tag.CHECKPOINT_LE
         return ApplyResult(Done())
 
 
-class ResumeLeases(RangeCommand, Message, frozen=True, tag=Tag.RESUME_LEASES):
+class ResumeLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.RESUME_LEASES):
     """A command that ends the checkpoints of leases, so that they can be renewed (rule E8). The reply is Done."""
 
     lease_ids: tuple[int, ...]
     since: ClassVar[int] = 3
     allowed_when_disk_full: ClassVar[bool] = True  # It writes no row.
-
-    def check(self) -> None:
-        """Validate the fields."""
-        _require_valid_ids(self.lease_ids)
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether all records are in [start, end)."""
-        return _are_within(self.lease_ids, start, end)
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Propose the command. No checkpoint of these leases may follow it in this term."""

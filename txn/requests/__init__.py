@@ -4,6 +4,7 @@ A command is admitted on the leader (`admit`), which chooses its timestamps and 
 replica then applies it from the log (`apply`), and the leader unregisters the writes (`release`). A query is answered
 in one step (`read`). `check` validates a message when it is decoded.
 
+- `shapes`: the base classes for requests on one key, several keys or a span.
 - `read`: point reads, scans, refreshes and status queries.
 - `count`: counts of the keys in a span.
 - `sample`: random blocks of a span, and their values.

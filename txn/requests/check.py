@@ -3,20 +3,18 @@
 from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
-from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import decode_intent
-from argosy.ranges.state.requests import RangeQuery
-from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
 from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKS_VERSION
 from argosy.txn.protocol.replies import CHANGED, PRESENT, BelowSafePoint, KeysChecked
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, require
-from argosy.txn.requests.read import SHORT_READ_KEYS_MAX
+from argosy.txn.requests.shapes import PointRead
 
 MUST_EXIST: Final = TIMESTAMP_MAX  # the `since_ts` of a dependency that may change, but must keep a value
 
@@ -28,7 +26,7 @@ def dependency_holds(since_ts: int, found: int) -> bool:
     return not found & CHANGED
 
 
-class CheckKeys(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.CHECK_KEYS):
+class CheckKeys(PointRead, Message, frozen=True, tag=Tag.CHECK_KEYS):
     """A read of `keys` at `read_ts` that returns whether each exists, and whether it was written after its `since_ts`.
 
     If `read_ts` is 0, the serving node fetches a timestamp. Replies: KeysChecked or BelowSafePoint.
@@ -48,28 +46,6 @@ class CheckKeys(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.CHECK_KE
             and are_non_negative(self.read_ts, *self.since_ts),
             f"a check needs 1 to {CHECK_KEYS_MAX} valid keys, each with a timestamp that is not negative",
         )
-
-    def key_access(self) -> KeyAccess:
-        """Return the keys."""
-        return KeyAccess(self.keys)
-
-    @property
-    def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Whether the serving node must fetch the read timestamp."""
-        return not self.read_ts
-
-    @property
-    def is_long(self) -> bool:  # type: ignore[override]
-        """Whether the check has enough keys to be subject to the step's scan budget."""
-        return len(self.keys) > SHORT_READ_KEYS_MAX
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether all keys are in [start, end)."""
-        return start <= min(self.keys) and max(self.keys) < end
-
-    def key_bounds(self) -> tuple[bytes, bytes]:
-        """Return the lowest and the highest key."""
-        return min(self.keys), max(self.keys)
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read the keys on the leader (rules R1 to R4)."""

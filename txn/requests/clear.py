@@ -5,7 +5,7 @@ from typing import ClassVar
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
-from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Request
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.keys import decode_key, encode_key
@@ -15,9 +15,10 @@ from argosy.txn.protocol.config import CLEAR_SPAN_VERSION, GC_BATCH_ROWS
 from argosy.txn.protocol.replies import GcResponse
 from argosy.txn.protocol.validation import are_valid_spans, require
 from argosy.txn.requests.gc import GcCommand
+from argosy.txn.requests.shapes import AtSpanStart, ReadsSpan
 
 
-class ClearSpan(GcCommand, Message, frozen=True, tag=Tag.CLEAR_SPAN):
+class ClearSpan(AtSpanStart, GcCommand, Message, frozen=True, tag=Tag.CLEAR_SPAN):
     """A command that removes about `limit` rows of [start, end), which no snapshot from `dropped_ts` on needs.
 
     The reply is a GcResponse, whose `resume_key` may lie in the next range. If it is `start` and nothing was removed,
@@ -45,10 +46,6 @@ class ClearSpan(GcCommand, Message, frozen=True, tag=Tag.CLEAR_SPAN):
         """Return the rows that it may remove."""
         return Footprint(windows=(ScanWindow(self.start, self.end, self.limit),))
 
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the span begins in [start, end)."""
-        return start <= self.start < end
-
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
@@ -64,7 +61,7 @@ class ClearSpan(GcCommand, Message, frozen=True, tag=Tag.CLEAR_SPAN):
         return ApplyResult(GcResponse(resume_key if resume_key < self.end else None, removed))
 
 
-class PushWriters(RangeQuery, Message, frozen=True, tag=Tag.PUSH_WRITERS):
+class PushWriters(ReadsSpan, RangeQuery, Message, frozen=True, tag=Tag.PUSH_WRITERS):
     """A query that records a read of [start, end) at a fresh timestamp, but visits no row (rule DR5).
 
     The reply is a GcResponse with the key at which the span continues in the next range.
@@ -74,23 +71,15 @@ class PushWriters(RangeQuery, Message, frozen=True, tag=Tag.PUSH_WRITERS):
     end: bytes
     since: ClassVar[int] = CLEAR_SPAN_VERSION
     needs_timestamp: ClassVar[bool] = True
-    permission: ClassVar[Permission] = "keys"
+    permission: ClassVar[Permission] = "keys"  # A scan of the span would have the same effect on writers.
 
     def check(self) -> None:
         """Validate the span."""
         _check_span(self.start, self.end)
 
-    def key_access(self) -> KeyAccess:
-        """Return the span. A scan of it would have the same effect on writers."""
-        return KeyAccess(spans=((self.start, self.end),))
-
     def footprint(self) -> Footprint:
         """Return no rows."""
         return NO_FOOTPRINT
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the span begins in [start, end)."""
-        return start <= self.start < end
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
         """Enter this range's part of the span in the timestamp cache."""

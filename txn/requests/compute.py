@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING, ClassVar
 from argosy.node.base.codec import Message
 from argosy.node.base.config import KEYS_SCANNED_PER_STEP
 from argosy.node.base.footprint import Footprint, ScanWindow
-from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX
-from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import COMPUTE_SECONDS_MAX, COMPUTE_SLICES_MAX, PROGRAM_BYTES_MAX
 from argosy.txn.protocol.programs import PROGRAM_LOADERS, Declined, ProgramRun
 from argosy.txn.protocol.replies import BelowSafePoint, ComputeResponse
 from argosy.txn.protocol.validation import are_non_negative, are_valid_spans, require
+from argosy.txn.requests.shapes import ReadsSpan, SnapshotQuery
 
 if TYPE_CHECKING:
     from argosy.txn.evaluation.values import ValueScan
@@ -39,7 +39,7 @@ class _Progress:
     row_count: int = 0
 
 
-class ComputeRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COMPUTE_REQUEST):
+class ComputeRequest(ReadsSpan, SnapshotQuery, KeyedRequest, Message, frozen=True, tag=Tag.COMPUTE_REQUEST):
     """A run of `program` over the values in [start, end) at `read_ts`. If that is 0, the node fetches a timestamp.
 
     The request covers at most `slices` slices of `limit` rows (0 for the default), and ends with the range.
@@ -69,27 +69,10 @@ class ComputeRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COM
             f"a program and its arguments can have at most {PROGRAM_BYTES_MAX} bytes each",
         )
 
-    def key_access(self) -> KeyAccess:
-        """Return the span, all of whose values the program can see."""
-        return KeyAccess(spans=((self.start, self.end),))
-
-    @property
-    def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Whether the serving node must fetch the read timestamp."""
-        return not self.read_ts
-
     def next_footprint(self, machine: RangeStateMachine, request: Request) -> Footprint:
         """Return the rows of the next slice."""
         start = self.start if request.progress is None else request.progress.position
         return Footprint(windows=(ScanWindow(start, self.end, self.limit),))
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the span begins in [start, end). It may continue in another range."""
-        return start <= self.start < end
-
-    def key_bounds(self) -> tuple[bytes, bytes]:
-        """Return the key at which the span begins as both bounds, because its extent is not known in advance."""
-        return self.start, self.start
 
     def clip_to_range(self, machine: RangeStateMachine) -> tuple[bytes, bytes]:
         """Return the part of the span that lies in this range."""

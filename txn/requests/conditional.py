@@ -10,8 +10,6 @@ from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Re
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import is_valid_key
-from argosy.ranges.state.requests import RangeCommand
-from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation.conditional import (
@@ -26,9 +24,10 @@ from argosy.txn.evaluation.conditional import (
 from argosy.txn.evaluation.put import prefetch_writers
 from argosy.txn.protocol.replies import StartTsTooOld
 from argosy.txn.protocol.validation import is_valid_txn_id, require
+from argosy.txn.requests.shapes import KeyWrite
 
 
-class ConditionalCommand(RangeCommand, KeyedRequest):
+class ConditionalCommand(KeyWrite):
     """The base class of autocommit writes that read their key. The first three fields are those of `Put`.
 
     Apart from their own, they have the replies ConditionFailed, TxnAborted, Locked, TimestampPushed and StartTsTooOld.
@@ -49,14 +48,6 @@ class ConditionalCommand(RangeCommand, KeyedRequest):
             "a conditional write has an invalid transaction id, created_ts or key",
         )
 
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the key is in [start, end)."""
-        return start <= self.key < end
-
-    def key_bounds(self) -> tuple[bytes, bytes]:
-        """Return the key as both the lowest and the highest key."""
-        return self.key, self.key
-
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Check the GC bound, wait for any intent, choose the commit timestamp, and record a read at it."""
         return admit_conditional(machine, request, self.created_ts, self.key, batch_conditionals)
@@ -70,10 +61,6 @@ class ConditionalCommand(RangeCommand, KeyedRequest):
     def evaluate(self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers) -> ApplyResult:
         """Check the condition and write. `writers` is as in `evaluate_put`."""
         raise NotImplementedError
-
-    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
-        """Unregister the in-flight write, and return its key if it has waiters."""
-        return (self.key,) if leader_state.release_write(self.key, commit_ts) else ()
 
 
 class ConditionalPut(ConditionalCommand, Message, frozen=True, tag=Tag.CONDITIONAL_PUT):

@@ -7,10 +7,9 @@ It skips the spans that earlier counts have covered, unless they were written si
 from typing import TYPE_CHECKING, ClassVar
 
 from argosy.node.base.codec import Message
-from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import COUNT_EXCLUDED_KEYS_MAX
@@ -18,12 +17,13 @@ from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ScanRespo
 from argosy.txn.protocol.validation import are_valid_keys, are_valid_spans, require
 from argosy.txn.requests.compute import check_writes
 from argosy.txn.requests.read import ScanRequest
+from argosy.txn.requests.shapes import ReadsSpan, SnapshotQuery
 
 if TYPE_CHECKING:
     from argosy.txn.evaluation.values import ValueScan
 
 
-class CountRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT_REQUEST):
+class CountRequest(ReadsSpan, SnapshotQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT_REQUEST):
     """A count of the keys in [start, end) at `read_ts`. If that is 0, the serving node fetches a timestamp.
 
     The keys in `excluded` are not counted. A transaction lists its buffered writes there, and counts them itself.
@@ -47,23 +47,6 @@ class CountRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT
             len(self.excluded) <= COUNT_EXCLUDED_KEYS_MAX and are_valid_keys(self.excluded),
             f"a count can exclude at most {COUNT_EXCLUDED_KEYS_MAX} valid keys",
         )
-
-    def key_access(self) -> KeyAccess:
-        """Return the span."""
-        return KeyAccess(spans=((self.start, self.end),))
-
-    @property
-    def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Whether the serving node must fetch the read timestamp."""
-        return not self.read_ts
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the count begins in [start, end). It may continue in another range."""
-        return start <= self.start < end
-
-    def key_bounds(self) -> tuple[bytes, bytes]:
-        """Return the key at which the count begins as both bounds, because its extent is not known in advance."""
-        return self.start, self.start
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Count on the leader, applying rules R1 to R4 to the covered part."""

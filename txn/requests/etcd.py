@@ -17,6 +17,7 @@ from argosy.txn.evaluation.etcd import ENVELOPE_BYTES, admit_etcd_write, apply_e
 from argosy.txn.evaluation.pauses import PAUSE_SECONDS_MAX
 from argosy.txn.protocol.validation import are_valid_spans, require
 from argosy.txn.requests.conditional import ConditionalBatch, ConditionalCommand
+from argosy.txn.requests.shapes import AtSpanStart
 
 CONDITIONS_MAX = 8
 COMPARED_BYTES_MAX = 1 << 20  # the values of all conditions
@@ -91,7 +92,7 @@ def batch_etcd_writes(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[byt
     return pack_entry_header(admitted[0][1].range_version) + encode(batch), batch
 
 
-class PauseWrites(RangeQuery, Message, frozen=True, tag=Tag.PAUSE_WRITES):
+class PauseWrites(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.PAUSE_WRITES):
     """A request to delay the writes in [start, end) whose priority is above `priority`. The reply is Done."""
 
     start: bytes
@@ -112,10 +113,6 @@ class PauseWrites(RangeQuery, Message, frozen=True, tag=Tag.PAUSE_WRITES):
     def key_access(self) -> KeyAccess:
         """Return the span as written, because only a user who may write a key may delay its other writers."""
         return KeyAccess(write_spans=((self.start, self.end),))
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the span begins in [start, end)."""
-        return start <= self.start < end
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Record the pause in the leader's memory."""

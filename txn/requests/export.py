@@ -12,6 +12,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.export import ExportPage
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.protocol.validation import are_valid_spans, require
+from argosy.txn.requests.shapes import AtSpanStart
 
 
 class ExportResponse(Message, frozen=True, tag=Tag.EXPORT_RESPONSE):
@@ -27,7 +28,7 @@ class ExportResponse(Message, frozen=True, tag=Tag.EXPORT_RESPONSE):
     holds_rows: ClassVar[bool] = True
 
 
-class ExportVersions(RangeQuery, Message, frozen=True, tag=Tag.EXPORT_VERSIONS):
+class ExportVersions(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.EXPORT_VERSIONS):
     """A query for all versions of [start, end) in (after, read_ts], or for the values at `read_ts` if `after` is 0.
 
     A nonzero `start_ts` skips the newer versions of the key `start`, because one key's history may need several pages.
@@ -55,10 +56,6 @@ class ExportVersions(RangeQuery, Message, frozen=True, tag=Tag.EXPORT_VERSIONS):
         if machine.mvcc.statistics.is_unchanged_since(self.after):
             return NO_FOOTPRINT
         return Footprint(windows=(ScanWindow(self.start, self.end),))
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the export begins in [start, end). It may continue in another range."""
-        return start <= self.start < end
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read one page on the leader, applying rules R1 to R4 to the covered part as a scan does."""

@@ -34,6 +34,7 @@ from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are
 from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.shapes import WrappingQuery
 from argosy.txn.requests.spans import ScanSpans
 from argosy.txn.requests.versioned import VersionedRead, with_versions
 
@@ -41,7 +42,7 @@ from argosy.txn.requests.versioned import VersionedRead, with_versions
 POINT_KEYS_MAX = 16
 
 
-class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_QUERY):
+class FollowerQuery(FollowerReadRequest, WrappingQuery, Message, frozen=True, tag=Tag.FOLLOWER_QUERY):
     """A point read or scan that any replica may serve. If its `read_ts` is 0, the serving node fetches a timestamp.
 
     `stale_read` announces more reads at the same timestamp, so the replica asks the leader to close it.
@@ -58,28 +59,6 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
         """Validate the fields and the wrapped query."""
         self.query.check()
         require(self.query.read_ts > 0 or not self.stale_read, "a stale read must specify its timestamp")
-
-    def key_access(self) -> KeyAccess:
-        """Return the keys or the span of the wrapped query."""
-        return self.query.key_access()
-
-    @property
-    def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Whether the serving node must fetch the read timestamp."""
-        return self.query.needs_timestamp
-
-    @property
-    def is_long(self) -> bool:  # type: ignore[override]
-        """Whether the wrapped query may visit many keys."""
-        return self.query.is_long
-
-    def footprint(self) -> Footprint:
-        """Return that of the wrapped query."""
-        return self.query.footprint()
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the wrapped query belongs to the range [start, end)."""
-        return self.query.within(start, end)
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Evaluate the wrapped query as an ordinary read on the leader."""

@@ -35,6 +35,7 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.protocol.validation import are_valid_spans, is_valid_txn_id, require
 from argosy.txn.requests.read import Refresh
 from argosy.txn.requests.resolve import ResolutionCommand
+from argosy.txn.requests.shapes import AtSpanStart
 from argosy.txn.requests.write import Prewrite, prewrite_fields, to_prewrite_response
 
 Span = tuple[bytes, bytes]
@@ -330,7 +331,7 @@ class IntentKeys(Message, frozen=True, tag=Tag.INTENT_KEYS):
     since: ClassVar[int] = SIZES_VERSION
 
 
-class FindIntents(RangeQuery, Message, frozen=True, tag=Tag.FIND_INTENTS):
+class FindIntents(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.FIND_INTENTS):
     """A query for as many of a transaction's intents in [start, end) as one step can resolve (rule B7).
 
     The reply is IntentKeys.
@@ -350,10 +351,6 @@ class FindIntents(RangeQuery, Message, frozen=True, tag=Tag.FIND_INTENTS):
     def footprint(self) -> Footprint:
         """Return the first rows of the span."""
         return Footprint(windows=(ScanWindow(self.start, self.end),))
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the span begins in [start, end). It may continue in another range."""
-        return start <= self.start < end
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Look at the first row of each key, which is where an intent sorts."""

@@ -9,12 +9,12 @@ from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import PIN_TIMESTAMPS
 from argosy.ranges.base.keys import encode_key, is_pinnable, is_valid_key
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
-from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.read import evaluate_read
 from argosy.txn.protocol.config import PINS_VERSION
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse
 from argosy.txn.protocol.validation import require
+from argosy.txn.requests.shapes import AtKey, SnapshotQuery
 
 
 class Pin(Message, frozen=True, tag=Tag.PIN):
@@ -27,7 +27,7 @@ class Pin(Message, frozen=True, tag=Tag.PIN):
     since: ClassVar[int] = PINS_VERSION
 
 
-class PinKey(RangeQuery, Message, frozen=True, tag=Tag.PIN_KEY):
+class PinKey(AtKey, SnapshotQuery, Message, frozen=True, tag=Tag.PIN_KEY):
     """A read of `key` at `read_ts`. If that is 0, the serving node fetches a timestamp.
 
     Replies: Pin or BelowSafePoint.
@@ -48,15 +48,6 @@ class PinKey(RangeQuery, Message, frozen=True, tag=Tag.PIN_KEY):
     def key_access(self) -> KeyAccess:
         """Return the key."""
         return KeyAccess((self.key,))
-
-    @property
-    def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Whether the serving node must fetch the read timestamp."""
-        return not self.read_ts
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the key is in [start, end)."""
-        return start <= self.key < end
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read the key (rules R1 to R4), and pin it unless a later write has begun."""

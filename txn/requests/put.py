@@ -10,15 +10,14 @@ from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Re
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import KEY_BYTES_MAX, TXN_ID_BYTES, VALUE_BYTES_MAX
 from argosy.ranges.base.keys import SYSTEM_SPACE
-from argosy.ranges.state.requests import RangeCommand
-from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation.put import admit_put, apply_put, apply_puts
 from argosy.txn.protocol.replies import Committed, StartTsTooOld
+from argosy.txn.requests.shapes import KeyWrite
 
 
-class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PUT):
+class Put(KeyWrite, Message, frozen=True, tag=Tag.PUT):
     """An autocommit put, or a delete if `value` is None (rule C2a).
 
     The leader's node fetches a timestamp for each attempt, which serves as start_ts and min_commit_ts. `created_ts` is
@@ -65,14 +64,6 @@ class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PUT):
         """Whether it is never refused: garbage collection records its progress in the system key space."""
         return self.key.startswith(SYSTEM_SPACE)
 
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the key is in [start, end)."""
-        return start <= self.key < end
-
-    def key_bounds(self) -> tuple[bytes, bytes]:
-        """Return the key as both the lowest and the highest key."""
-        return self.key, self.key
-
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Check the GC bound, wait for any intent, and choose the commit timestamp."""
         return admit_put(machine, request, self.created_ts, self.key, batch_puts)
@@ -82,10 +73,6 @@ class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PUT):
     ) -> ApplyResult:
         """Apply a put that has its own log entry. `PutBatch` applies batched puts."""
         return apply_put(machine, self.txn_id, self.created_ts, self.key, self.value, commit_ts, request_ts)
-
-    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
-        """Unregister the in-flight write, and return its key if it has waiters."""
-        return (self.key,) if leader_state.release_write(self.key, commit_ts) else ()
 
 
 class PutBatch(Message, frozen=True, tag=Tag.PUT_BATCH):

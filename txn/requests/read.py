@@ -35,12 +35,11 @@ from argosy.txn.protocol.replies import (
     TxnStatusResponse,
 )
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, is_valid_txn_id, require
+from argosy.txn.requests.shapes import SHORT_READ_KEYS_MAX, AtKey, PointRead, SnapshotQuery
 from argosy.txn.requests.write import refresh_read_set
 
-SHORT_READ_KEYS_MAX = 64  # A read of up to this many keys is answered regardless of the step's scan budget.
 
-
-class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.READ_REQUEST):
+class ReadRequest(PointRead, Message, frozen=True, tag=Tag.READ_REQUEST):
     """A point read of several keys at `read_ts`. If that is 0, the serving node fetches a timestamp (rule C2a).
 
     Replies: ReadResponse, which covers only the first keys if the values are too large for one reply, or
@@ -58,28 +57,6 @@ class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.READ_R
         if self.read_ts < 0 or not 0 < len(keys) <= READ_KEYS_MAX or not are_valid_keys(keys):
             raise ValueError(f"a read needs 1 to {READ_KEYS_MAX} valid keys and a non-negative timestamp")
 
-    def key_access(self) -> KeyAccess:
-        """Return the keys."""
-        return KeyAccess(self.keys)
-
-    @property
-    def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Whether the serving node must fetch the read timestamp."""
-        return not self.read_ts
-
-    @property
-    def is_long(self) -> bool:  # type: ignore[override]
-        """Whether the read has enough keys to be subject to the step's scan budget."""
-        return len(self.keys) > SHORT_READ_KEYS_MAX
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether all keys are in [start, end)."""
-        return start <= min(self.keys) and max(self.keys) < end
-
-    def key_bounds(self) -> tuple[bytes, bytes]:
-        """Return the lowest and the highest key."""
-        return min(self.keys), max(self.keys)
-
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read the keys on the leader (rules R1 to R4)."""
         read_ts = self.read_ts or request.ts
@@ -94,7 +71,7 @@ class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.READ_R
         return None if isinstance(result, Intent) else ReadResponse(read_ts, result)
 
 
-class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_REQUEST):
+class ScanRequest(SnapshotQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_REQUEST):
     """A scan of [start, end) at `read_ts`. If that is 0, the serving node fetches a timestamp.
 
     The scan stops at the end of the range, after `limit` rows or `bytes_max` bytes (0 for the default), or at the
@@ -122,11 +99,6 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
     def key_access(self) -> KeyAccess:
         """Return the span."""
         return KeyAccess(spans=((self.start, self.end),))
-
-    @property
-    def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Whether the serving node must fetch the read timestamp."""
-        return not self.read_ts
 
     def footprint(self) -> Footprint:
         """Return the rows of one reply."""
@@ -305,7 +277,7 @@ class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=Tag.CHECK_TXN_STATUS)
         )
 
 
-class QueryIntent(RangeQuery, Message, frozen=True, tag=Tag.QUERY_INTENT):
+class QueryIntent(AtKey, RangeQuery, Message, frozen=True, tag=Tag.QUERY_INTENT):
     """A query for whether a transaction has written a key (rules X2 and M4).
 
     Replies: QueryIntentResponse or StartTsTooOld.
@@ -326,10 +298,6 @@ class QueryIntent(RangeQuery, Message, frozen=True, tag=Tag.QUERY_INTENT):
     def key_access(self) -> KeyAccess:
         """Return the key."""
         return KeyAccess((self.key,))
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the key is in [start, end)."""
-        return start <= self.key < end
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Return the timestamp of the transaction's intent, else that of its version, else 0."""

@@ -19,6 +19,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation import intents
 from argosy.txn.protocol.replies import IntentMissing, RollbackRefused, RolledBack, StartTsTooOld, TxnRecordResponse
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, is_valid_txn_id, require
+from argosy.txn.requests.shapes import AtKey
 
 WAITING_KEYS_MAX = 256  # A larger resolution is worth its own replication, and more usually follow it.
 
@@ -48,7 +49,7 @@ class ResolutionCommand(RangeCommand):
         raise NotImplementedError
 
 
-class RollbackKey(ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBACK_KEY):
+class RollbackKey(AtKey, ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBACK_KEY):
     """A command that writes a rollback record, so that the transaction can never write `key` (rules F3, X3, X4).
 
     With `is_primary`, it also writes an aborted transaction record. For an autocommit put, `start_ts` is its
@@ -73,10 +74,6 @@ class RollbackKey(ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBACK_KEY)
     def key_access(self) -> KeyAccess:
         """Return the key as a write, because the command can prevent one."""
         return KeyAccess(writes=((self.key, None),))
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the key is in [start, end)."""
-        return start <= self.key < end
 
     def execute(self, machine: RangeStateMachine) -> ApplyResult:
         """Write the rollback record, unless the transaction already has an intent or a version on the key."""

@@ -20,6 +20,7 @@ from argosy.ranges.base.keys import ESCAPED_ZERO, KEY_TERMINATOR, decode_key, en
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.validation import are_valid_spans, require
+from argosy.txn.requests.shapes import ReadsSpan
 
 T = TypeVar("T")
 BOUNDS_MAX: Final = 2_048  # the blocks that one request counts
@@ -46,7 +47,7 @@ class ChosenBlocks(Message, frozen=True, tag=Tag.CHOSEN_BLOCKS):
     since: ClassVar[int] = PLANS_VERSION
 
 
-class ChooseBlocks(RangeQuery, Message, frozen=True, tag=Tag.CHOOSE_BLOCKS):
+class ChooseBlocks(ReadsSpan, RangeQuery, Message, frozen=True, tag=Tag.CHOOSE_BLOCKS):
     """A query for `count` random blocks of the first part of [start, end). It reads no rows.
 
     Replies: ChosenBlocks.
@@ -65,14 +66,6 @@ class ChooseBlocks(RangeQuery, Message, frozen=True, tag=Tag.CHOOSE_BLOCKS):
         """Validate the fields."""
         require(are_valid_spans(((self.start, self.end),)) and self.start < self.end, "a sample has an invalid span")
         require(self.count > 0, "a sample needs at least one block")
-
-    def key_access(self) -> KeyAccess:
-        """Return the span."""
-        return KeyAccess(spans=((self.start, self.end),))
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the span begins in [start, end)."""
-        return start <= self.start < end
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
         """Divide the span into blocks, and choose among them (rule SA1)."""

@@ -7,7 +7,7 @@ from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.base.footprint import Footprint, ScanWindow
-from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, Request
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import PLANS_VERSION
@@ -16,6 +16,7 @@ from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.validation import are_valid_spans, require
+from argosy.txn.requests.shapes import ReadsSpan
 
 ROW_BYTES: Final = 1 << 10  # A row counts as one more towards the limits for each time that it has this size.
 WORK_MAX: Final = 4 * SCAN_ROWS_MAX  # Beyond this, the remaining versions of the last key are not counted.
@@ -30,7 +31,7 @@ class SkippedCounts(Message, frozen=True, tag=Tag.SKIPPED_COUNTS):
     since: ClassVar[int] = PLANS_VERSION
 
 
-class CountSkipped(RangeQuery, Message, frozen=True, tag=Tag.COUNT_SKIPPED):
+class CountSkipped(ReadsSpan, RangeQuery, Message, frozen=True, tag=Tag.COUNT_SKIPPED):
     """A query for the old versions and deleted keys in the first part of [start, end).
 
     Replies: SkippedCounts.
@@ -46,17 +47,9 @@ class CountSkipped(RangeQuery, Message, frozen=True, tag=Tag.COUNT_SKIPPED):
         """Validate the fields."""
         require(are_valid_spans(((self.start, self.end),)) and self.start < self.end, "a count has an invalid span")
 
-    def key_access(self) -> KeyAccess:
-        """Return the span."""
-        return KeyAccess(spans=((self.start, self.end),))
-
     def footprint(self) -> Footprint:
         """Return the rows of one reply."""
         return Footprint(windows=(ScanWindow(self.start, self.end),))
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the span begins in [start, end)."""
-        return start <= self.start < end
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
         """Count until the span, the range or the work of one step ends."""

@@ -11,18 +11,18 @@ from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX
-from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.replies import ScanResponse, SpansResponse
 from argosy.txn.protocol.validation import are_non_negative, are_valid_spans, require
 from argosy.txn.requests.read import ScanRequest
+from argosy.txn.requests.shapes import SnapshotQuery
 
 REQUEST_SPANS_MAX: Final = 256
 SPAN_WORK: Final = 8  # Starting a scan costs as much as visiting this many keys.
 
 
-class ScanSpans(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_SPANS):
+class ScanSpans(SnapshotQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_SPANS):
     """A `ScanRequest` for each of `spans`. If `read_ts` is 0, the serving node fetches a timestamp.
 
     Replies: SpansResponse, which covers at least the first span, or BelowSafePoint.
@@ -51,11 +51,6 @@ class ScanSpans(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_SPA
     def key_access(self) -> KeyAccess:
         """Return the spans."""
         return KeyAccess(spans=self.spans)
-
-    @property
-    def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Whether the serving node must fetch the read timestamp."""
-        return not self.read_ts
 
     def footprint(self) -> Footprint:
         """Return the first rows of each span. The first spans may fill the reply, so they get the larger windows."""

@@ -3,22 +3,21 @@
 from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message
-from argosy.node.base.footprint import Footprint
-from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SIZES_VERSION
 from argosy.ranges.base.keys import encode_key
-from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import HEAD_BYTES_MAX, SKIMMED_BYTES_MAX, SKIMMED_BYTES_PER_KEY
 from argosy.txn.protocol.replies import ReadResponse, ScanResponse, VersionedResponse
 from argosy.txn.protocol.validation import require
 from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.shapes import WrappingQuery
 
 
-class VersionedRead(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.VERSIONED_READ):
+class VersionedRead(WrappingQuery, KeyedRequest, Message, frozen=True, tag=Tag.VERSIONED_READ):
     """A point read or scan whose reply includes versions. The wrapped query applies rules R1 to R4.
 
     Replies: VersionedResponse or BelowSafePoint.
@@ -31,28 +30,6 @@ class VersionedRead(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.VERS
     def check(self) -> None:
         """Validate the wrapped query."""
         self.query.check()
-
-    def key_access(self) -> KeyAccess:
-        """Return the keys or the span of the wrapped query."""
-        return self.query.key_access()
-
-    @property
-    def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Whether the serving node must fetch the read timestamp."""
-        return self.query.needs_timestamp
-
-    @property
-    def is_long(self) -> bool:  # type: ignore[override]
-        """Whether the wrapped query may visit many keys."""
-        return self.query.is_long
-
-    def footprint(self) -> Footprint:
-        """Return that of the wrapped query."""
-        return self.query.footprint()
-
-    def within(self, start: bytes, end: bytes) -> bool:
-        """Return whether the wrapped query belongs to the range [start, end)."""
-        return self.query.within(start, end)
 
     def key_bounds(self) -> tuple[bytes, bytes]:
         """Return the bounds of the wrapped query."""

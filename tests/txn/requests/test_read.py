@@ -21,7 +21,6 @@ from argosy.txn.requests import read
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.gc import RaiseWriteFloor
 from argosy.txn.requests.read import (
-    SHORT_READ_KEYS_MAX,
     CheckTxnStatus,
     QueryIntent,
     ReadRequest,
@@ -29,6 +28,7 @@ from argosy.txn.requests.read import (
     ScanIntents,
     ScanRequest,
 )
+from argosy.txn.requests.shapes import SHORT_READ_KEYS_MAX
 from tests.ranges.support.fakes import FakeView, standalone_range
 from tests.txn.support.range_leader import TXN_1, TXN_2, class_tag, make_request
 

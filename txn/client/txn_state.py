@@ -29,13 +29,9 @@ from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites
 from argosy.txn.protocol.config import SPANS_MAX, TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import (
+    READ_RESPONSES,
     BelowSafePoint,
-    ComputeResponse,
-    CountResponse,
     ReadResponse,
-    ScanResponse,
-    SpansResponse,
-    VersionedResponse,
 )
 from argosy.txn.requests.read import ReadRequest
 
@@ -44,7 +40,6 @@ if TYPE_CHECKING:
     from argosy.txn.client.locks.locker import Locker
     from argosy.txn.client.reads.read_ahead import ReadAhead
 
-_QUERY_RESPONSES = (ReadResponse, ScanResponse, SpansResponse, CountResponse, ComputeResponse, VersionedResponse)
 OPEN_SCANS_MAX: Final = 4  # scans of one transaction that read ahead at the same time
 
 BeforeSnapshot = Callable[[bytes | None], Coro[ReadResponse | None]]
@@ -450,7 +445,7 @@ class TxnState:
             reply = yield Send(
                 node, descriptor.group_id, descriptor.range_version, make_query(read_ts), RPC_TIMEOUT_SECONDS
             )
-            if type(reply) in _QUERY_RESPONSES and self.accept_read_ts(reply.read_ts):
+            if type(reply) in READ_RESPONSES and self.accept_read_ts(reply.read_ts):
                 return reply
             if read_ts and type(reply) is BelowSafePoint:
                 raise self.too_old()
@@ -476,7 +471,7 @@ class TxnState:
             if type(reply) is BelowSafePoint:
                 if read_ts:
                     raise self.too_old()
-            elif type(reply) not in _QUERY_RESPONSES:
+            elif type(reply) not in READ_RESPONSES:
                 raise read_error(result)
             else:
                 if self.accept_read_ts(reply.read_ts):

@@ -250,3 +250,7 @@ def locked_by_lock(key: bytes) -> Locked:
 def is_lock(intent: Intent) -> bool:
     """Return whether the intent of a `Locked` reply stands for a lock."""
     return not intent.start_ts
+
+
+# The replies of successful reads. Each has a `read_ts`.
+READ_RESPONSES = (ReadResponse, ScanResponse, SpansResponse, CountResponse, ComputeResponse, VersionedResponse)

@@ -35,12 +35,7 @@ from argosy.node.replica.context import OutgoingMessages
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.txn.protocol.replies import (
-    ComputeResponse,
-    CountResponse,
-    ReadResponse,
-    ScanResponse,
-    SpansResponse,
-    VersionedResponse,
+    READ_RESPONSES,
 )
 
 
@@ -81,14 +76,7 @@ class DurabilityLeaseChecker:
         reply = store.reply
 
         def checked_reply(request: Request, response: Any) -> None:
-            if type(response) in (
-                ReadResponse,
-                ScanResponse,
-                SpansResponse,
-                CountResponse,
-                ComputeResponse,
-                VersionedResponse,
-            ):
+            if type(response) in READ_RESPONSES:
                 if request.group_id:  # Otherwise the reply was proxied from another node.
                     self._check_stale_leader_read(process, store, request.group_id, response.read_ts)
             elif type(response) is NotLeader:

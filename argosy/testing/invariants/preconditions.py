@@ -39,15 +39,10 @@ from argosy.ranges.state.merge import AbortMerge, CommitMerge, MergeCommitted
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.txn.protocol.replies import (
-    ComputeResponse,
-    CountResponse,
+    READ_RESPONSES,
     ReadConflict,
-    ReadResponse,
-    ScanResponse,
-    SpansResponse,
     TimestampPushed,
     TxnStatusResponse,
-    VersionedResponse,
 )
 from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.conditional import Add, ConditionalPut
@@ -99,14 +94,7 @@ class PreconditionChecker:
         store.reply = checked_reply
 
     def _check_read(self, replica: Any, request: Request, response: Any) -> str:
-        if type(response) not in (
-            ReadResponse,
-            ScanResponse,
-            SpansResponse,
-            CountResponse,
-            ComputeResponse,
-            VersionedResponse,
-        ):
+        if type(response) not in READ_RESPONSES:
             return ""
         self._latest_read_ts[replica.group_id] = max(response.read_ts, self._latest_read_ts.get(replica.group_id, 0))
         single_voter = len(replica.configuration.voters) == 1 or len(replica.raft.configuration.voters) == 1

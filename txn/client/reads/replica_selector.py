@@ -11,13 +11,8 @@ from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.router import REJECTIONS, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.protocol.replies import (
+    READ_RESPONSES,
     BelowSafePoint,
-    ComputeResponse,
-    CountResponse,
-    ReadResponse,
-    ScanResponse,
-    SpansResponse,
-    VersionedResponse,
 )
 from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.count import CountRequest
@@ -33,7 +28,7 @@ from argosy.txn.requests.versioned import VersionedRead
 
 AVOID_SECONDS = 2.0  # how long a range's reads go to its leader after a follower failed to answer
 
-ANSWERS = (ReadResponse, ScanResponse, SpansResponse, CountResponse, ComputeResponse, VersionedResponse, BelowSafePoint)
+ANSWERS = (*READ_RESPONSES, BelowSafePoint)
 # These failures would probably recur on the next read.
 UNAVAILABLE_REPLIES = (type(None), NotLeader, GroupNotFound, Busy)
 

@@ -6,6 +6,7 @@ Strings are encoded as UTF-8. Size limits are checked later, in `txn/client/keys
 from collections.abc import Iterable, Iterator, Mapping
 from operator import itemgetter
 
+from argosy.node.base.spans import after_prefix
 from argosy.txn.protocol.errors import BadInput, BadType
 
 BytesOrStr = bytes | str
@@ -35,9 +36,8 @@ def as_span(start: BytesOrStr, end: BytesOrStr | None, prefix: BytesOrStr | None
     if prefix is None:
         return first, last
     prefix_bytes = as_bytes(prefix)
-    prefix_end = prefix_bytes.rstrip(b"\xff")
+    prefix_end = after_prefix(prefix_bytes)
     if prefix_end:
-        prefix_end = prefix_end[:-1] + bytes((prefix_end[-1] + 1,))
         last = prefix_end if last is None else min(last, prefix_end)
     return max(first, prefix_bytes), last
 

@@ -5,6 +5,12 @@ from bisect import bisect_left, bisect_right
 Span = tuple[bytes, bytes]  # The keys from the first up to, but not including, the second.
 
 
+def after_prefix(prefix: bytes) -> bytes:
+    """Return the lowest key above all that start with `prefix`, or an empty string if there is no such key."""
+    stem = prefix.rstrip(b"\xff")
+    return stem[:-1] + bytes((stem[-1] + 1,)) if stem else b""
+
+
 def shortest_separator(low: bytes, high: bytes) -> bytes:
     """Return the shortest prefix of `high` that is above `low`, which must be below `high`."""
     size = min(len(low), len(high))

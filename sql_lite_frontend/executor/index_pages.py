@@ -4,11 +4,12 @@ from collections.abc import Callable
 from operator import itemgetter
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.spans import after_prefix
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import OPERATOR_MEMORY_MAX
 from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.storage.buckets import Buckets
-from argosy.sql.storage.long_keys import HEAD_SIZE, LONG_KEY_LENGTH_MIN, head_of, successor
+from argosy.sql.storage.long_keys import HEAD_SIZE, LONG_KEY_LENGTH_MIN, head_of
 from argosy.sql.storage.row_decoder import KeyValues
 from argosy.txn.client.transaction import ScanPage
 
@@ -29,7 +30,7 @@ def in_full_key_order(
         return page
     rows, resume_key, head = list(page.rows), page.resume_key, head_of(page.rows[-1][0])
     if head is not None and resume_key is not None and (resume_key.startswith(head)):
-        start, end = (max(head, span[0]), resume_key) if reverse else (resume_key, min(successor(head), span[1]))
+        start, end = (max(head, span[0]), resume_key) if reverse else (resume_key, min(after_prefix(head), span[1]))
         rows += yield from _read_group(execution, buckets, start, end)
         resume_key = start if reverse else end
     ordered = sorted(zip(full_keys(rows), rows, strict=True), key=_key, reverse=reverse)

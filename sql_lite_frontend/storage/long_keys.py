@@ -12,6 +12,7 @@ are never shortened: a primary key may have the full size of a key.
 
 from hashlib import blake2b
 
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.config import KEY_BYTES_MAX, LEGACY_KEY_BYTES_MAX
 from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_value, prefix_end, storage_prefix_of
@@ -56,18 +57,12 @@ def stored_key(key: bytes, buckets: Buckets | None) -> bytes:
     return (head_of(key) or b"") + blake2b(key, digest_size=DIGEST_BYTES).hexdigest().encode()
 
 
-def successor(prefix: bytes) -> bytes:
-    """Return the lowest key above all keys that start with `prefix`."""
-    kept = prefix.rstrip(b"\xff")
-    return kept[:-1] + bytes((kept[-1] + 1,))
-
-
 def widen_to_groups(start: bytes, end: bytes) -> tuple[bytes, bytes]:
     """Return the smallest valid span of whole groups that holds the entries or rows with full keys in [start, end)."""
     if _is_row_key(start):
         return start[:KEY_BYTES_MAX], end if len(end) <= KEY_BYTES_MAX else end[:KEY_BYTES_MAX] + b"\x00"
     end_head = head_of(end)
-    return head_of(start) or start, end if end_head is None else successor(end_head)
+    return head_of(start) or start, end if end_head is None else after_prefix(end_head)
 
 
 def prefix_span(prefix: bytes) -> tuple[bytes, bytes]:
@@ -75,7 +70,7 @@ def prefix_span(prefix: bytes) -> tuple[bytes, bytes]:
     head = head_of(prefix)
     if head is None:
         return prefix, prefix_end(prefix)
-    return widen_to_groups(prefix, prefix_end(prefix)) if _is_row_key(prefix) else (head, successor(head))
+    return widen_to_groups(prefix, prefix_end(prefix)) if _is_row_key(prefix) else (head, after_prefix(head))
 
 
 def stored_spans(prefix: bytes, buckets: Buckets | None) -> list[tuple[bytes, bytes]]:

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final
 
 from argosy.node.base.permissions import KeyAccess
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import (
     COORDINATION_SPACE,
     ETCD_SPACE,
@@ -142,8 +143,7 @@ def _mappings_span(name_prefix: bytes) -> Span:
 
 def prefix_span(prefix: bytes) -> Span:
     """Return the span of the keys that have a prefix."""
-    stem = prefix.rstrip(b"\xff")
-    return prefix, stem[:-1] + bytes((stem[-1] + 1,))
+    return prefix, after_prefix(prefix)
 
 
 def _describe(key: bytes) -> str:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, cast
 from sortedcontainers import SortedDict
 
 from argosy.node.base.coroutine import Coro, Gather, Send
+from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.config import READ_KEYS_MAX
 from argosy.ranges.base.keys import MAX_KEY, key_weight, total_weight
@@ -63,7 +64,11 @@ class ReadSet(NamedTuple):
         if not prefixes:
             return ReadSet(self.ts, {}, [])
         keys = {key: None for key in self.keys if key.startswith(prefixes)}
-        cut = [(max(start, each), min(end, _prefix_end(each))) for each in prefixes for start, end in self.spans]
+        cut = [
+            (max(start, each), min(end, after_prefix(each) or MAX_KEY))
+            for each in prefixes
+            for start, end in self.spans
+        ]
         return ReadSet(self.ts, keys, [span for span in cut if span[0] < span[1]], self.rows)
 
     def joined(self, later: "ReadSet", keys_max: int) -> "ReadSet":
@@ -76,12 +81,6 @@ class ReadSet(NamedTuple):
         if len(spans) > 2 * SPANS_MAX:
             spans = list(coalesce_spans(spans))
         return ReadSet(self.ts, keys, spans, rows + count - len(keys))
-
-
-def _prefix_end(prefix: bytes) -> bytes:
-    """Return the lowest key above all that start with `prefix`."""
-    stem = prefix.rstrip(b"\xff")
-    return stem[:-1] + bytes((stem[-1] + 1,)) if stem else MAX_KEY
 
 
 class SendQuery(Protocol):

@@ -5,6 +5,7 @@ from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import OPERATIONS_VERSION
@@ -37,12 +38,6 @@ def process_id_of(party: bytes) -> int:
 def lock_kind(modes: Modes) -> str:
     """Return PostgreSQL's name for what a lock with these modes covers."""
     return "relation" if modes & PREFIX_MODES else "tuple"
-
-
-def prefix_span_end(prefix: bytes) -> bytes:
-    """Return the end of the span that a lock on `prefix` covers."""
-    stem = prefix.rstrip(b"\xff")
-    return stem[:-1] + bytes((stem[-1] + 1,))
 
 
 def _check_owner(owner_id: bytes, at: bytes) -> None:
@@ -89,7 +84,7 @@ class LockKeys(ServiceRequest, Message, frozen=True, tag=Tag.LOCK_KEYS):
     def key_access(self) -> KeyAccess:
         """Return the keys or the prefix as writes, because a lock holds up writers."""
         if self.modes & PREFIX_MODES:
-            return KeyAccess(write_spans=((self.keys[0], prefix_span_end(self.keys[0])),))
+            return KeyAccess(write_spans=((self.keys[0], after_prefix(self.keys[0])),))
         return KeyAccess(writes=[(key, None) for key in self.keys])
 
 

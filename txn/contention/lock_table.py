@@ -8,9 +8,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from operator import attrgetter
 from typing import Final
 
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import key_weight
 from argosy.ranges.state.observer import KeyWrite
-from argosy.txn.contention.lock_messages import prefix_span_end
 from argosy.txn.contention.modes import KEY_MODES, NO_KEY_UPDATE, NO_MODES, PREFIX_MODES, TURN, UPDATE, Modes, conflicts
 from argosy.txn.contention.records import Owner, Queue, Waiter
 
@@ -81,7 +81,7 @@ class LockTable:
         self._queue(key, modes).holders[owner] = owner.held[key]
         owner.returning = None
         owner.lowest = min(owner.lowest, key)
-        owner.highest = max(owner.highest, prefix_span_end(key) if modes & PREFIX_MODES else key)
+        owner.highest = max(owner.highest, after_prefix(key) if modes & PREFIX_MODES else key)
 
     def enqueue(self, waiter: Waiter) -> None:
         """Add a waiter in place of any earlier request of its owner for that key."""
@@ -241,4 +241,4 @@ def _others(holders: Iterable[tuple[Owner, Modes]], owner: Owner, refused: Modes
 
 
 def _holds_under(owner: Owner, prefix: bytes, modes: Modes) -> bool:
-    return any(held & modes for _, held in owner.locks_in(prefix, prefix_span_end(prefix)))
+    return any(held & modes for _, held in owner.locks_in(prefix, after_prefix(prefix)))

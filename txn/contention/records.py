@@ -5,7 +5,7 @@ from typing import Final
 
 from argosy.node.base.codec import FastStruct, field
 from argosy.node.base.coroutine import Signal
-from argosy.txn.contention.lock_messages import prefix_span_end
+from argosy.node.base.spans import after_prefix
 from argosy.txn.contention.modes import KEY_MODES, NO_MODES, TURN, Modes
 
 NO_CONNECTION: Final = -1
@@ -36,7 +36,7 @@ class Owner(FastStruct, eq=False):
         if self.highest < start or end <= self.lowest:
             return
         for key, modes in self.held.items():
-            if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < prefix_span_end(key)):
+            if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < after_prefix(key)):
                 yield key, modes
 
 

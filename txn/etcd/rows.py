@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.txn.etcd.model import KeyValue
@@ -66,8 +67,7 @@ def is_storable(key: bytes) -> bool:
 
 def prefix_end(prefix: bytes) -> bytes:
     """Return the `range_end` of the keys that start with `prefix`."""
-    stem = prefix.rstrip(b"\xff")
-    return stem[:-1] + bytes((stem[-1] + 1,)) if stem else b"\x00"
+    return after_prefix(prefix) or b"\x00"
 
 
 def span_of(key: bytes, range_end: bytes) -> Span:

@@ -8,11 +8,11 @@ from math import inf
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
+from argosy.node.base.spans import after_prefix
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import PermissionDenied
 from argosy.txn.recipes.client import recipe_client
 from argosy.txn.recipes.deadline import Deadline
-from argosy.txn.recipes.names import prefix_end
 from argosy.txn.recipes.view import SpanView
 
 ITEMS: Final = b"item/"
@@ -83,7 +83,7 @@ class Backlog:
 
     def _due_end(self, lane: bytes) -> bytes:
         """Return the key below which the items of a lane are due."""
-        return lane + due_digits(self._wall_clock()) if lane == self._delayed else prefix_end(lane)
+        return lane + due_digits(self._wall_clock()) if lane == self._delayed else after_prefix(lane)
 
     def _may_omit_due(self, lane: bytes, view: SpanView) -> bool:
         return view.is_truncated and view.horizon < self._due_end(lane)

@@ -43,11 +43,6 @@ def name_prefix(kind: str, name: object) -> bytes:
     return kind_prefix(kind) + encoded + NAME_END
 
 
-def prefix_end(prefix: bytes) -> bytes:
-    """Return the lowest key above all keys with a prefix, whose last byte must not be 0xff."""
-    return prefix[:-1] + bytes((prefix[-1] + 1,))
-
-
 def check_count(count: object, what: str) -> int:
     """Return a number of permits or parties. Raises BadInput unless it is from 1 to COUNT_MAX."""
     if isinstance(count, bool) or not isinstance(count, int):

@@ -10,6 +10,7 @@ from typing import Final
 
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import check_value
@@ -24,7 +25,7 @@ from argosy.txn.recipes.backlog import CLAIM_SUFFIX, DELAYED, ITEMS, Backlog, ba
 from argosy.txn.recipes.client import RETRY_SECONDS, TRANSIENT_ERRORS, in_coordination_space, recipe_client
 from argosy.txn.recipes.deadline import Deadline
 from argosy.txn.recipes.guard import guard
-from argosy.txn.recipes.names import QUEUE, name_prefix, prefix_end
+from argosy.txn.recipes.names import QUEUE, name_prefix
 from argosy.txn.recipes.view import SpanView
 
 ID_DIGITS: Final = 28  # The keys of an item's rows end with its id.
@@ -109,7 +110,7 @@ class KvQueue:
 
     def count(self) -> Coro[int]:
         """Return the number of items, including claimed and delayed ones."""
-        return self.database.count(self._value_prefix, prefix_end(self._value_prefix))
+        return self.database.count(self._value_prefix, after_prefix(self._value_prefix))
 
     def pop(self, transaction: KvTransaction) -> Coro[QueueItem | None]:
         """Delete an unclaimed item in `transaction`, and return it. Returns None if the snapshot has none."""

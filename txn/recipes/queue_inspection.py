@@ -6,12 +6,13 @@ from functools import partial
 from typing import Final, Literal
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.spans import after_prefix
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadInput, BadType
 from argosy.txn.recipes.backlog import CLAIM_SUFFIX, DELAYED, DUE_DIGITS, ITEMS, due_digits
 from argosy.txn.recipes.client import in_coordination_space
-from argosy.txn.recipes.names import NAME_END, QUEUE, kind_prefix, name_prefix, prefix_end
+from argosy.txn.recipes.names import NAME_END, QUEUE, kind_prefix, name_prefix
 from argosy.txn.recipes.queue import ID_DIGITS, KvQueue
 
 # One transaction moves at most this many items, and ends early once their values have this size.
@@ -33,13 +34,13 @@ class QueueEntry:
 def count_by_queue(database: KvDatabase, prefix: str) -> Coro[dict[str, int]]:
     """Return the number of items of each queue that has any, and whose name starts with `prefix`."""
     start = kind_prefix(QUEUE) if prefix == "" else name_prefix(QUEUE, prefix).removesuffix(NAME_END)
-    end = prefix_end(start)
+    end = after_prefix(start)
     counts = {}
     while rows := (yield from in_coordination_space(database).scan(start, end, limit=1)):
         name = rows[0][0].removeprefix(kind_prefix(QUEUE)).partition(NAME_END)[0].decode()
         if count := (yield from KvQueue(database, name).count()):
             counts[name] = count
-        start = prefix_end(name_prefix(QUEUE, name))
+        start = after_prefix(name_prefix(QUEUE, name))
     return counts
 
 
@@ -53,7 +54,7 @@ def peek(queue: KvQueue, limit: int) -> Coro[list[QueueEntry]]:
     delayed = name_prefix(QUEUE, queue.name) + DELAYED
     due_end = delayed + due_digits(now)
     rows: dict[bytes, bytes] = {}
-    for start, end in ((delayed, due_end), (items, prefix_end(items)), (due_end, prefix_end(delayed))):
+    for start, end in ((delayed, due_end), (items, after_prefix(items)), (due_end, after_prefix(delayed))):
         rows.update((yield from snapshot.scan(start, end, 2 * limit - len(rows))))  # Each item may have a claim.
     keys = [each for each in rows if not each.endswith(CLAIM_SUFFIX)][:limit]
     values = yield from snapshot.get_many([queue.value_key(each) for each in keys])
@@ -93,7 +94,7 @@ def _requeue(
         prefix = name_prefix(QUEUE, source.name) + lane
         start: bytes | None = prefix
         while start is not None:
-            page = yield from snapshot.scan_page(start, prefix_end(prefix))
+            page = yield from snapshot.scan_page(start, after_prefix(prefix))
             start = page.resume_key
             keys = [key for key, _ in page.rows if not key.endswith(CLAIM_SUFFIX)]
             keys = [key for key in keys if ids is None or key[-ID_DIGITS:].decode() in ids]

@@ -6,12 +6,12 @@ from typing import Any, Final, Generic, TypeVar
 from sortedcontainers import SortedDict
 
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.spans import after_prefix
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, HistoryCollected, Unavailable
 from argosy.txn.recipes.client import RETRY_SECONDS, in_coordination_space
 from argosy.txn.recipes.deadline import Deadline
-from argosy.txn.recipes.names import prefix_end
 from argosy.txn.watch.client import KvWatch
 
 READ_SECONDS_MIN: Final = 1.0  # A read near the end of a wait still gets this long.
@@ -30,7 +30,7 @@ class SpanView:
         """Create an empty view. Without `end`, `start` is a prefix."""
         self.rows: Any = SortedDict() if max_rows else {}
         self.timestamp = 0
-        self._start, self._end = start, end or prefix_end(start)
+        self._start, self._end = start, end or after_prefix(start)
         self.horizon = self._end
         self._database = in_coordination_space(database)
         self._max_rows = max_rows

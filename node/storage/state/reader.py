@@ -13,7 +13,7 @@ from zlib import crc32
 from mypy_extensions import mypyc_attr
 
 from argosy.node.base.errors import CorruptionError, DiskError
-from argosy.node.base.spans import Span, SpanSet
+from argosy.node.base.spans import Span, SpanSet, after_prefix
 from argosy.node.protocol.state_machine import BLOCK_ROWS, HEAD_END, HEAD_SUFFIX, row_head
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS
@@ -669,7 +669,7 @@ class StateReader(MemtableStack):
                         break
                 else:
                     break
-                first = _after_rows_of(previous)
+                first = after_prefix(previous) or KEYS_END
             self._ensure_verified(first, last)
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
@@ -720,12 +720,6 @@ class StateReader(MemtableStack):
                 yield lowest
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
-
-
-def _after_rows_of(prefix: bytes) -> bytes:
-    """Return the lowest key above all that start with a prefix."""
-    stem = prefix.rstrip(b"\xff")
-    return stem[:-1] + bytes((stem[-1] + 1,)) if stem else KEYS_END
 
 
 def _until_exceeded(items: Iterator[tuple[bytes, bytes]], bytes_left: int) -> Iterator[tuple[bytes, bytes]]:

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from argosy.node.base.codec import decode, decode_plain, encode, encode_plain
+from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.state_machine import StateView
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import FIRST_VERSION
@@ -120,7 +121,7 @@ class CatalogStorage:
 
     def idle_periods(self) -> Iterator[StoreIdlePeriod]:
         """Yield the oracle's idle periods, ordered by timestamp."""
-        for key, _, value in self._view.scan(_IDLE_PERIOD_PREFIX, _prefix_end(_IDLE_PERIOD_PREFIX)):
+        for key, _, value in self._view.scan(_IDLE_PERIOD_PREFIX, after_prefix(_IDLE_PERIOD_PREFIX)):
             yield StoreIdlePeriod(int.from_bytes(key[len(_IDLE_PERIOD_PREFIX) :]), *decode_plain(value))
 
     def put_idle_period(self, period: StoreIdlePeriod) -> None:
@@ -192,7 +193,7 @@ class CatalogStorage:
 
     def node_versions(self) -> Iterator[tuple[int, NodeVersions]]:
         """Yield each node that has ever reported more than the first version, with its last report."""
-        for key, _, value in self._view.scan(_NODE_VERSIONS_PREFIX, _prefix_end(_NODE_VERSIONS_PREFIX)):
+        for key, _, value in self._view.scan(_NODE_VERSIONS_PREFIX, after_prefix(_NODE_VERSIONS_PREFIX)):
             yield int.from_bytes(key[len(_NODE_VERSIONS_PREFIX) :]), NodeVersions(*decode_plain(value))
 
     def put_node_versions(self, node: int, versions: NodeVersions) -> None:
@@ -211,7 +212,7 @@ class CatalogStorage:
 
     def nodes(self) -> Iterator[NodeRecord]:
         """Yield every node record, ordered by id."""
-        for _, _, value in self._view.scan(_NODE_PREFIX, _prefix_end(_NODE_PREFIX)):
+        for _, _, value in self._view.scan(_NODE_PREFIX, after_prefix(_NODE_PREFIX)):
             yield NodeRecord(*decode_plain(value))
 
     def put_node(self, row: NodeRecord) -> None:
@@ -220,7 +221,7 @@ class CatalogStorage:
 
     def ranges(self) -> Iterator[RangeEntry]:
         """Yield every range entry, ordered by start key."""
-        for _, _, value in self._view.scan(_RANGE_PREFIX, _prefix_end(_RANGE_PREFIX)):
+        for _, _, value in self._view.scan(_RANGE_PREFIX, after_prefix(_RANGE_PREFIX)):
             yield _decode_range(value)
 
     def put_range(self, entry: RangeEntry) -> None:
@@ -229,7 +230,7 @@ class CatalogStorage:
 
     def merges(self) -> Iterator[PendingMerge]:
         """Yield every pending merge, ordered by id."""
-        for key, _, value in self._view.scan(_MERGE_PREFIX, _prefix_end(_MERGE_PREFIX)):
+        for key, _, value in self._view.scan(_MERGE_PREFIX, after_prefix(_MERGE_PREFIX)):
             yield PendingMerge(int.from_bytes(key[len(_MERGE_PREFIX) :]), *decode_plain(value))
 
     def put_merge(self, merge: PendingMerge) -> None:
@@ -244,7 +245,7 @@ class CatalogStorage:
 
     def merged_groups(self) -> Iterator[int]:
         """Yield every group that was merged away."""
-        for key, _, _ in self._view.scan(_MERGED_PREFIX, _prefix_end(_MERGED_PREFIX)):
+        for key, _, _ in self._view.scan(_MERGED_PREFIX, after_prefix(_MERGED_PREFIX)):
             yield int.from_bytes(key[len(_MERGED_PREFIX) :])
 
     def put_merged(self, merge: PendingMerge) -> None:
@@ -313,7 +314,3 @@ def _decode_range(value: bytes) -> RangeEntry:
     group_id, start, end, range_version, configuration, replicas, next_replica_id = decode_plain(value)
     members = tuple(ReplicaDescriptor(*each) for each in replicas)
     return RangeEntry(RangeDescriptor(group_id, start, end, range_version, configuration, members), next_replica_id)
-
-
-def _prefix_end(prefix: bytes) -> bytes:
-    return prefix[:-1] + bytes((prefix[-1] + 1,))

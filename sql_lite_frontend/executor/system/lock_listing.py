@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 
 from argosy.node.base.coroutine import Coro, Gather, Send
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS
 from argosy.sql.executor.locks import ROW_MODES, TABLE_MODES
@@ -20,7 +21,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.contention.lock_messages import ListedLock, ListLocks, LocksListed, lock_kind, process_id_of
 from argosy.txn.contention.modes import KEY_MODES
 from argosy.txn.recipes.lock import ENTRY_HEADER, Sharing
-from argosy.txn.recipes.names import ADVISORY_LOCKS, LOCK, NAME_END, kind_prefix, prefix_end
+from argosy.txn.recipes.names import ADVISORY_LOCKS, LOCK, NAME_END, kind_prefix
 
 # PostgreSQL shows the lock of a row under the name of a table's lock that has the same conflicts.
 _ROW_NAMES = {
@@ -44,7 +45,7 @@ def list_locks(database: KvDatabase) -> Coro[list[ShownLock]]:
     replies = yield from Gather(tuple(sends))
     listed = dict.fromkeys(lock for reply in replies if type(reply) is LocksListed for lock in reply.locks)
     prefix = kind_prefix(LOCK) + ADVISORY_LOCKS.encode()
-    entries = yield from database.with_keyspace(COORDINATION_SPACE).begin().scan_versioned(prefix, prefix_end(prefix))
+    entries = yield from database.with_keyspace(COORDINATION_SPACE).begin().scan_versioned(prefix, after_prefix(prefix))
     return [*(each for lock in listed for each in _of_storage(lock)), *_advisory(entries, len(prefix))]
 
 

@@ -4,8 +4,9 @@ import functools
 import inspect
 
 import argosy.testing
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import COORDINATION_SPACE
-from argosy.txn.recipes.names import kind_prefix, prefix_end
+from argosy.txn.recipes.names import kind_prefix
 
 
 def simulated(test):
@@ -23,7 +24,7 @@ def simulated(test):
 def scan_entries(db, kind):
     """Return the coroutine that reads the stored rows of one kind of recipe."""
     prefix = kind_prefix(kind)
-    return db._core.with_keyspace(COORDINATION_SPACE).scan(prefix, prefix_end(prefix))
+    return db._core.with_keyspace(COORDINATION_SPACE).scan(prefix, after_prefix(prefix))
 
 
 async def entries(db, kind="lock"):

@@ -7,6 +7,7 @@ from math import inf
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
 from argosy.txn.client.locks import requests
 from argosy.txn.client.locks.locker import Locker
@@ -19,7 +20,6 @@ from argosy.txn.contention.lock_messages import (
     LockAndRead,
     LockedAndRead,
     LockKeys,
-    prefix_span_end,
 )
 from argosy.txn.contention.messages import POLL_SECONDS
 from argosy.txn.contention.modes import (
@@ -167,7 +167,7 @@ class HeldLocks:
         is_new = bool(mode & ~lock.held)
         has_waited = False
         at = prefix
-        while is_new and at < prefix_span_end(prefix):
+        while is_new and at < after_prefix(prefix):
             self._state.activity.note()
             end = (yield from requests.find_range(self._router, at, self._state.timeout)).end
             try:

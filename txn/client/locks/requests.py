@@ -8,6 +8,7 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.base.errors import ClusterTooOld, PermissionDenied, RequestRejected
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
@@ -23,7 +24,6 @@ from argosy.txn.contention.lock_messages import (
     RenewLocks,
     UnlockKeys,
     lock_kind,
-    prefix_span_end,
 )
 from argosy.txn.contention.messages import POLL_SECONDS
 from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, Modes
@@ -238,7 +238,7 @@ def _ranges_of(
         position = bisect_left(keys, descriptor.end, position)
     for prefix in prefixes:
         key = prefix
-        while key < prefix_span_end(prefix):
+        while key < after_prefix(prefix):
             descriptor = yield from find_range(router, key, timeout)
             ranges[descriptor.group_id] = descriptor
             key = descriptor.end
@@ -250,4 +250,4 @@ def _within(keys: list[bytes], descriptor: RangeDescriptor) -> list[bytes]:
 
 
 def _overlapping(prefixes: list[bytes], descriptor: RangeDescriptor) -> list[bytes]:
-    return [each for each in prefixes if each < descriptor.end and descriptor.start < prefix_span_end(each)]
+    return [each for each in prefixes if each < descriptor.end and descriptor.start < after_prefix(each)]

@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn, Wait
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.base import Workload
@@ -13,7 +14,6 @@ from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import RECORDS_END, RECORDS_START, record_id
 from argosy.txn.protocol.errors import LeaseExpired, LockLost
 from argosy.txn.recipes.client import TRANSIENT_ERRORS
-from argosy.txn.recipes.names import prefix_end
 
 EXPECTED_ERRORS = (*TRANSIENT_ERRORS, LeaseExpired, LockLost, TimeoutError)
 CANCEL_SECONDS = (0.002, 0.02, 0.3)  # The mean time until a cancellation. The short ones hit a commit in flight.
@@ -49,7 +49,7 @@ class RecipeWorkload(Workload):
     def wait_until_empty(self, database: KvDatabase, prefix: bytes) -> Coro[None]:
         """Wait until no coordination key has `prefix`. Raises `Violation` if some remain."""
         rows, deadline = database.with_keyspace(COORDINATION_SPACE), self.clock() + EMPTY_SECONDS_MAX
-        while left := (yield from self.retry_until_ok(lambda: rows.scan(prefix, prefix_end(prefix))))[1]:
+        while left := (yield from self.retry_until_ok(lambda: rows.scan(prefix, after_prefix(prefix))))[1]:
             if self.clock() > deadline:
                 raise Violation(f"keys were left behind: {[key for key, _ in left]}")
             yield Sleep(0.5)

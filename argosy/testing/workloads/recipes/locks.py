@@ -7,6 +7,7 @@ from collections.abc import Callable
 from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.spans import after_prefix
 from argosy.testing.checkers.history import Outcome
 from argosy.testing.checkers.locks import BarrierChecker, BarrierWait, GuardedWrite, Holding, LockChecker
 from argosy.testing.workloads.recipes.base import EXPECTED_ERRORS, RecipeWorkload
@@ -16,7 +17,7 @@ from argosy.txn.leases.renewal import KvLease
 from argosy.txn.protocol.errors import LockLost, OutcomeUnknown
 from argosy.txn.recipes.barrier import Arrival
 from argosy.txn.recipes.lock import Contender
-from argosy.txn.recipes.names import BARRIER, LOCK, SEMAPHORE, kind_prefix, name_prefix, prefix_end
+from argosy.txn.recipes.names import BARRIER, LOCK, SEMAPHORE, kind_prefix, name_prefix
 
 PLACES = ((LOCK, 1), (LOCK, 1), (SEMAPHORE, 2))  # the kind and the number of permits
 NAME = "a"
@@ -123,7 +124,7 @@ class LockWorkload(RecipeWorkload):
         """Require that no entry is left although the shared leases still live, and read the guarded writes."""
         for kind in (LOCK, SEMAPHORE, BARRIER):
             yield from self.wait_until_empty(database, kind_prefix(kind))
-        _, rows = yield from self.retry_until_ok(lambda: database.scan(WRITE_PREFIX, prefix_end(WRITE_PREFIX)))
+        _, rows = yield from self.retry_until_ok(lambda: database.scan(WRITE_PREFIX, after_prefix(WRITE_PREFIX)))
         self._written = {key for key, _ in rows}
         yield from self.revoke_all_leases(database)
 

@@ -8,6 +8,7 @@ from functools import partial
 from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.spans import after_prefix
 from argosy.testing.checkers.history import Outcome
 from argosy.testing.checkers.queues import Delivery, QueueChecker, check_ids
 from argosy.testing.workloads.recipes.base import EXPECTED_ERRORS, RecipeWorkload
@@ -15,7 +16,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.recipes.backlog import IDLE_SECONDS
 from argosy.txn.recipes.client import next_id
-from argosy.txn.recipes.names import QUEUE, name_prefix, prefix_end
+from argosy.txn.recipes.names import QUEUE, name_prefix
 from argosy.txn.recipes.queue import Claim, KvQueue
 
 NAME = "work"
@@ -131,7 +132,7 @@ class QueueWorkload(RecipeWorkload):
                 yield from self.run_operation(0, database.run(partial(pop, queue)))
                 yield Sleep(0.02)
             yield from self.wait_until_empty(database, name_prefix(QUEUE, queue.name))
-        _, rows = yield from self.retry_until_ok(lambda: database.scan(RECEIPT_PREFIX, prefix_end(RECEIPT_PREFIX)))
+        _, rows = yield from self.retry_until_ok(lambda: database.scan(RECEIPT_PREFIX, after_prefix(RECEIPT_PREFIX)))
         for _, value in rows:
             self._checker.record_consumption(value)
         yield Sleep(IDLE_SECONDS + 2.0)

@@ -9,6 +9,7 @@ from random import Random
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import COORDINATION_SPACE, USER_SPACE
 from argosy.sql.session.joining import joined_transaction, run_joined
 from argosy.sql.session.session import Session
@@ -23,7 +24,7 @@ from argosy.txn.protocol.errors import LeaseExpired, LockLost
 from argosy.txn.recipes.backlog import IDLE_SECONDS
 from argosy.txn.recipes.guard import EntryGuard
 from argosy.txn.recipes.lock import Contender
-from argosy.txn.recipes.names import LOCK, QUEUE, name_prefix, prefix_end
+from argosy.txn.recipes.names import LOCK, QUEUE, name_prefix
 from argosy.txn.recipes.queue import Claim, KvQueue
 
 T = TypeVar("T")
@@ -177,4 +178,4 @@ class MixedWorkload(RecipeWorkload, SqlWorkload):
 
 
 def _scan(space: bytes, prefix: bytes, transaction: KvTransaction) -> Coro[dict[bytes, bytes]]:
-    return dict((yield from transaction.in_keyspace(space).scan(prefix, prefix_end(prefix))))
+    return dict((yield from transaction.in_keyspace(space).scan(prefix, after_prefix(prefix))))

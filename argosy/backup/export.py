@@ -19,12 +19,12 @@ from argosy.ranges.placement.protocol.admin import ListRanges
 from argosy.ranges.placement.protocol.backup import GetTimeline
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.evaluation.export import Version
 from argosy.txn.gc.holds import HOLDS_START, Hold
 from argosy.txn.gc.safe_point import read_samples
 from argosy.txn.protocol.drop_markers import DROP_MARKERS
 from argosy.txn.protocol.errors import (
-    NO_TIMESTAMP_MESSAGE,
     QUORUM_HINT,
     Aborted,
     HistoryCollected,
@@ -61,9 +61,7 @@ def call_pd(database: KvDatabase, message: Any) -> Coro[Any]:
 
 def closed_timestamp(database: KvDatabase) -> Coro[int]:
     """Return a read timestamp that covers every acknowledged write, and that is no transaction's start_ts (rule C1)."""
-    timestamp = yield from database.router.get_timestamps(1, database.timeout)
-    if timestamp is None:
-        raise Unavailable(NO_TIMESTAMP_MESSAGE)
+    timestamp = yield from fresh_timestamp(database.router, database.timeout)
     return timestamp - 1
 
 

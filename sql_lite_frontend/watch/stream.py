@@ -12,7 +12,8 @@ from argosy.sql.watch.changes import RowChange, RowFormat, TableBatch, decode_ch
 from argosy.sql.watch.compare import Comparison, changes_unwritten_rows
 from argosy.sql.watch.lookup import sql_database, table_by_id, table_by_name
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, Aborted, BadInput, HistoryCollected, Unavailable
+from argosy.txn.client.timestamps import fresh_timestamp
+from argosy.txn.protocol.errors import Aborted, BadInput, HistoryCollected, Unavailable
 from argosy.txn.watch.buffer import Batch
 from argosy.txn.watch.client import KvWatch
 from argosy.txn.watch.limits import BUFFER_BYTES_MAX
@@ -77,7 +78,7 @@ class TableStream:
     def open(self) -> Coro[None]:
         """Find the table. Raises BadInput, HistoryCollected or Unavailable."""
         database = yield from sql_database(self._database, self._database_name)
-        now = yield from self._fresh_timestamp()
+        now = yield from fresh_timestamp(self._router, self._database.timeout)
         after = now if self.after is None else self.after
         if not 0 <= after <= now:
             raise BadInput(
@@ -124,7 +125,7 @@ class TableStream:
 
     def sync(self) -> Coro[int]:
         """Request a batch at or above a fresh timestamp, and return that timestamp."""
-        timestamp = yield from self._fresh_timestamp()
+        timestamp = yield from fresh_timestamp(self._router, self._database.timeout)
         self._marks.append(timestamp)
         if self._rows is not None:
             self._rows.request_batch(timestamp)
@@ -137,12 +138,6 @@ class TableStream:
         self._stop_watches()
         self.batches.clear()
         self._signal.set()
-
-    def _fresh_timestamp(self) -> Coro[int]:
-        timestamp = yield from self._router.get_timestamps(1, self._database.timeout)
-        if timestamp is None:
-            raise Unavailable(NO_TIMESTAMP_MESSAGE)
-        return timestamp
 
     def _guarded_step(self) -> Coro[float]:
         """Take a step, and return how long to wait for the signal before the next one."""

@@ -10,6 +10,7 @@ from argosy.node.protocol.access import LeaseIdDenied
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
 from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.etcd.errors import LeaseExists, LeaseNotFound, LeaseTtlTooLarge
 from argosy.txn.etcd.model import LeaseLeasesResponse, LeaseResponse, LeaseTimeToLiveResponse
 from argosy.txn.etcd.rows import revision_of
@@ -26,7 +27,7 @@ from argosy.txn.leases.records import (
 )
 from argosy.txn.leases.requests import GrantLease, LeaseIdInUse
 from argosy.txn.protocol.config import TTL_SECONDS_MAX
-from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, PermissionDenied, Unavailable
+from argosy.txn.protocol.errors import PermissionDenied
 
 ETCD_TTL_MIN: Final = 2  # With its default settings, etcd raises a shorter TTL to this.
 ETCD_TTL_MAX: Final = 9_000_000_000
@@ -40,9 +41,7 @@ T = TypeVar("T")
 
 def fresh_revision(database: KvDatabase) -> Coro[int]:
     """Return a revision that is above those of all completed requests. Raises Unavailable."""
-    timestamp = yield from database.router.get_timestamps(1, database.timeout)
-    if timestamp is None:
-        raise Unavailable(NO_TIMESTAMP_MESSAGE)
+    timestamp = yield from fresh_timestamp(database.router, database.timeout)
     return revision_of(timestamp)
 
 

@@ -15,6 +15,7 @@ from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.routing.router import SendResult
 from argosy.txn.client.commit.committer import TxnIdGenerator, read_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.leases.cleanup import attached_keys, clean_up, prune
 from argosy.txn.leases.records import (
     RECORDS_END,
@@ -30,7 +31,6 @@ from argosy.txn.leases.renewal import KvLease, Renewer, query_leases, renewal_pe
 from argosy.txn.leases.requests import ExpireLeases, GrantLease, LeaseExists, LeaseGranted, LeaseIdInUse, LeaseStatus
 from argosy.txn.protocol.config import TTL_SECONDS_MAX
 from argosy.txn.protocol.errors import (
-    NO_TIMESTAMP_MESSAGE,
     OPERATION_ERRORS,
     QUORUM_HINT,
     Aborted,
@@ -97,9 +97,7 @@ class LeaseClient:
         chosen_id = check_lease_id(lease_id) if lease_id else 0
         deadline, attempts = router.now() + self._database.timeout, SendResult()
         while True:
-            created_ts = yield from router.get_timestamps(1, deadline - router.now())
-            if created_ts is None:
-                raise Unavailable(NO_TIMESTAMP_MESSAGE)
+            created_ts = yield from fresh_timestamp(router, deadline - router.now())
             lease_id, sent_at = chosen_id or self._first_id + (created_ts >> LOGICAL_BITS), router.now()
             message = GrantLease(self._txn_ids.next(), created_ts, lease_id, ceil(seconds * 1000))
             try:

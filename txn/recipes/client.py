@@ -6,7 +6,8 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.client.timestamps import fresh_timestamp
+from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
 # The failures after which the same operation may succeed a moment later.
 TRANSIENT_ERRORS: Final = (Aborted, OutcomeUnknown, Unavailable)
@@ -59,7 +60,5 @@ def in_coordination_space(database: KvDatabase) -> KvDatabase:
 
 def next_id(database: KvDatabase) -> Coro[int]:
     """Return a number above all that any client got before this call began (rule D6). Raises Unavailable."""
-    timestamp = yield from database.router.get_timestamps(1, database.timeout)
-    if timestamp is None:
-        raise Unavailable(NO_TIMESTAMP_MESSAGE)
+    timestamp = yield from fresh_timestamp(database.router, database.timeout)
     return timestamp >> LOGICAL_BITS

@@ -14,7 +14,8 @@ from argosy.ranges.base.sizes import oversized_part, too_old
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.loop import backoff_seconds
-from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, HistoryCollected, PermissionDenied, Unavailable
+from argosy.txn.client.timestamps import fresh_timestamp
+from argosy.txn.protocol.errors import BadInput, HistoryCollected, PermissionDenied
 from argosy.txn.watch.buffer import Batch, ChangeBuffer, Reply
 from argosy.txn.watch.hub import SharedRequest, Watcher, hub_of
 from argosy.txn.watch.limits import BATCH_BYTES_MAX, BUFFER_BYTES_MAX
@@ -79,7 +80,7 @@ class KvWatch(Watcher):
         if part and not (yield from has_cluster_version(self._database, SIZES_VERSION, recheck_seconds=0.0)):
             raise too_old(part).error()
         if self.after is None:
-            after = yield from self._fresh_timestamp()
+            after = yield from fresh_timestamp(self._router, self._timeout)
             self._start_at(after)
         else:
             yield from self._require_past(self.after)
@@ -120,7 +121,7 @@ class KvWatch(Watcher):
         The batch is empty if there is no such change. Raises BadInput for a future timestamp, or Unavailable.
         """
         if timestamp is None:
-            timestamp = yield from self._fresh_timestamp()
+            timestamp = yield from fresh_timestamp(self._router, self._timeout)
         else:
             yield from self._require_past(timestamp)
         self.request_batch(timestamp)
@@ -151,15 +152,9 @@ class KvWatch(Watcher):
         if self.after is None:  # Of several concurrent calls of `open`, the first decides.
             self.after, self.buffer = after, ChangeBuffer(self._start, self._end, after, self._buffer_bytes)
 
-    def _fresh_timestamp(self) -> Coro[int]:
-        timestamp = yield from self._router.get_timestamps(1, self._timeout)
-        if timestamp is None:
-            raise Unavailable(NO_TIMESTAMP_MESSAGE)
-        return timestamp
-
     def _require_past(self, timestamp: int) -> Coro[None]:
         if timestamp > self._router.latest_ts:
-            latest_ts = yield from self._fresh_timestamp()
+            latest_ts = yield from fresh_timestamp(self._router, self._timeout)
             if timestamp > latest_ts:
                 raise BadInput(
                     f"watch timestamp {timestamp} is in the future (latest timestamp: {latest_ts}); "

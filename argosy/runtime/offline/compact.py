@@ -24,13 +24,14 @@ from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.runtime.embedded import open_blocking
 from argosy.runtime.local_node import NodeOptions
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.gc.holds import HoldMonitor
 from argosy.txn.gc.safe_point import read_samples
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.protocol.config import RETENTION_SECONDS, Retention
-from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, Unavailable
+from argosy.txn.protocol.errors import BadInput, Unavailable
 
 TIMEOUT_SECONDS: Final = 60.0
 
@@ -89,10 +90,8 @@ def _collect(database: KvDatabase, retention_seconds: float) -> Coro[bool]:
     if retention_seconds:
         samples, cutoff = (yield from read_samples(database)), wall_time() - retention_seconds
         safe_point = max((each.timestamp for each in samples if each.time <= cutoff), default=0)
-    elif (timestamp := (yield from router.get_timestamps(1, database.timeout))) is not None:
-        safe_point = timestamp
     else:
-        raise Unavailable(NO_TIMESTAMP_MESSAGE)
+        safe_point = yield from fresh_timestamp(router, database.timeout)
     limit = yield from HoldMonitor(database, wall_time, is_offline=True).limit()
     worker = GcWorker(router, IntentResolver(router), pause_seconds=0.0)
     if safe_point and not (yield from worker.collect(min(safe_point, limit))):

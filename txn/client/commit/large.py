@@ -29,6 +29,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.reads.activity import Activity
 from argosy.txn.client.spill.spans import Span, coalesce_spans
 from argosy.txn.client.spill.writes import SpilledWrites
+from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.coordinator.commit_state import CommitState, PrewriteItems
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
@@ -42,13 +43,11 @@ from argosy.txn.protocol.config import (
     WRITE_SPANS_MAX,
 )
 from argosy.txn.protocol.errors import (
-    NO_TIMESTAMP_MESSAGE,
     Aborted,
     ArgosyError,
     BadInput,
     OutcomeUnknown,
     RequestRejected,
-    Unavailable,
 )
 from argosy.txn.protocol.replies import (
     IntentMissing,
@@ -154,7 +153,7 @@ class LargeCommit:
 
     def _prewrite_all(self) -> Coro[int]:
         """Write all intents, and return the highest of their timestamps."""
-        lowest_ts = min_commit_ts = yield from self._fresh_timestamp()
+        lowest_ts = min_commit_ts = yield from fresh_timestamp(self._router, self._timeout)
         for items in self._batches():
             txn = self._state(items, frozenset(), ())
             txn.min_commit_ts = min_commit_ts
@@ -186,10 +185,10 @@ class LargeCommit:
     def _refresh_and_commit(self, lowest_ts: int) -> Coro[int]:
         """Hold readers back, refresh the reads at a fresh timestamp, and commit there (rule B5)."""
         if self._set.scanned_rows > REFRESH_SPAN_KEYS_MAX:  # The ranges remember this pass, so the next one is short.
-            yield from self._refresh((yield from self._fresh_timestamp()), frozenset())
+            yield from self._refresh((yield from fresh_timestamp(self._router, self._timeout)), frozenset())
         for attempt in range(COMMIT_ATTEMPTS):
             yield from self._heartbeat(min(FIRST_SEAL_SECONDS * 2**attempt, SEAL_SECONDS_MAX))
-            commit_ts = yield from self._fresh_timestamp()
+            commit_ts = yield from fresh_timestamp(self._router, self._timeout)
             if commit_ts < lowest_ts:  # A client has forged a future timestamp.
                 break
             yield from self._refresh(commit_ts, frozenset(self._unwritten_reads))
@@ -262,12 +261,6 @@ class LargeCommit:
         result = yield from self._router.call(self._primary, message, self._timeout)
         if type(result.reply) is not kind:
             raise _error_of(result.reply, result.reason)
-
-    def _fresh_timestamp(self) -> Coro[int]:
-        timestamp = yield from self._router.get_timestamps(1, self._timeout)
-        if timestamp is None:
-            raise Unavailable(NO_TIMESTAMP_MESSAGE)
-        return timestamp
 
 
 def _error_of(reply: object, reason: str = "") -> Exception:

@@ -2,9 +2,9 @@
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
+from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.protocol.errors import (
-    NO_TIMESTAMP_MESSAGE,
     QUORUM_HINT,
     HistoryCollected,
     OutcomeUnknown,
@@ -23,8 +23,8 @@ def find_outcome(router: Router, packed_ticket: object, timeout: float) -> Coro[
     """
     ticket = unpack_ticket(packed_ticket)
     # A client learns the cluster id from its first connection.
-    if not router.cluster and (yield from router.get_timestamps(1, timeout)) is None:
-        raise Unavailable(NO_TIMESTAMP_MESSAGE)
+    if not router.cluster:
+        yield from fresh_timestamp(router, timeout)
     if ticket.cluster != router.cluster:
         raise HistoryCollected(0, "the ticket belongs to another cluster; connect to the cluster that got the write")
     # The owner has given up, so it gets no time to finish.

@@ -11,6 +11,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX, TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.messages import STALENESS_SECONDS_MAX, GetStaleTimestamp, StaleTimestampResponse
 from argosy.ranges.routing.router import Router
+from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, Unavailable
 
 
@@ -55,9 +56,7 @@ class SnapshotTimestamps:
             raise BadInput(f"`at` must be the timestamp of a transaction or snapshot, or a time, not {read_ts!r}")
         rounded_ts = read_ts | LOGICAL_MAX
         if rounded_ts >= self._router.latest_ts // TIMESTAMP_STEP * TIMESTAMP_STEP:
-            latest_ts = yield from self._router.get_timestamps(1, timeout)
-            if latest_ts is None:
-                raise Unavailable(NO_TIMESTAMP_MESSAGE)
+            latest_ts = yield from fresh_timestamp(self._router, timeout)
             if rounded_ts >= latest_ts:
                 raise BadInput(f"snapshot timestamp {read_ts} is in the future (latest timestamp: {latest_ts})")
         return rounded_ts

@@ -5,19 +5,18 @@ each row. That gets slower as the database grows. Such chunks are therefore held
 later as chunks that each cover a narrow span. A load of one chunk, or one in key order, never uses the file.
 """
 
-import os
-import tempfile
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
 from operator import itemgetter
-from typing import IO, NamedTuple
+from typing import NamedTuple
 
 from argosy.api import arguments
 from argosy.api.arguments import BytesOrStr
 from argosy.node.base.clock import Clock
 from argosy.node.base.codec import encode, typed_decoder
+from argosy.node.base.scratch import ScratchFile
 
 Row = tuple[bytes, bytes]
 # The held rows are written when either limit is reached, so a slow or endless source still makes progress.
@@ -40,16 +39,15 @@ class SortedChunk(NamedTuple):
 class _Run:
     """A held chunk, which is read back block by block."""
 
-    def __init__(self, descriptor: int, extents: Iterable[tuple[int, int]]) -> None:
-        self._descriptor = descriptor
+    def __init__(self, file: ScratchFile, extents: Iterable[tuple[int, int]]) -> None:
+        self._file = file
         self._extents = deque(extents)
         self.block: list[Row] = []
         self._read_block()
 
     def _read_block(self) -> None:
         if self._extents:
-            offset, size = self._extents.popleft()
-            self.block = _decode_block(os.pread(self._descriptor, size, offset))
+            self.block = _decode_block(self._file.read(*self._extents.popleft()))
 
     def take_through(self, key: bytes) -> list[Row]:
         """Remove and return the rows of the current block up to and including `key`."""
@@ -66,38 +64,33 @@ class _HeldChunks:
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
-        self._file: IO[bytes] | None = None
-        self.extents: list[list[tuple[int, int]]] = []  # The offset and size of each block of each chunk.
-        self._size = 0
+        self._file = ScratchFile()
+        self.extents: list[list[tuple[int, int]]] = []  # The start and end of each block of each chunk.
         self._due_at = 0.0
 
     def hold(self, chunk: list[Row]) -> bool:
         """Append a chunk. Returns False if there is no temporary directory, or no space in it."""
-        extents, offset, step = [], self._size, -(-len(chunk) // BLOCKS_PER_CHUNK)
+        if not self.extents:
+            self._due_at = self._now() + HELD_SECONDS_MAX
+        extents = []
+        step = -(-len(chunk) // BLOCKS_PER_CHUNK)
         try:
-            if self._file is None:
-                self._file = tempfile.TemporaryFile(prefix="argosy-batch-", buffering=0)  # noqa: SIM115  # see `close`
-                self._due_at = self._now() + HELD_SECONDS_MAX
             for first in range(0, len(chunk), step):
-                block = encode(chunk[first : first + step])
-                if os.pwrite(self._file.fileno(), block, offset) < len(block):
-                    return False
-                extents.append((offset, len(block)))
-                offset += len(block)
+                offset = self._file.append(encode(chunk[first : first + step]))
+                extents.append((offset, self._file.size))
         except OSError:
             return False
         self.extents.append(extents)
-        self._size = offset
         return True
 
     @property
     def is_due(self) -> bool:
         """Whether the held chunks have reached a limit."""
-        return self._size >= HELD_BYTES_MAX or len(self.extents) >= HELD_CHUNKS_MAX or self._now() >= self._due_at
+        return self._file.size >= HELD_BYTES_MAX or len(self.extents) >= HELD_CHUNKS_MAX or self._now() >= self._due_at
 
     def drain(self) -> Iterator[SortedChunk]:
         """Yield all held rows in key order, and discard the file. The last value of a repeated key wins."""
-        runs = [] if self._file is None else [_Run(self._file.fileno(), extents) for extents in self.extents]
+        runs = [_Run(self._file, extents) for extents in self.extents]
         merged: dict[bytes, bytes] = {}
         taken = size = 0
         while runs:
@@ -116,9 +109,9 @@ class _HeldChunks:
 
     def close(self) -> None:
         """Discard the held chunks, which frees their disk space."""
-        if self._file is not None:
-            self._file.close()
-        self._file, self.extents, self._size = None, [], 0
+        self._file.close()
+        self._file = ScratchFile()
+        self.extents = []
 
 
 def sort_chunks(chunks: Iterable[list[Row]], now: Callable[[], float]) -> Generator[SortedChunk, None, None]:

@@ -3,8 +3,8 @@
 import os
 import resource
 from functools import cache
-from typing import IO
 
+from argosy.node.base.scratch import open_temporary_file
 from argosy.runtime.memory.limits import cgroup_limit, machine_memory
 from argosy.sql.base.cache import scale_caches
 from argosy.sql.base.limits import OPERATOR_MEMORY_MAX, SPILL_BYTES_MAX, TOTAL_MEMORY_MAX
@@ -26,7 +26,7 @@ def system_workspace(processes: int = 1, memory_scale: float = 1.0) -> Workspace
     share = int(_available_memory() * MEMORY_SHARE) // processes
     default_total = max(min(int(TOTAL_MEMORY_MAX * memory_scale), share), 4 * (operator_limit or 0))
     workspace = Workspace(
-        _open_temporary_file,
+        open_temporary_file,
         operator_limit or OPERATOR_MEMORY_MAX,
         SPILL_BYTES_MAX if disk_limit is None else disk_limit,
         _process_pool(_mebibytes("ARGOSY_SQL_TOTAL_MEMORY_MB", 1) or default_total),
@@ -54,10 +54,3 @@ def _mebibytes(name: str, least: int) -> int | None:
     if not (text.isascii() and text.isdigit() and len(text) < 12 and int(text) >= least):
         raise BadInput(f"{name} must be a whole number of MiB, at least {least}, not {text[:40]!r}")
     return int(text) << 20
-
-
-def _open_temporary_file() -> IO[bytes]:
-    """Open a file that only this user can read. It has no name, so it vanishes even if the process is killed."""
-    import tempfile  # Most programs never spill.
-
-    return tempfile.TemporaryFile(buffering=0, prefix="argosy-sql-")

@@ -6,6 +6,7 @@ from typing import IO, TYPE_CHECKING, NamedTuple
 
 from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.scratch import open_temporary_file
 from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX
 
 if TYPE_CHECKING:
@@ -17,20 +18,13 @@ def _do_nothing() -> None:
     pass
 
 
-def _open_temporary_file() -> IO[bytes]:
-    """Open a file that only this user can read. It has no name, so it vanishes even if the process is killed."""
-    import tempfile  # Most programs never spill.
-
-    return tempfile.TemporaryFile(buffering=0, prefix="argosy-transaction-")
-
-
 class MemoryLimits(NamedTuple):
     """The part of a transaction that stays in memory. Tests and the simulator lower it."""
 
     keys: int = TRANSACTION_KEYS_MAX  # of the write buffer, and likewise of the read set and of SQL's row locks
     size: int = TRANSACTION_BYTES_MAX  # the bytes of the keys and values in the write buffer
     batch_keys: int = 4_096  # the keys of a large transaction that are prewritten in one round
-    open_file: Callable[[], IO[bytes]] = _open_temporary_file  # for the writes beyond these limits
+    open_file: Callable[[], IO[bytes]] = open_temporary_file  # for the writes beyond these limits
 
 
 DEFAULT_LIMITS = MemoryLimits()

@@ -2,9 +2,9 @@
 
 from bisect import bisect_right
 from collections.abc import Hashable, Iterable, Iterator
-from typing import IO
 from weakref import finalize
 
+from argosy.node.base.scratch import ScratchFile
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS, SPILL_BLOCK_BYTES, SPILL_PARTITIONS
 from argosy.sql.base.memory import Reservation, estimate_batch_bytes
@@ -12,32 +12,40 @@ from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.spill.codec import BlockCodec
 from argosy.sql.executor.spill.workspace import Workspace
 
-Block = tuple[int, int]  # offset and length in a file
+Block = tuple[int, int]  # the offsets of its start and its end in a file
 CACHED_BLOCKS = 16  # blocks that a spool keeps decoded for access by position
 
 
-class _OpenFile:
-    """An open temporary file and its share of the disk limit."""
+class _OpenFile(ScratchFile):
+    """A temporary file with its codec and its share of the disk limit."""
 
     def __init__(self, workspace: Workspace) -> None:
-        self.workspace = workspace
-        self.stream: IO[bytes] = workspace.open_file()
+        super().__init__(workspace.open_file)
+        self._workspace = workspace
         self.codec = BlockCodec()
-        self.size = 0
 
-    def append(self, data: bytes) -> Block:
-        """Write `data` at the end of the file, and return its place."""
-        offset, rest = self.stream.seek(self.size), memoryview(data)
-        while rest:  # An unbuffered file may accept only a part.
-            rest = rest[self.stream.write(rest) :]
-        self.size += len(data)
-        self.workspace.disk_used += len(data)
-        return offset, len(data)
+    def append_rows(self, rows: Rows) -> Block:
+        """Write rows at the end of the file, and return their place."""
+        workspace = self._workspace
+        data = self.codec.encode(rows)
+        if workspace.disk_used + len(data) > workspace.disk_limit:
+            message = f"temporary files exceed the limit of {workspace.disk_limit >> 20} MiB"
+            raise SqlError("53400", message, hint="select fewer rows or columns, or raise ARGOSY_SQL_TEMP_MB")
+        offset = self.append(data)
+        workspace.disk_used += len(data)
+        return offset, self.size
 
     def close(self) -> None:
-        """Close the file, which deletes it."""
-        self.workspace.disk_used -= self.size
-        self.stream.close()
+        """Delete the file, and give up its share."""
+        self._workspace.disk_used -= self.size
+        super().close()
+
+    def _failure(self, verb: str, error: OSError) -> SqlError:
+        return SqlError(
+            "53100",
+            f"cannot {verb} a temporary file: {error.strerror or error}",
+            hint="free some disk space, or set TMPDIR to a directory with more",
+        )
 
 
 class SpillFile:
@@ -49,43 +57,19 @@ class SpillFile:
 
     def write(self, rows: Rows) -> Block:
         """Store a block. Raises 53400 if the limit is reached, or 53100 if the file cannot be written."""
-        workspace = self._workspace
+        if self._file is None:
+            self._file = _OpenFile(self._workspace)
+            finalize(self, self._file.close)
         try:
-            if self._file is None:
-                self._file = _OpenFile(workspace)
-                finalize(self, self._file.close)
-            data = self._file.codec.encode(rows)
-            if workspace.disk_used + len(data) <= workspace.disk_limit:
-                return self._file.append(data)
-        except OSError as error:
-            raise self._fail(_storage_error("write", error)) from None
-        message = f"temporary files exceed the limit of {workspace.disk_limit >> 20} MiB"
-        raise self._fail(SqlError("53400", message, hint="select fewer rows or columns, or raise ARGOSY_SQL_TEMP_MB"))
-
-    def _fail(self, error: SqlError) -> SqlError:
-        """Free the file's space now. The traceback of `error` may refer to the file for a long time."""
-        if self._file is not None:
-            self._file.stream.close()
-            self._workspace.disk_used -= self._file.size
-            self._file.size = 0
-        return error
+            return self._file.append_rows(rows)
+        except SqlError:
+            self._file.close()  # The traceback may refer to the file for a long time.
+            raise
 
     def read(self, block: Block) -> Rows:
         """Return the rows of a block. Raises 53100 if the file cannot be read."""
         assert self._file is not None, "a block must be written before it is read"
-        try:
-            self._file.stream.seek(block[0])
-            return self._file.codec.decode(self._file.stream.read(block[1]))
-        except OSError as error:
-            raise _storage_error("read", error) from None
-
-
-def _storage_error(verb: str, error: OSError) -> SqlError:
-    return SqlError(
-        "53100",
-        f"cannot {verb} a temporary file: {error.strerror or error}",
-        hint="free some disk space, or set TMPDIR to a directory with more",
-    )
+        return self._file.codec.decode(self._file.read(*block))
 
 
 class Spool:

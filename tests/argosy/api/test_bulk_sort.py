@@ -1,7 +1,8 @@
 """The external sort of a bulk load changes the order of the writes, and nothing else."""
 
-import os
+import errno
 import tempfile
+from io import BytesIO
 from itertools import count, islice, pairwise
 from random import Random
 
@@ -50,10 +51,18 @@ def test_sorted_rows_need_no_file(monkeypatch):
     assert_same_result([(b"%04d" % number, b"") for number in range(1000)])
 
 
+class SmallDisk(BytesIO):
+    def write(self, data):
+        if self.tell() == 5000:
+            raise OSError(errno.ENOSPC, "No space left on device")
+        return super().write(data[: 5000 - self.tell()])
+
+
 def test_load_continues_without_temporary_space(monkeypatch):
-    pwrite, rows = os.pwrite, list(islice(random_rows(500), 2000))
-    monkeypatch.setattr(os, "pwrite", lambda fd, data, offset: pwrite(fd, data[: max(0, 5000 - offset)], offset))
-    assert_same_result(rows)
+    rows = list(islice(random_rows(500), 2000))
+    with monkeypatch.context() as patched:
+        patched.setattr(tempfile, "TemporaryFile", lambda **_: SmallDisk())
+        assert_same_result(rows)
     monkeypatch.setattr(tempfile, "tempdir", "/nonexistent")
     assert_same_result(rows)
 

@@ -8,10 +8,10 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import accumulate, groupby
 from operator import add, attrgetter, length_hint
-from typing import IO, Final, NamedTuple
-from weakref import finalize
+from typing import Final, NamedTuple
 
 from argosy.node.base.codec import encode, typed_decoder
+from argosy.node.base.scratch import ScratchFile
 from argosy.txn.protocol.errors import Unavailable
 
 Changes = dict[bytes, bytes | None]  # None stands for a delete.
@@ -28,47 +28,14 @@ _decode_keys: Callable[[bytes], list[bytes]] = typed_decoder(list[bytes])
 _decode_values: Callable[[bytes], list[bytes | None]] = typed_decoder(list[bytes | None])
 
 
-class RunFile:
-    """A temporary file that is only appended to. It is created by the first write, and deleted with its last reference.
+class RunFile(ScratchFile):
+    """The temporary file of a large transaction. Its methods raise Unavailable."""
 
-    Both methods raise Unavailable. `reads` measures the work of searches, in calls of `read`.
-    """
-
-    def __init__(self, open_file: Callable[[], IO[bytes]]) -> None:
-        self._open_file = open_file
-        self._stream: IO[bytes] | None = None
-        self._size = self.reads = 0
-
-    def append(self, data: bytes) -> int:
-        """Write `data` at the end, and return its offset."""
-        try:
-            if self._stream is None:
-                self._stream = self._open_file()
-                finalize(self, self._stream.close)
-            offset, rest = self._stream.seek(self._size), memoryview(data)
-            while rest:  # An unbuffered file may accept only a part.
-                rest = rest[self._stream.write(rest) :]
-        except OSError as error:
-            raise _file_error("write", error) from None
-        self._size += len(data)
-        return offset
-
-    def read(self, first: int, last: int) -> bytes:
-        """Return the bytes between two offsets."""
-        assert self._stream is not None, "a block must be written before it is read"
-        self.reads += 1
-        try:
-            self._stream.seek(first)
-            return self._stream.read(last - first)
-        except OSError as error:
-            raise _file_error("read", error) from None
-
-
-def _file_error(verb: str, error: OSError) -> Unavailable:
-    return Unavailable(
-        f"cannot {verb} the temporary file of a large transaction: {error.strerror or error}; free some disk space, or "
-        "set TMPDIR to a directory with more"
-    )
+    def _failure(self, verb: str, error: OSError) -> Unavailable:
+        return Unavailable(
+            f"cannot {verb} the temporary file of a large transaction: {error.strerror or error}; "
+            "free some disk space, or set TMPDIR to a directory with more"
+        )
 
 
 class Run:

@@ -156,7 +156,7 @@ class BackupWorkload(Workload):
         else:
             chain.append(_Backup(after, read_ts, [version for file in files[:-1] for version in file]))
             outcome = "incremental" if after else "full"
-        self.outcomes[outcome] = self.outcomes.get(outcome, 0) + 1
+        self.count(outcome)
         if self.rng.random() < 0.98:  # Otherwise the backup's process has died.
             yield from hold.release()
 

@@ -69,6 +69,10 @@ class Workload:
 
     # -- Helpers for subclasses --------------------------------------------------------------------------------------
 
+    def count(self, event: str) -> None:
+        """Count an event in the statistics of the run."""
+        self.outcomes[event] = self.outcomes.get(event, 0) + 1
+
     def next_unique_id(self) -> int:
         """Return a number that this run has not used yet."""
         self._last_unique_id += 1
@@ -87,7 +91,7 @@ class Workload:
             name, outcome = "unknown", Outcome.UNKNOWN
         except Unavailable:
             name, outcome = "unavailable", Outcome.FAILED
-        self.outcomes[name] = self.outcomes.get(name, 0) + 1
+        self.count(name)
         return (begin, self.clock(), outcome, client), result
 
     def retry_until_ok(self, make_coroutine: Callable[[], Coro[T]]) -> Generator[Any, Any, tuple[OperationFields, T]]:

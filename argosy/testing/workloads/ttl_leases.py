@@ -100,7 +100,7 @@ class TtlLeaseWorkload(Workload):
             (_, _, outcome, _), _ = yield from self.run_operation(client, operation)
         except LeaseExpired:
             assert lease is not None, "only an operation with a lease may raise LeaseExpired"
-            self.outcomes["expired"] = self.outcomes.get("expired", 0) + 1
+            self.count("expired")
             self._checker.record_dead(lease.id)
             return False
         return outcome is Outcome.OK

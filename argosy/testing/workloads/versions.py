@@ -193,4 +193,4 @@ class VersionWorkload(Workload):
             name = "found not applied" if write.reports[-1] is None else "found applied"
         except HistoryCollected:
             name = "found collected"
-        self.outcomes[name] = self.outcomes.get(name, 0) + 1
+        self.count(name)

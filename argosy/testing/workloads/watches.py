@@ -160,7 +160,7 @@ class WatchWorkload(Workload):
                 recent = history.batches[-self.rng.choice((1, REWIND_BATCHES_MAX)) :]
                 after = recent[0].timestamp if recent else history.after
             except HistoryCollected:
-                self.outcomes["collected"] = self.outcomes.get("collected", 0) + 1
+                self.count("collected")
                 after = None
             except Unavailable:
                 pass
@@ -173,7 +173,7 @@ class WatchWorkload(Workload):
             batch = yield from watch.next_batch(1.0)
             if batch is not None:
                 history.batches.append(batch)
-                self.outcomes["batches"] = self.outcomes.get("batches", 0) + 1
+                self.count("batches")
             if watch.buffer.pending_bytes > buffer_bytes and len(watch.buffer._pending) > 1:
                 raise Violation(f"a watch buffers {watch.buffer.pending_bytes} bytes, above {buffer_bytes} (rule W5)")
             if consumer.pause_seconds:

@@ -26,10 +26,6 @@ class RecipeWorkload(Workload):
     keyspace = COORDINATION_SPACE
     concurrency = 2
 
-    def count(self, event: str) -> None:
-        """Count an event in the statistics of the run."""
-        self.outcomes[event] = self.outcomes.get(event, 0) + 1
-
     def cancel_soon(self, coroutine: Coro[Any], undo: Callable[[], Coro[None]]) -> Coro[None]:
         """Close a coroutine at a random moment, ignore its result, and clean up as the public API does."""
         finished = Signal()

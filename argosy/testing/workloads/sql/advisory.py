@@ -8,14 +8,13 @@ from collections.abc import Callable
 from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
-from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers.advisory_locks import Tenure, check_tenures
 from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.recipes.base import RecipeWorkload
-from argosy.testing.workloads.sql.connections import Gateways, query
+from argosy.testing.workloads.sql.connections import GatewayWorkload, query
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Aborted
 from argosy.txn.recipes.names import LOCK, kind_prefix
@@ -25,17 +24,15 @@ REVOKE_PROBABILITY = 0.15
 PAUSE_SECONDS = (0.0, 0.0, 0.02, 0.4)  # between two statements of a holder
 
 
-class AdvisoryLockWorkload(RecipeWorkload):
+class AdvisoryLockWorkload(GatewayWorkload, RecipeWorkload):
     """Session and transaction locks that are taken before or after the snapshot, and taken again by their holder."""
 
     name = "sql-locks"
-    keyspace = SQL_SPACE
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
         prefix = index_prefix(FIRST_TABLE_ID, PRIMARY_INDEX_ID)
         self.keys = [prefix + encode_tuple((key,)) for key in (0, 16, 64, 256)]
-        self._gateways = Gateways()
         self._tenures: list[Tenure] = []
         self._is_committed: dict[int, bool] = {}  # by row id, where the outcome is known
         self._rows: set[int] = set()

@@ -4,11 +4,10 @@ from collections.abc import Callable
 from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.storage.key_encoding import CHANGE_LOG_KEY, TABLES_PREFIX, table_key
 from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.recipes.base import RecipeWorkload
-from argosy.testing.workloads.sql.connections import Gateways, SimulatedSession, query
+from argosy.testing.workloads.sql.connections import GatewayWorkload, SimulatedSession, query
 from argosy.txn.client.database import KvDatabase
 
 TABLE_COUNT = 12
@@ -20,16 +19,14 @@ CHANGES = (
 LISTING = "SELECT relname, relnatts FROM pg_class WHERE relnamespace = 2200 AND relkind = 'r' ORDER BY 1"
 
 
-class CatalogWorkload(RecipeWorkload):
+class CatalogWorkload(GatewayWorkload, RecipeWorkload):
     """Transactions with schema changes, which check each gateway's mirror of the catalog (rules SC1 and SC2)."""
 
     name = "sql-catalog"
-    keyspace = SQL_SPACE
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
         self.keys = [CHANGE_LOG_KEY, TABLES_PREFIX, table_key("t5")]
-        self._gateways = Gateways()
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Run one transaction."""

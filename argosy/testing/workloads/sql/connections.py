@@ -1,6 +1,7 @@
 """PostgreSQL sessions in simulated client processes, each of which acts as a gateway."""
 
-from collections.abc import Container
+from collections.abc import Callable, Container
+from random import Random
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
@@ -13,6 +14,7 @@ from argosy.sql.session.sources import simulated_sources
 from argosy.sql.storage.catalog import Table, all_tables
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.testing.checkers.history import Violation
+from argosy.testing.workloads.base import Workload
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.requests import unlock
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
@@ -95,3 +97,19 @@ def query(session: PostgresSession, text: str, expected: Container[str] = TRANSI
             raise Violation(f"unexpected error {error.state} of {text!r}: {error}") from error
         raise (OutcomeUnknown if error.state == "40003" else Aborted)(str(error)) from error
     return rows
+
+
+class GatewayWorkload(Workload):
+    """A workload whose clients open PostgreSQL sessions. `schema` holds statements that can safely be repeated."""
+
+    keyspace = SQL_SPACE
+    schema = ""
+
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        super().__init__(rng, clock)
+        self._gateways = Gateways()
+
+    def prepare(self, database: KvDatabase) -> Coro[None]:
+        """Create the schema, if there is one."""
+        if self.schema:
+            yield from self.retry_until_ok(lambda: query(self._gateways.connect(database, {}), self.schema))

@@ -7,14 +7,12 @@ from collections.abc import Callable
 from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import NOTIFICATIONS_PREFIX, table_prefix
 from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.notifications import Listening, Sending, check_notifications
-from argosy.testing.workloads.base import Workload
-from argosy.testing.workloads.sql.connections import Gateways, query
+from argosy.testing.workloads.sql.connections import GatewayWorkload, query
 from argosy.txn.client.database import KvDatabase
 
 BACKLOG_BYTES = 6_000  # A listener that lags soon reaches this limit.
@@ -23,27 +21,21 @@ PAUSE_SECONDS = (0.0, 0.02, 0.2)  # before a COMMIT
 CATCH_UP_SECONDS = 80.0
 
 
-class NotificationWorkload(Workload):
+class NotificationWorkload(GatewayWorkload):
     """Notifications of statements and of transaction blocks, with duplicates, savepoints and rollbacks."""
 
     name = "sql-notify"
-    keyspace = SQL_SPACE
+    schema = "CREATE TABLE IF NOT EXISTS sent (id integer PRIMARY KEY)"
     concurrency = 2
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
         inside = [NOTIFICATIONS_PREFIX + bytes((first,)) for first in (0, 64, 128, 192)]
         self.keys = [*inside, table_prefix(FIRST_TABLE_ID)]
-        self._gateways = Gateways()
         self._listeners: dict[int, tuple[PostgresSession, Listening]] = {}  # by client
         self._listenings: list[Listening] = []
         self._sendings: dict[int, Sending] = {}
         self._committed: dict[int, Sending] = {}
-
-    def prepare(self, database: KvDatabase) -> Coro[None]:
-        """Create the table."""
-        create = "CREATE TABLE IF NOT EXISTS sent (id integer PRIMARY KEY)"
-        yield from self.retry_until_ok(lambda: query(self._gateways.connect(database, {}), create))
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Start or stop listening, or send a notification."""

@@ -10,14 +10,18 @@ from functools import partial
 from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
-from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.rows import Rows
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers import sql_indexes
 from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.recipes.base import EXPECTED_ERRORS, RecipeWorkload
-from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, SimulatedSession, query
+from argosy.testing.workloads.sql.connections import (
+    TRANSIENT_STATES,
+    GatewayWorkload,
+    SimulatedSession,
+    query,
+)
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Aborted
 
@@ -68,11 +72,11 @@ LOSS_SECONDS = 0.5  # between the loss of a transaction's locks and its next sta
 Work = Callable[[SimulatedSession], Coro[None]]
 
 
-class RowLockWorkload(RecipeWorkload):
+class RowLockWorkload(GatewayWorkload, RecipeWorkload):
     """Transfers, numbering under a lock, a job queue, unique values and foreign keys, beside schema changes."""
 
     name = "sql-rows"
-    keyspace = SQL_SPACE
+    schema = SCHEMA
     serializable_probability = 0.25
     loss_probability = 0.04  # before each statement
     cancel_probability = 0.05
@@ -83,15 +87,10 @@ class RowLockWorkload(RecipeWorkload):
         super().__init__(rng, clock)
         tables = [index_prefix(FIRST_TABLE_ID + each, PRIMARY_INDEX_ID) for each in range(6)]
         self.keys = [prefix + encode_tuple((key,)) for prefix in tables for key in (0, 2, 100)]
-        self._gateways = Gateways()
         self._is_committed: dict[int, bool] = {}  # by the id of an event, where the outcome is known
         self._events: dict[SimulatedSession, list[int]] = {}  # those of each open transaction
         self._stored_events: set[int] = set()
         self._running_rivals = 0  # of `_race_for_parent`, which may outlast their clients
-
-    def prepare(self, database: KvDatabase) -> Coro[None]:
-        """Create the tables."""
-        yield from self.retry_until_ok(lambda: query(self._gateways.connect(database, {}), SCHEMA))
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Run one transaction, schema change or check in a new session."""

@@ -8,14 +8,12 @@ from collections.abc import Callable
 from random import Random
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.rows import Rows
 from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_value, index_prefix
 from argosy.testing.checkers.history import Violation
-from argosy.testing.workloads.base import Workload
-from argosy.testing.workloads.sql.connections import Gateways, SimulatedSession, query
+from argosy.testing.workloads.sql.connections import GatewayWorkload, SimulatedSession, query
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
 
@@ -30,12 +28,11 @@ EVENTS_BEFORE_REWRITE = 100  # A rewrite moves the rows away from the keys at wh
 Work = Callable[[SimulatedSession], Coro[None]]
 
 
-class SqlShardsWorkload(Workload):
+class SqlShardsWorkload(GatewayWorkload):
     """Inserts, deletes, ordered scans and conversions of one table."""
 
     name = "sql-shards"
     concurrency = 3
-    keyspace = SQL_SPACE
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
@@ -43,7 +40,6 @@ class SqlShardsWorkload(Workload):
         self.keys = [
             Buckets(each, 3).stored_key(each + encode_value(key)) for each in prefixes for key in range(3, 40, 4)
         ]
-        self._gateways = Gateways()
         self._kept: set[int] = set()  # the ids of the acknowledged events that are never deleted
         self._tickets = {0}
         self._errors: list[str] = []

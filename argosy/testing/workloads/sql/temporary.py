@@ -21,7 +21,12 @@ from argosy.sql.storage.key_encoding import (
 )
 from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.recipes.base import EMPTY_SECONDS_MAX, EXPECTED_ERRORS, RecipeWorkload
-from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, SimulatedSession, query
+from argosy.testing.workloads.sql.connections import (
+    TRANSIENT_STATES,
+    GatewayWorkload,
+    SimulatedSession,
+    query,
+)
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Aborted
 
@@ -30,22 +35,16 @@ PAUSE_SECONDS = (0.0, 0.02, 0.4)  # between two statements of a session
 TABLE_NAMES = "SELECT relname FROM pg_class WHERE relpersistence = 't'"
 
 
-class TemporaryTableWorkload(RecipeWorkload):
+class TemporaryTableWorkload(GatewayWorkload, RecipeWorkload):
     """Temporary tables that all have one name, with each of the ON COMMIT clauses that keep the table."""
 
     name = "sql-temp"
-    keyspace = SQL_SPACE
+    schema = "CREATE TABLE IF NOT EXISTS work (id integer PRIMARY KEY)"
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
         self.keys = [TABLES_PREFIX, NAMESPACES_PREFIX, TEMPORARY_SCHEMAS_PREFIX, table_prefix(FIRST_TABLE_ID)]
-        self._gateways = Gateways()
         self._misplaced: list[int] = []
-
-    def prepare(self, database: KvDatabase) -> Coro[None]:
-        """Create the permanent table."""
-        create = "CREATE TABLE IF NOT EXISTS work (id integer PRIMARY KEY)"
-        yield from self.retry_until_ok(lambda: query(self._gateways.connect(database, {}), create))
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Revoke a lease, remove abandoned schemas, or run a session."""

@@ -5,13 +5,11 @@ from collections.abc import Callable
 from random import Random
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.rows import Rows
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import table_prefix
 from argosy.testing.checkers.history import Outcome, Violation
-from argosy.testing.workloads.base import Workload
-from argosy.testing.workloads.sql.connections import Gateways, query
+from argosy.testing.workloads.sql.connections import GatewayWorkload, query
 from argosy.txn.client.database import KvDatabase
 
 ACCOUNTS, BALANCE = 12, 10  # With fewer accounts, deadlocks take up most of a run.
@@ -48,23 +46,18 @@ UNION ALL SELECT 'refused', 0, 0, transfer FROM refused
 """
 
 
-class TriggerWorkload(Workload):
+class TriggerWorkload(GatewayWorkload):
     """Transfers under both isolation levels. One that would overdraw an account is undone by an exception block."""
 
     name = "sql-triggers"
-    keyspace = SQL_SPACE
+    schema = SCHEMA
     concurrency = 2
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
         self.keys = [table_prefix(FIRST_TABLE_ID + each) for each in range(3)]
-        self._gateways = Gateways()
         self._transfers: dict[int, Outcome] = {}
         self._rows = Rows()
-
-    def prepare(self, database: KvDatabase) -> Coro[None]:
-        """Create the tables, the functions and the triggers."""
-        yield from self.retry_until_ok(lambda: query(self._gateways.connect(database, {}), SCHEMA))
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Make a transfer in a query of its own, in a DO block or in a transaction block."""

@@ -16,15 +16,13 @@ from argosy.backup.copies.keys import KeyCopy
 from argosy.backup.copies.tables import SqlCopy
 from argosy.backup.jobs import Job
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.rows import Rows
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_value, index_prefix
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.world import CLOCK_RATE_ERROR_LARGE
-from argosy.testing.workloads.base import Workload
-from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, query
+from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, GatewayWorkload, query
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.reads.past import open_snapshot
 from argosy.txn.protocol.errors import Aborted, HistoryCollected, OutcomeUnknown, Unavailable
@@ -39,17 +37,15 @@ class _Interrupt(Exception):
     """The stand-in for Ctrl-C."""
 
 
-class SqlUndoWorkload(Workload):
+class SqlUndoWorkload(GatewayWorkload):
     """Writes, reads of the past, and restores of which some are interrupted."""
 
     name = "sql-undo"
     concurrency = 3
-    keyspace = SQL_SPACE
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
         self.keys = [index_prefix(FIRST_TABLE_ID + each, PRIMARY_INDEX_ID) + encode_value(9) for each in range(30)]
-        self._gateways = Gateways()
         self._began_at: dict[bytes, float] = {}
         self._acknowledged_at: dict[bytes, float] = {}
         self._errors: list[str] = []

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.integrity.check import check_databases
@@ -16,8 +15,12 @@ from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import table_prefix
 from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.sim.mvcc_model import MvccModel
-from argosy.testing.workloads.base import Workload
-from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, SimulatedSession, query
+from argosy.testing.workloads.sql.connections import (
+    TRANSIENT_STATES,
+    GatewayWorkload,
+    SimulatedSession,
+    query,
+)
 from argosy.testing.workloads.sql.watchers import TableWatchers
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Aborted
@@ -77,17 +80,16 @@ RULES = {
 }
 
 
-class WaitingCodeWorkload(Workload):
+class WaitingCodeWorkload(GatewayWorkload):
     """Invoices and refunds at all isolation levels, under schema changes and table watches."""
 
     name = "sql-code"
-    keyspace = SQL_SPACE
+    schema = SCHEMA
     concurrency = 2
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
         self.keys = [table_prefix(FIRST_TABLE_ID + each) for each in range(3)]
-        self._gateways = Gateways()
         self._watchers = TableWatchers(self, ("invoices",))
         self._inserts: dict[int, Outcome] = {}
         self._newest_started = 0
@@ -96,10 +98,6 @@ class WaitingCodeWorkload(Workload):
     def attach_model(self, model: MvccModel) -> None:
         """Pass the model on to the watchers."""
         self._watchers.model = model
-
-    def prepare(self, database: KvDatabase) -> Coro[None]:
-        """Create the tables, the functions and the triggers."""
-        yield from self.retry_until_ok(lambda: query(self._gateways.connect(database, {}), SCHEMA))
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Insert an invoice, refund the newest one, hold up a counter, or change the schema."""

@@ -80,9 +80,6 @@ class TableWatchers:
         self._current[client, name] = TableCopy(name)
         self._copies.append(self._current[client, name])
 
-    def _count(self, event: str) -> None:
-        self._workload.outcomes[event] = self._workload.outcomes.get(event, 0) + 1
-
     def _consume(self, client: int, name: str, database: KvDatabase) -> Coro[None]:
         while not self._finished:
             copy, progress = self._current[client, name], self._rng.random() < 0.3
@@ -94,7 +91,7 @@ class TableWatchers:
             except (BadInput, HistoryCollected) as error:
                 if isinstance(error, BadInput) and (name not in self._droppable or "was dropped" not in str(error)):
                     raise
-                self._count(type(error).__name__)
+                self._workload.count(type(error).__name__)
                 self._start_copy(client, name)
             except Unavailable:
                 pass
@@ -111,7 +108,7 @@ class TableWatchers:
             else:
                 yield from stream.fetch(1.0)
             while stream.batches and self._rng.random() < 0.9:
-                self._count("batches")
+                self._workload.count("batches")
                 copy.apply(stream.batches.popleft())
 
     def _fetch_and_cancel(self, stream: TableStream) -> Coro[None]:

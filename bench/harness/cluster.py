@@ -74,6 +74,8 @@ class ProcessCluster(ClusterAdmin):
         self.directory = Path(tempfile.mkdtemp(prefix="argosy-", dir=base))
         self.processes: list[subprocess.Popen[bytes]] = []
         self.addresses: list[str] = []
+        self._python = [sys.executable]
+        self._environment: dict[str, str] | None = None  # By default, the nodes inherit that of this process.
 
     def __enter__(self) -> Self:
         return self
@@ -147,10 +149,10 @@ class ProcessCluster(ClusterAdmin):
         return len(self.addresses)
 
     def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
-        command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(self.directory / f"n{slot}")]
+        command = [*self._python, "-m", "argosy.cli", "start", "--data", str(self.directory / f"n{slot}")]
         command += ["--listen", self.addresses[slot - 1], *extra_args]
         with open(self.directory / f"n{slot}.log", "ab") as log:
-            environment = without_start_variables()
+            environment = self._environment or without_start_variables()
             return subprocess.Popen(command, env=environment, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
 
     def restart(self, slot: int, *extra_args: str) -> None:

@@ -54,13 +54,8 @@ class ReleaseCluster(ProcessCluster):
     def __init__(self, release: Release) -> None:
         super().__init__()
         self._release = release
-
-    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
-        command = self._release.command("-m", "argosy.cli", "start", "--data", str(self.directory / f"n{slot}"))
-        command += ["--listen", self.addresses[slot - 1], *extra_args]
-        with open(self.directory / f"n{slot}.log", "ab") as log:
-            environment = self._release.environment
-            return subprocess.Popen(command, env=environment, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
+        self._python = release.command()
+        self._environment = release.environment
 
     def run_script(self, script: Path, **arguments: Any) -> Any:
         """Run a client script, and return the JSON value that it prints. Raises BenchFailed.

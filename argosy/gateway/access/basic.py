@@ -11,8 +11,8 @@ from argosy.txn.protocol.errors import PermissionDenied, Unavailable
 CHALLENGE = {"www-authenticate": 'Basic realm="Argosy", charset="UTF-8"'}
 
 
-def require_login(logins: Logins, handler: Handler, admin: bool = True) -> Handler:
-    """Return a handler that needs a password while access control is on, and passes the name on as `Request.user`."""
+def require_login(logins: Logins, handler: Handler) -> Handler:
+    """Return a handler that needs an admin's password while access control is on, and sets `Request.user`."""
 
     async def guarded(request: Request) -> Response:
         try:
@@ -30,7 +30,7 @@ def require_login(logins: Logins, handler: Handler, admin: bool = True) -> Handl
             return _error(503, str(error), {})
         if user is None:
             return await handler(request)
-        if admin and not user.is_admin:
+        if not user.is_admin:
             reason = f"user {user.name} may not open {request.path}, which needs the admin role"
             logins.audit.refused(user.name, reason)
             return _error(403, f"permission denied: {reason}", {})

@@ -29,11 +29,10 @@ CATCH_UP_POLL_SECONDS = 0.5
 
 @dataclass(slots=True)
 class _Consumer:
-    """A reader of one span, over a series of watches. Only a `restless` one is paused and reopened."""
+    """A reader of one span, over a series of watches. Only the second of each client is paused and reopened."""
 
     start: bytes
     end: bytes
-    restless: bool
     watch: KvWatch | None = None
     history: WatchHistory | None = None
     pause_seconds: float = 0.0
@@ -60,7 +59,7 @@ class WatchWorkload(Workload):
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Write, or disturb one of the client's watches."""
         if client not in self._consumers:
-            self._consumers[client] = [_Consumer(*self._random_span(), restless) for restless in (False, True)]
+            self._consumers[client] = [_Consumer(*self._random_span()) for _ in range(2)]
             for consumer in self._consumers[client]:
                 yield Spawn(self._consume(consumer, database))
         roll, restless = self.rng.random(), self._consumers[client][1]

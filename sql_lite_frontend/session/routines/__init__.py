@@ -1,4 +1,7 @@
-"""The execution of DO blocks, functions and triggers, inside the statement that has caused them.
+"""Stored code, step 4 of 4: the execution of DO blocks, functions and triggers, inside their calling statement.
+
+The earlier steps are the `routines` packages of `parser/pg_query`, `statements` and `planner`. This one belongs to
+the session, because a body runs whole statements.
 
 runner.py         the entry points, and the arguments and results of functions and triggers
 interpreter.py    the steps of PL/pgSQL

@@ -146,10 +146,6 @@ class Client:
         """Return the handshake that the client sends on a new connection."""
         return Hello(PeerRole.CLIENT, self.cluster, 0, 0, "", self.range_cache.pd_addresses())
 
-    def is_connected(self) -> bool:
-        """Return whether the client is connected to any node."""
-        return bool(self._node_by_connection)
-
     def unconnected_pd_nodes(self) -> tuple[tuple[int, str], ...]:
         """Return (node, address) for each placement driver member to which there is no connection."""
         return tuple(row for row in self.range_cache.pd_addresses() if row[0] not in self._connection_by_node)

@@ -99,7 +99,7 @@ def test_seeds_are_dialed_in_turn_when_no_node_is_known():
     assert harness.step(after=REDIAL_SECONDS).dials == [(0, "other")]
     effects = harness.connect(2, 12)
     assert [conn_id for conn_id, _, _ in effects.sends] == [12]
-    assert harness.client.is_connected()
+    assert harness.client._node_by_connection == {12: 2}
 
 
 def test_queued_requests_are_sent_once_the_node_is_connected():

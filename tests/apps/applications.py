@@ -29,6 +29,7 @@ PIPELINES = Environment(
 )
 PROCRASTINATE = Environment("procrastinate", ("psycopg[binary,pool]==3.3.11", "procrastinate==3.10.0"))
 JUPYTERHUB = Environment("jupyterhub", (*PSYCOPG, "sqlalchemy==2.1.10", "jupyterhub==6.1.1"))
+WAGTAIL = Environment("wagtail", ("psycopg[binary]==3.3.11", "django==5.2.20", "wagtail==8.1.1", "modelsearch==1.3.2"))
 GITEA = Environment("gitea", ("gitea=1.25.5", "python=3.12"), installer="micromamba")
 KUBERNETES = Environment("kubernetes", ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3"), installer="micromamba")
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubeadm")
@@ -83,6 +84,7 @@ APPLICATIONS = (
     Application("gitea", "gitea_issues.py", GITEA),
     Application("tenants", "", LIBRARIES, tenants=("django", "gitea")),
     Application("jupyterhub", "jupyterhub_users.py", JUPYTERHUB),
+    Application("wagtail", "wagtail_search.py", WAGTAIL),
     Application("seaweedfs", "", SEAWEEDFS, ("unshare", "ip"), ("weed",)),
     Application("airflow", "airflow_setup.py", AIRFLOW),
     Application(

@@ -6,11 +6,18 @@ from argosy.sql.base.errors import SEPARATOR, SqlError
 
 _RANGE = "(int4|int8|num|date|ts|tstz)(multi)?range"
 _SHAPE = "point|lseg|path|box|polygon|line|circle"
-# The patterns match the start of a phrase such as `type point`, `function int4range` or `CREATE POLICY`.
+# The patterns match the start of a phrase such as `type point`, `function unnest(tsvector)` or `CREATE POLICY`.
 _FEATURES = {
     "custom text search configurations": (
-        r"\w+ (ON )?(TEXT SEARCH \w+|TS(DICTIONARY|CONFIGURATION|PARSER|TEMPLATE))|function ts_(debug|lexize|parse)$"
+        r"\w+ (ON )?(TEXT SEARCH \w+|TS(DICTIONARY|CONFIGURATION|PARSER|TEMPLATE))"
+        r"|function ts_(debug|lexize|parse|token_type)$"
     ),
+    "text search in JSON": r"function (jsonb?_to_tsvector$|(to_tsvector|ts_headline)\((\w+, )?jsonb?)",
+    "built-in triggers for text search": r"function tsvector_update_trigger(_column)?$",
+    "utilities for text search": (
+        r"function (ts_(delete|filter|rewrite|stat)|array_to_tsvector|querytree|unnest\(tsvector\))$"
+    ),
+    "obsolete operators": r"operator @@@$",
     "partitioned tables": r"PARTITION (BY|OF)$|ALTER \w+ … (AT|DE)TACH PARTITION",
     "table inheritance": r"INHERITS|ALTER TABLE … \w+ INHERIT",
     "range types": rf"type {_RANGE}|function ({_RANGE}|range_agg|range_merge)$|CREATE TYPE … AS RANGE",

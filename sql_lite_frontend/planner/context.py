@@ -136,7 +136,7 @@ class PlanContext:
             len(self.param_types) + self.extra_params - 1,
             field.type,
             field.nullable,
-            name,
+            name or "value",  # A parameter without a name would count as the client's.
             field.literal,
             field.declared,
         )

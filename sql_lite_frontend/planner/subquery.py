@@ -32,7 +32,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope
 from argosy.sql.planner.binding.branches import branch_conditions, row_limit
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryScope
 
 APPLY_CHAIN_MAX = 64  # More subqueries form a tree, because planning and execution recurse along the plan.
@@ -89,8 +89,17 @@ class ClauseBinder:
 
     def bind_rows(self, node: ast.Call, in_from: bool) -> plan.SetCall | None:
         """Bind a call of a set-returning function, or in FROM of any stored function. Returns None for any other."""
-        if (bind_call := rules_of(node.dialect).functions.set_function(node.name)) is not None:
-            return bind_call(tuple(map(self.bind, node.arguments)), self.binder.site(node.name, node.location))
+        if (bind_call := rules_of(node.dialect).functions.set_function(node.name)) is None:
+            return self._bind_stored_rows(node, in_from)
+        args = tuple(map(self.bind, node.arguments))
+        try:
+            return bind_call(args, self.binder.site(node.name, node.location))
+        except UnboundCallError:
+            if (stored := self._bind_stored_rows(node, in_from)) is None:
+                raise
+            return stored
+
+    def _bind_stored_rows(self, node: ast.Call, in_from: bool) -> plan.SetCall | None:
         routines = self._context.routines
         return None if routines is None else routines.bind_rows(node, self.binder, self._context, in_from)
 

@@ -7,7 +7,7 @@ its condition again, but it must find all that do. The terms of a value are part
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from decimal import Decimal
 from hashlib import blake2b
-from itertools import islice, product, zip_longest
+from itertools import product, zip_longest
 from typing import NamedTuple
 
 from argosy.node.protocol.versions import PLANS_VERSION, TEXT_SEARCH_VERSION
@@ -25,7 +25,7 @@ from argosy.sql.storage.key_encoding import encode_value
 GIN = "gin"
 TERM_HEAD_BYTES = 64  # A longer term keeps this many bytes, followed by a digest.
 TERM_DIGEST_BYTES = 8
-DISJUNCTION_SETS_MAX = 16
+DISJUNCTION_TERMS_MAX = 64  # The sets for an OR end when they have this many terms, each of which costs a read.
 _PREFIX_MARK = b"\xff"  # In a query of lexemes, it follows a prefix. UTF-8 does not have this byte.
 _EMPTY_ARRAY = b""
 _KEY_TAG = b"?"  # No encoded value starts with this byte.
@@ -107,7 +107,12 @@ def _join_queries(node: queries.Connective, left: TermQuery, right: TermQuery) -
     """Combine two queries. OR multiplies their sets, of which any can be left out."""
     if node is not queries.OR:
         return left + right
-    return [one | other for one, other in islice(product(left, right), DISJUNCTION_SETS_MAX)]
+    sets = TermQuery()
+    for one, other in product(left, right):
+        sets.append(one | other)
+        if sum(map(len, sets)) >= DISJUNCTION_TERMS_MAX:
+            break
+    return sets
 
 
 # The first class that accepts a type is its default.

@@ -45,7 +45,8 @@ class InvertedSource:
         for test, operand in self._tests:
             query += term_query(self._index, test.offset, test.operator, operand(execution.params))
         # The scan checks its condition anyway, so the sets that would cost too many reads can be left out.
-        usable = sorted((each for each in query if len(each) <= KEYS_MAX), key=len)[:INTERSECTED_SETS_MAX]
+        distinct = dict.fromkeys(frozenset(each) for each in query if len(each) <= KEYS_MAX)
+        usable = sorted(distinct, key=len)[:INTERSECTED_SETS_MAX]
         unions = [UnionStream([self._stream(execution, term) for term in sorted(each)]) for each in usable]
         return IntersectionStream(unions) if len(unions) > 1 else next(iter(unions), None)
 

@@ -54,5 +54,5 @@ def fire_before_row(firings: list[Firing], old: Row | None, new: Row | None) -> 
         if (yield from each.applies(old, new)):
             if (result := (yield from each.run(old, new))) is None:
                 return None
-            new = new and result
-    return new or old
+            new = None if new is None else result
+    return old if new is None else new

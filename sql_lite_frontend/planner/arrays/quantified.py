@@ -2,6 +2,7 @@
 
 from functools import partial
 
+from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, named_type
 from argosy.sql.base.errors import SqlError
@@ -33,6 +34,8 @@ def _typed_array(operator: str, value: Expression, array: Expression, site: Site
     is_text = kind.name == "varchar" or operator == "?" or (kind.category == "S" and operator not in COMPARISONS)
     if is_untyped(value) or is_text:
         kind = named_type("text")
+    elif operator == "@@" and kind.name == "tsvector":
+        kind = named_type("tsquery")
     elif kind in OID_TYPES and not isinstance(array, Constant):
         kind = named_type("oid")
     return coerce(array, kind.array.info, Mode.IMPLICIT, site)
@@ -77,4 +80,5 @@ def _quantified(args: Arguments, site: Site) -> Expression:
 
 FUNCTIONS = (
     form(_quantified, *(f"{operator} {quantifier}" for operator in OPERATORS for quantifier in ("any", "all"))),
+    form(_quantified, "@@ any", "@@ all", since=TEXT_SEARCH_VERSION),
 )

@@ -92,8 +92,10 @@ def _cast_function(args: Arguments, site: Site) -> Expression | None:
 
 def undefined_call(args: Arguments, site: Site) -> SqlError:
     """Return the error for a function or an operator that does not exist for these arguments."""
-    if absent_feature(phrase := f"{'function' if site.name.isidentifier() else 'operator'} {site.name}"):
-        return unsupported(phrase, site.location)
+    named = f"{'function' if site.name.isidentifier() else 'operator'} {site.name}"
+    for phrase in (named, f"{named}({', '.join(type_of(each).name for each in args)})"):
+        if absent_feature(phrase):
+            return UnboundCallError("0A000", unsupported(phrase).message, site.location)
     return call_error("42883", "does not exist", args, site)
 
 

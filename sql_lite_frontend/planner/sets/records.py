@@ -66,7 +66,7 @@ def _populate_set(args: Arguments, site: Site) -> SetCall:
     if len(args) != 2:
         raise undefined_call(args, site)
     if args[0].type is not RECORD:
-        raise SqlError("42804", f"first argument of {site.name} must be a row type", site.location)
+        raise UnboundCallError("42804", f"first argument of {site.name} must be a row type", site.location)
     if (row := composite_of(args[0])) is None or has_regclass(row):
         message = f"{site.name} needs a row type whose fields are known, and are not of type regclass"
         raise SqlError("0A000", message, site.location)

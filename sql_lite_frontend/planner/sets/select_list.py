@@ -10,7 +10,7 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import sort_value
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.subquery import ClauseBinder
 
@@ -83,7 +83,7 @@ class SetPlanner:
 def misplaced(site: Site) -> SqlError:
     """Return the error for a set-returning function outside FROM and the select list."""
     hint = "call it in FROM, where it can use the columns of the tables before it"
-    return SqlError("0A000", f"set-returning function {site.name} is not allowed here", site.location, hint)
+    return UnboundCallError("0A000", f"set-returning function {site.name} is not allowed here", site.location, hint)
 
 
 def distinct_on(

@@ -12,7 +12,7 @@ from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
-from argosy.sql.parser.utility.trees import rewrite
+from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.binder import Binder, Scope
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.columns import column_default, enforce_not_null
@@ -20,7 +20,7 @@ from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
-from argosy.sql.planner.stored.views import pin_literal
+from argosy.sql.planner.stored.views import pin_literal, relation_literal
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.storage.catalog import Column, Table
 
@@ -68,6 +68,21 @@ def default_sequence(column: Column) -> str:
 def used_sequences(table: Table) -> list[str]:
     """Return the names of the sequences that the columns of a table own or draw from."""
     return [name for each in table.columns for name in (each.sequence, default_sequence(each)) if name]
+
+
+def default_relations(column: Column) -> list[str]:
+    """Return the sequence of a column's default, and the relations that its literals name."""
+    names = [default_sequence(column)]
+    if column.default_text:
+        tree = parse_stored_expression(column.default_text)
+        literals = map(relation_literal, (*find_nodes(tree, ast.Call), *find_nodes(tree, ast.Cast)))
+        names += (name.removeprefix(written_name(PUBLIC, "")) for name, _ in filter(None, literals))
+    return list(dict.fromkeys(filter(None, names)))
+
+
+def relations_in_defaults(table: Table) -> list[str]:
+    """Return the `default_relations` of all columns."""
+    return [name for each in table.columns for name in default_relations(each)]
 
 
 def bind_default(column: Column, context: PlanContext) -> Expression:

@@ -7,6 +7,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.integers import sequence_type
 from argosy.sql.base.datatypes.definition import UserType
 from argosy.sql.base.datatypes.pg_types import pg_type_of
+from argosy.sql.base.datatypes.text_search.configurations import REGCONFIG
 from argosy.sql.base.datatypes.user_types import base_type, domain_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
@@ -124,9 +125,9 @@ def _with_converted_default(context: SchemaContext, old: Column, new: Column, lo
         if (
             context.rules.retypes_by_assignment
             and old.default
-            and (shifted := _in_session_zone(context, old, new)) is not None
+            and (value := _special_default(context, old, new)) is not None
         ):
-            constant = ast.Constant(shifted, new.type, location)
+            constant = ast.Constant(value, new.type, location)
         default = parse_stored_expression(old.default_text) if old.default_text else constant
         return (yield from with_default(new, default, old.default_text, context.state, location))
     except SqlError as error:
@@ -136,14 +137,16 @@ def _with_converted_default(context: SchemaContext, old: Column, new: Column, lo
         ) from None
 
 
-def _in_session_zone(context: SchemaContext, old: Column, new: Column) -> Value:
-    """Return a constant default in the new type if its conversion depends on the time zone, and otherwise None."""
+def _special_default(context: SchemaContext, old: Column, new: Column) -> Value:
+    """Return a constant default in the new type if that needs the time zone or a configuration's name, or else None."""
     from argosy.sql.functions.pg_library.conversions import find_conversion
 
     conversion, value = find_conversion(pg_type_of(old), pg_type_of(new)), column_default(old).value
-    if conversion is None or conversion.function is None or not conversion.zoned or value is None:
+    if conversion is None or conversion.function is None or value is None:
         return None
-    return conversion.function(context.state.session.settings.zone, value)
+    if conversion.zoned:
+        return conversion.function(context.state.session.settings.zone, value)
+    return conversion.function(value) if old.declared is REGCONFIG else None
 
 
 def _retyped(table: Table, index: Index) -> Index:

@@ -6,17 +6,21 @@ from dataclasses import replace
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import NORMALIZED_KEYS_VERSION
 from argosy.sql.base.datatypes.builtin.enums import enum_of
+from argosy.sql.base.datatypes.builtin.integers import REGCLASS
 from argosy.sql.base.datatypes.user_types import Domain, base_type, domain_of, is_pseudo_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import Infinity
+from argosy.sql.base.lexical import quote_text
 from argosy.sql.base.rows import Value
+from argosy.sql.base.system.names import quote_name
+from argosy.sql.base.system.qualified import qualified_name, schema_of
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
-from argosy.sql.parser.stored import postgres_source, stored_dialect
+from argosy.sql.parser.stored import embed_postgres, postgres_source, stored_dialect
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.rules import rules_of
@@ -28,6 +32,7 @@ from argosy.sql.planner.stored.defaults import nextval_sequence, nextval_text
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.planner.stored.moments import with_offsets
+from argosy.sql.planner.stored.paths import find_uses, uses_in
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.statements.definition.sequences import create_owned_sequence
 from argosy.sql.storage.catalog import Column, Schema, Table
@@ -90,6 +95,9 @@ def with_default(
         yield from require_sequence(sequence, Schema(caching=False), state.transaction)
         text = nextval_text(sequence)
         default = parse_stored_expression(text)
+    elif column.declared is REGCLASS and isinstance(default, ast.Constant) and not column.type.element:
+        text = (yield from _qualified_regclass(default, state)) or text
+        default = parse_stored_expression(text) if text else default
     routines, schema = None, Schema(caching=False)
     if find_nodes(default, ast.Call):
         routines = yield from load_binder(schema, state.transaction, (yield from state.search_path(schema)))
@@ -102,6 +110,15 @@ def with_default(
         source = text if constant and postgres_source(text) and not enum_of(column) else ""
         return replace(column, default=constant, default_text="", default_source=source, inherits_default=False)
     return replace(column, default=b"", default_text=text, default_source="", inherits_default=False)
+
+
+def _qualified_regclass(literal: ast.Constant, state: TransactionState) -> Coro[str]:
+    """Return a default that means the same relation on any search path, or nothing if the literal names none."""
+    schema = Schema(caching=False)
+    uses = uses_in(ast.Cast(literal, Type.INTEGER, declared=REGCLASS), with_literals=True)
+    found = yield from find_uses(uses, (yield from state.search_path(schema)), schema, state.transaction)
+    name = next(filter(schema_of, found.values()), "")
+    return name and embed_postgres(f"{quote_text(quote_name(qualified_name(name)))}::regclass")
 
 
 def encode_default(column: Column, value: Value, state: TransactionState) -> Coro[bytes]:

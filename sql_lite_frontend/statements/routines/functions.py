@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.absent import absent_feature, unsupported
 from argosy.sql.base.datatypes.pg_types import pg_type_of, type_of_oid
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import PUBLIC_PATH, bare_name, is_temporary, sibling_name, written_name
@@ -155,6 +156,8 @@ def find_function(context: SchemaContext, signature: routines.Signature) -> Coro
     if len(found) > 1:
         raise SqlError("42725", f'function name "{signature.name}" is not unique', hint="give its argument types")
     if not found:
+        if absent_feature(phrase := f"function {bare_name(signature.name)}"):
+            raise unsupported(phrase)
         types = ", ".join(signature.types or ()).replace("pg_catalog.", "")
         raise SqlError("42883", f"function {signature.name}({types}) does not exist")
     return next(iter(found.values()))

@@ -107,7 +107,10 @@ def replace_table(text: str, name: str, replacement: str) -> str:
             parts = _dotted_name(tokens, each.location)
             following = tokens[parts[-1] + 1].word.strip('"`[]') if parts[-1] + 1 < len(tokens) else ""
             alias = "" if each.alias != bare or following in ("as", bare.lower()) else f" AS {quote_identifier(bare)}"
-            edits.append((tokens[parts[0]].start, tokens[parts[-1]].end, replacement + alias))
+            first = parts[0] - (tokens[parts[0] - 1].word == "only")  # ONLY cannot precede a subquery.
+            if (keyword := tokens[first - 1]).word == "table":  # This short form takes no alias.
+                edits.append((keyword.start, keyword.end, "SELECT * FROM"))
+            edits.append((tokens[first].start, tokens[parts[-1]].end, replacement + alias))
     if postgres_source(text) is None:  # The table may leave its schema, and `table.column` means the same here.
         dots = (at for at in range(1, len(tokens) - 2) if tokens[at].word == tokens[at + 2].word == ".")
         edits += ((tokens[at - 1].start, tokens[at].end, "") for at in dots)

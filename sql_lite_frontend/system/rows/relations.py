@@ -12,7 +12,7 @@ from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
-from argosy.sql.planner.stored.defaults import default_sequence
+from argosy.sql.planner.stored.defaults import default_relations
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index
 from argosy.sql.storage.terms import is_unbuilt
 from argosy.sql.system.builtins import COLLATIONS, HEAP_OID, INDEX_METHODS, operator_class
@@ -261,8 +261,8 @@ def _relation_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Itera
 def _member_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Iterator[tuple[Value, ...]]:
     for oid, (table, attribute) in group.defaults.items():
         yield PG_ATTRDEF, oid, PG_CLASS, table.oid, attribute.number, "a"
-        if sequence := objects.find(default_sequence(attribute.column)):
-            yield PG_ATTRDEF, oid, PG_CLASS, sequence.oid, 0, "n"
+        for named in filter(None, map(objects.find, default_relations(attribute.column))):
+            yield PG_ATTRDEF, oid, PG_CLASS, named.oid, 0, "n"
     for oid, each in group.constraints.items():
         for number in constraint_columns(each):
             yield PG_CONSTRAINT, oid, PG_CLASS, each.table.oid, number, "a"

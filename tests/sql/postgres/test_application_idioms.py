@@ -11,6 +11,14 @@ ABSENT = {
         "SELECT * FROM ts_debug('a')", "DROP TEXT SEARCH DICTIONARY d",
         "CREATE TEXT SEARCH CONFIGURATION c (COPY = english)",
     ),
+    "text search in JSON": ("SELECT to_tsvector('english', '1'::jsonb)", "SELECT ts_headline('1'::json, 'a')"),
+    "triggers for text search": (
+        "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION tsvector_update_trigger(v, english, body)",
+    ),
+    "utilities for text search": (
+        "SELECT ts_delete('a', 'a')", "SELECT * FROM ts_stat('')", "SELECT * FROM unnest('a'::tsvector)",
+    ),
+    "obsolete operators": ("SELECT 'a'::tsvector @@@ 'a'",),
     "partitioned tables": (
         "CREATE TABLE u (k text) PARTITION BY LIST (k)", "CREATE TABLE u PARTITION OF t DEFAULT",
         "ALTER TABLE t ATTACH PARTITION u DEFAULT", "ALTER TABLE t DETACH PARTITION u",
@@ -46,6 +54,12 @@ def test_absent_feature_is_refused_by_name(pg, feature):
     for text in ABSENT[feature]:
         error = pg.error(text)
         assert error.state == "0A000" and feature in error.message, text
+
+
+@pytest.mark.parametrize("name", ["hstore", "ts_delete", "json_populate_record", "json_populate_recordset"])
+def test_stored_function_is_called_if_no_built_in_one_fits(pg, name):
+    pg(f"BEGIN; CREATE FUNCTION {name}(int, int) RETURNS SETOF int LANGUAGE sql AS 'SELECT $2'")
+    assert pg(f"SELECT {name}(1, 2), * FROM {name}(3, 4)") == [(2, 4)]
 
 
 @pytest.mark.parametrize(

@@ -1,12 +1,13 @@
 """A search of a GIN index gives the rows of a scan, and reads few others."""
 
 import json
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from argosy.sql.executor.key_sources import operator, streams
+from argosy.sql.executor.key_sources import operator, sources, streams
 from argosy.sql.storage.transaction import SqlTransaction
 
 LONG = "x" * 500
@@ -203,3 +204,14 @@ def test_a_rare_word_needs_few_keys_beside_common_words_and_prefixes(pg, reads):
             reads.clear()
             assert pg("SELECT id FROM " + form.format("to_tsvector('english', body)"), query) == [(1777,)]
             assert 0 < sum(reads) < 80, (form, query)
+
+
+@pytest.mark.parametrize(
+    "query", ["(a & b & c & d)" + "".join(f" | w{n}" for n in range(99)), "a & " * 200 + "a"], ids=["or", "and"]
+)
+def test_long_query_does_not_read_its_words_repeatedly(pg, monkeypatch, query):
+    opened = Mock(wraps=streams.TermStream)
+    monkeypatch.setattr(sources, "TermStream", opened)
+    pg("CREATE TABLE t (words tsvector); CREATE INDEX ON t USING gin (words); INSERT INTO t VALUES ('a b c d')")
+    assert pg.value("SELECT count(*) FROM t WHERE words @@ (SELECT $1::tsquery)", query) == 1
+    assert 0 < opened.call_count <= 100

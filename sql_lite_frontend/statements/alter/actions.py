@@ -1,16 +1,20 @@
 """The execution of one action of ALTER TABLE."""
 
+from contextlib import suppress
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.parser.schema import changes
 from argosy.sql.statements.alter import columns, constraints, renaming
 from argosy.sql.statements.alter.column_type import set_types
 from argosy.sql.statements.alter.rebuild import set_bucket_count
 from argosy.sql.statements.alter.shape import has_column
+from argosy.sql.statements.privileges import users
 from argosy.sql.statements.routines.triggers import set_triggers
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table
+from argosy.txn.protocol.errors import PermissionDenied
 
 
 def apply_action(context: SchemaContext, table: Table, action: changes.Action) -> Coro[object]:
@@ -49,7 +53,9 @@ def apply_action(context: SchemaContext, table: Table, action: changes.Action) -
 
 
 def _set_row_security(context: SchemaContext, table: Table, is_enabled: bool) -> Coro[None]:
-    yield from ()
+    with suppress(PermissionDenied):  # Without a gateway, only an admin can read the users.
+        if is_enabled and (yield from users.fetch_users(context.state)):
+            users.warn_if_unenforced(context.state, [PUBLIC])
     if table.row_security != is_enabled:
         context.save(table, replace(table, row_security=is_enabled))
 

@@ -216,6 +216,8 @@ def test_released_roles_keep_their_rights_and_cause_warnings(served):
     with served.connect(dbname="store") as root:
         root.add_notice_handler(lambda each: warnings.append(each.message_primary))
         root.execute("REVOKE ALL ON secrets FROM wide; ALTER TABLE secrets OWNER TO nobody")
+        root.execute("BEGIN; ALTER TABLE secrets ENABLE ROW LEVEL SECURITY; ROLLBACK")
+    assert any("user wide has a cluster-wide role" in each for each in warnings[2:])
     assert "has a cluster-wide role" in warnings[0] and '"nobody" does not exist' in warnings[1]
     with served.connect("wide", dbname="store") as wide, served.connect("keys", dbname="argosy") as keys:
         wide.execute("SELECT * FROM secrets; COMMENT ON TABLE orders IS 'x'")

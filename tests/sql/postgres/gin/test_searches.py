@@ -198,6 +198,7 @@ def test_a_rare_word_needs_few_keys_beside_common_words_and_prefixes(pg, reads):
     for form in (
         "t WHERE {} @@ to_tsquery($1)",
         "t, to_tsquery('english', $1) q WHERE q @@ {}",
+        "t, to_tsquery($1) q WHERE q @@ {} ORDER BY id LIMIT 5",
         "(SELECT to_tsquery($1) AS q) s JOIN t ON {} @@ q",
     ):
         for query in ("w1777", "w1777:*", "common & w1777", "common <-> w1777", "w:* & w1777", "w1777:* & co:* & !x"):

@@ -52,7 +52,7 @@ def test_the_manual_names_every_function_of_the_own_dialect():
 
 @pytest.mark.parametrize(
     ("dialect", "pages"),
-    [(Dialect.ARGOSY, ["sql/functions.md"]), (Dialect.POSTGRES, ["postgres/arrays.md", "postgres/types.md"])],
+    [(Dialect.ARGOSY, ["sql/functions.md"]), (Dialect.POSTGRES, ["postgres/types.md"])],
 )
 def test_the_tables_in_the_manual_name_only_functions_that_exist(dialect, pages):
     # The tables also mention some types, and two calls that the parser rewrites.

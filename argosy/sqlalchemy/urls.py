@@ -37,8 +37,8 @@ def connect_arguments(url: URL) -> tuple[str | Path | list[str], dict[str, Any]]
         return MEMORY_PATH if url.database in (None, "", MEMORY_PATH) else Path(url.database).absolute(), options
     if url.database:
         raise exc.ArgumentError(
-            f"the URL has both a host and the path {url.database!r}; write argosy://HOST:PORT for a cluster, which "
-            "has only one database, or argosy:///PATH with three slashes for a directory"
+            f"the URL has both a host and the path {url.database!r}; write argosy://HOST:PORT for a cluster's "
+            "default database, or argosy:///PATH with three slashes for a directory"
         )
     return addresses, options
 

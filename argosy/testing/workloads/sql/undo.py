@@ -16,6 +16,7 @@ from argosy.backup.copies.keys import KeyCopy
 from argosy.backup.copies.tables import SqlCopy
 from argosy.backup.jobs import Job
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.spans import after_prefix
 from argosy.sql.base.rows import Rows
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_value, index_prefix
@@ -86,7 +87,7 @@ class SqlUndoWorkload(GatewayWorkload):
         yield from self._query(database, f"INSERT INTO notes VALUES {values} ON CONFLICT DO NOTHING")
 
     def _mark(self, database: KvDatabase) -> Coro[None]:
-        key = MARKS[0] + b"%d" % self.next_unique_id()
+        key = MARKS[0] + b"%07d" % self.next_unique_id()
         self._began_at[key] = database.context.wall_clock()
         yield from database.put(key, b"")
         self._acknowledged_at[key] = database.context.wall_clock()
@@ -126,9 +127,12 @@ class SqlUndoWorkload(GatewayWorkload):
         snapshot = yield from database.snapshot()
         prefix = b"copy%d" % self.next_unique_id()
         span = (prefix + b"/", prefix + b"0")
-        expected = [(key.replace(MARKS[0], span[0]), value) for key, value in (yield from snapshot.scan(*MARKS))]
+        # The copies stay, so each takes at most the newest hundred marks. The data would otherwise grow quadratically.
+        newest = next(reversed(self._began_at))[:-2] if self._began_at else MARKS[0]
+        source = (newest, after_prefix(newest))
+        expected = [(key.replace(newest, span[0]), value) for key, value in (yield from snapshot.scan(*source))]
         snapshot.rollback()
-        outcome = yield from self._restore(database, KeyCopy(MARKS, span), snapshot.timestamp)
+        outcome = yield from self._restore(database, KeyCopy(source, span), snapshot.timestamp)
         found = yield from database.scan(*span)
         if found != (expected if outcome or (outcome is None and found) else []):
             self._errors.append(f"a restore of {expected} with the outcome {outcome} has left {found}")

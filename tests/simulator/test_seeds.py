@@ -1,7 +1,7 @@
 """Fixed seeds of the whole cluster under faults. A failure prints its replay command.
 
-`make test` runs the first seed of a workload, and `make test-long` the others. For more, run `make soak`
-or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
+`make test` runs the first seed of a workload, or a short run of a slow one, and `make test-long` the rest. For more,
+run `make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
 import os
@@ -43,6 +43,8 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-mixed": 2,
     "sql-watch": 2,
 }
+SLOWEST = ("sql-catalog", "sql-code", "sql-notify", "sql-shards", "sql-temp", "sql-triggers", "sql-undo")
+SHORT_SECONDS = 10.0
 # The soak also runs the other workloads without leases.
 WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "registers", "sets", "sql")
 
@@ -62,7 +64,7 @@ def run(config, record_totals):
 @pytest.mark.parametrize(
     ("workload", "seed"),
     [
-        pytest.param(each, seed, marks=[pytest.mark.long] if seed else [])
+        pytest.param(each, seed, marks=[pytest.mark.long] if seed or each in SLOWEST else [])
         for each in sorted(WORKLOADS)
         for seed in range(SEEDS_OF.get(each, SEEDS))
     ],
@@ -72,6 +74,11 @@ def test_guarantees_hold_under_faults(workload, seed, record_totals):
     with measure_coverage(probes) as reached:
         run(RunConfig(seed, workload), record_totals)
     assert reached or not probes
+
+
+@pytest.mark.parametrize("workload", SLOWEST)
+def test_guarantees_hold_in_a_short_run(workload, record_totals):
+    run(RunConfig(0, workload, SHORT_SECONDS), record_totals)
 
 
 @pytest.mark.long

@@ -58,7 +58,10 @@ def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
 
 @pytest.mark.parametrize(  # No release has written these formats, whose clusters are slow to check.
     "version",
-    [pytest.param(each, marks=[pytest.mark.long] * (each in (9, 10, 12, 13))) for each in archives.recorded_formats()],
+    [
+        pytest.param(each, marks=[pytest.mark.long] * (each in (6, 7, 9, 10, 12, 13)))
+        for each in archives.recorded_formats()
+    ],
 )
 @pytest.mark.parametrize("ending", [pytest.param("stopped", marks=pytest.mark.long), "killed"])
 def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:

@@ -34,9 +34,10 @@ def run(
     seconds: float = float("inf"),
     progress: Callable[[int], None] = lambda passed: None,
     case_cpu_seconds: float = CASE_CPU_SECONDS_MAX,
+    start_method: str = "spawn",
 ) -> Result:
     """Run the cases `seed`, `seed + 1` and so on until one fails or a limit is reached. At least one case runs."""
-    context = multiprocessing.get_context("spawn")
+    context = multiprocessing.get_context(start_method)
     passed = context.RawValue("q", 0)
     with tempfile.TemporaryDirectory(prefix="argosy-fuzz-") as scratch:
         arguments = target, range(seed, seed + cases), seconds, case_cpu_seconds, Path(scratch), passed

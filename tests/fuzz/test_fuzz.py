@@ -1,5 +1,6 @@
 """A short run of each fuzz target with fixed seeds, and checks that the runner reports each kind of failure."""
 
+import multiprocessing
 import os
 import signal
 import sys
@@ -22,7 +23,8 @@ CASES_OF = FILE_CASES | {"plain-values": 5000, "messages": 3000}
 @pytest.mark.parametrize("name", TARGETS)
 def test_target_passes_with_fixed_seeds(name: str) -> None:
     cases = CASES_OF.get(name, CASES)
-    result = runner.run(TARGETS[name], seed=0, cases=cases)
+    multiprocessing.set_forkserver_preload(["tests.fuzz.targets"])  # The import takes longer than most runs.
+    result = runner.run(TARGETS[name], seed=0, cases=cases, start_method="forkserver")
     assert result == runner.Result(cases, ""), f"python -m tests.fuzz --target {name} --seed {result.passed} --cases 1"
 
 

@@ -43,7 +43,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-mixed": 2,
     "sql-watch": 2,
 }
-SLOWEST = ("sql-catalog", "sql-code", "sql-notify", "sql-shards", "sql-temp", "sql-triggers", "sql-undo")
+SLOWEST = ("queues", *sorted(each for each in WORKLOADS if each.startswith("sql")))
 SHORT_SECONDS = 10.0
 # The soak also runs the other workloads without leases.
 WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "registers", "sets", "sql")

@@ -11,6 +11,7 @@ from argosy.bench.harness.processes import free_ports
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.scenarios.large.store import LargeStore
+from argosy.bench.scenarios.pgbench.cluster import is_serving
 
 if TYPE_CHECKING:
     from argosy.bench.harness.postgres import Connection
@@ -29,7 +30,7 @@ def rare_word(store: LargeStore) -> ResultRow:
     endpoint = f"127.0.0.1:{free_ports(1)[0]}"
     url = f"postgresql://{USER}@{endpoint}/postgres"
     store.reopen("--pg-listen", endpoint)
-    wait_for("the gateway", lambda: _is_serving(url))
+    wait_for("the gateway", lambda: is_serving(url))
     row: ResultRow = {"documents": documents}
     with connect(url) as connection:
         for table, count in rare_words.items():
@@ -41,14 +42,6 @@ def rare_word(store: LargeStore) -> ResultRow:
             row |= {f"{name}_ms": round(many * 1000, 2), f"{name}_ratio": round(many / few, 2)}
         connection.execute(f"DROP TABLE {', '.join(rare_words)}")
     return row
-
-
-def _is_serving(url: str) -> bool:
-    try:
-        with connect(url):
-            return True
-    except BenchFailed:
-        return False
 
 
 def _load(store: LargeStore, connection: "Connection", table: str, rare_words: int) -> None:

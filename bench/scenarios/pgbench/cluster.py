@@ -33,7 +33,7 @@ class PostgresCluster(GatewayCluster):
         while len(self.processes) < count:
             self.add_node()
         self.wait_healthy(count)
-        wait_for("the gateways", lambda: all(map(_is_serving, self.urls)))
+        wait_for("the gateways", lambda: all(map(is_serving, self.urls)))
 
     def clients(self, slot: int) -> Clients:
         """Wait until a node's gateway answers, and return the programs that connect to it."""
@@ -42,7 +42,8 @@ class PostgresCluster(GatewayCluster):
         return clients
 
 
-def _is_serving(url: str) -> bool:
+def is_serving(url: str) -> bool:
+    """Return whether a PostgreSQL port accepts a connection."""
     try:
         with connect(url):
             return True

@@ -1,13 +1,15 @@
 """The encoding of a block of rows in a temporary file. Only the process that wrote a block reads it.
 
-A block is JSON, column by column. A column usually has a single type, so it needs one tag, and the C code of the JSON
-module does most of the work.
+A block is MessagePack, column by column. A column usually has a single type, so it needs one tag, and C code does most
+of the work. MessagePack cannot hold a lone surrogate or an integer beyond 64 bits, so such a block is JSON instead.
 """
 
 import json
 from collections.abc import Sequence
 from datetime import date, datetime, time
 from decimal import Decimal
+
+from msgspec import msgpack
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.definition import Converter, DataType
@@ -44,12 +46,15 @@ class BlockCodec:
     def encode(self, rows: Rows) -> bytes:
         """Encode rows of equal width."""
         columns = [self._encode_column(column) for column in zip(*rows, strict=True)]
-        text = json.dumps((len(rows), columns), ensure_ascii=False, check_circular=False, separators=(",", ":"))
-        return text.encode(errors="surrogatepass")
+        try:
+            return msgpack.encode((len(rows), columns))
+        except (OverflowError, UnicodeEncodeError):
+            return json.dumps((len(rows), columns), ensure_ascii=False).encode(errors="surrogatepass")
 
     def decode(self, block: bytes) -> Rows:
         """Decode the result of `encode`."""
-        count, columns = json.loads(block.decode(errors="surrogatepass"))
+        is_json = block.startswith(b"[")
+        count, columns = json.loads(block.decode(errors="surrogatepass")) if is_json else msgpack.decode(block)
         return list(zip(*(self._decode_column(*each) for each in columns), strict=True)) or [()] * count
 
     def _encode_column(self, column: Sequence[Value]) -> tuple[str, Sequence[Value]]:

@@ -95,9 +95,10 @@ def test_limits_come_from_the_environment(monkeypatch):
         system_workspace()
 
 
-def test_every_value_survives_a_block():
+@pytest.mark.parametrize("unusual", [float("nan"), float("-inf"), 2**64, -(2**63) - 1, "\ud800"], ids=ascii)
+def test_every_value_survives_a_block(unusual):
     values = (True, -(2**63), -0.0, 1e-320, '\0"ü\U0001f600', b"\0\xff", Decimal("1.50"), date.max, datetime.min)
-    row = (*values, time(1, 2, 3, 4), UUID(int=7), Interval(1, -2, 3))
+    row = (*values, time(1, 2, 3, 4), UUID(int=7), Interval(1, -2, 3), unusual)
     for rows in ([row, (None,) * len(row)], [row, row[::-1]], [(), ()]):
         block_codec = codec.BlockCodec()
         assert repr(block_codec.decode(block_codec.encode(rows))) == repr(rows)

@@ -20,6 +20,7 @@ from tests.mutants.mutant import LISTS, PACKAGES, ROOT, Mutant, listed, plant
 
 SECONDS = 900.0  # CPU time per mutant. The hardest needs more than 100 seeds.
 CONTROL_SECONDS = 60.0  # CPU time for which the unmodified source must pass
+COPIES = ROOT / "build/mutants"
 COLUMNS = ("mutant", "rule", "detected by", "seeds", "seconds")
 
 Result = dict[str, object]
@@ -27,7 +28,8 @@ Result = dict[str, object]
 
 def run_mutant(mutant: Mutant | None, seconds: float, files: bool, seed: int = seeds.FIRST_SEED) -> Result:
     """Run seeds in a child process, on a copy of the source with this mutant applied. None applies no patch."""
-    with tempfile.TemporaryDirectory(prefix="argosy-mutant-") as directory:
+    COPIES.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=COPIES) as directory:
         plant(mutant, Path(directory))
         workloads = sorted(WORKLOADS) if mutant is None else mutant.workloads
         disk = "files" if files else "simulated"

@@ -12,6 +12,7 @@ lines are whole source lines, marked as removed (`-`), added (`+`) or unchanged 
 occur in the file exactly once. A paragraph that starts with `#` is a comment.
 """
 
+import os
 import shutil
 from dataclasses import dataclass
 from pathlib import Path
@@ -76,11 +77,9 @@ def _parse(part: str, lines: list[str]) -> Mutant:
 
 
 def plant(mutant: Mutant | None, directory: Path) -> None:
-    """Copy the packages that the simulator needs to `directory`, and apply the mutant there."""
+    """Link the files that the simulator needs into `directory`, on the same file system, and apply the mutant there."""
     for package in PACKAGES:
-        # The bytecode stays valid, because the copies keep their modification times.
-        shutil.copytree(
-            ROOT / package, directory / package, symlinks=True, ignore=shutil.ignore_patterns("*pytest*.pyc")
-        )
+        shutil.copytree(ROOT / package, directory / package, symlinks=True, copy_function=os.link)
     if mutant is not None:
+        (directory / mutant.path).unlink()  # A write through the hard link would change the source.
         (directory / mutant.path).write_text(mutant.mutated())

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.mutants import __main__, seeds, sweep
-from tests.mutants.mutant import LISTS, listed
+from tests.mutants.mutant import LISTS, Mutant, listed, plant
 
 MUTANTS = [mutant for part in LISTS for mutant in listed(part)]
 
@@ -11,6 +11,16 @@ MUTANTS = [mutant for part in LISTS for mutant in listed(part)]
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
 def test_mutant_can_be_planted(mutant):
     compile(mutant.mutated(), mutant.path, "exec")
+
+
+def test_planting_leaves_the_source_unchanged(monkeypatch, tmp_path):
+    monkeypatch.setattr("tests.mutants.mutant.ROOT", tmp_path)
+    monkeypatch.setattr("tests.mutants.mutant.PACKAGES", ["node"])
+    (tmp_path / "node").mkdir()
+    (tmp_path / "node/a.py").write_text("\nright")
+    plant(Mutant("part", "name", "rule", path="node/a.py", before="right", after="wrong"), tmp_path / "copy")
+    assert (tmp_path / "copy/node/a.py").read_text() == "\nwrong"
+    assert (tmp_path / "node/a.py").read_text() == "\nright"
 
 
 def test_unknown_mutant_name_is_rejected(monkeypatch):

@@ -16,7 +16,7 @@ from argosy.bench.suite.sections.resilience import RANGE_COUNTS
 from argosy.bench.suite.sections.scaling import SIZES
 from argosy.bench.suite.suite import RESULTS_FILE
 from tests.release.journal import REPORTS, Journal
-from tests.release.steps import measurements
+from tests.release.steps import BUILDS, ROUNDS, measurements, round_name
 
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "docs/benchmarks.jsonl"
@@ -70,6 +70,20 @@ HEADLINES = (
     "Embedded gets",
     "Embedded puts",
 )
+# Each line is (case, label, template for the fields of the case's row).
+LARGE_CASES = (
+    ("load", "Load", "{mib_per_second:.0f} MiB/s"),
+    ("full-backup", "Full backup", "{mib_per_second:.0f} MiB/s"),
+    ("incremental-backup", "Incremental backup of one key", "{seconds} s"),
+    ("restart", "From a start to the first read", "{start_seconds} s"),
+    ("restart", "CPU of a get just after that", "{cpu_of_small:.1f} times that of a small store"),
+    ("cold-gets", "Gets with an empty page cache", "{per_second:,}/s after a start, and {later_per_second:,}/s later"),
+    ("cold-scan", "p99 of cached gets", "{p99_ms:.0f} ms beside a scan from the disk, and {alone_p99_ms:.0f} ms alone"),
+    ("old-versions", "CPU of reading 500 rows", "{cpu_of_fresh:.1f} times as much after {updates:,} updates"),
+    ("drop", "CPU of dropping a table", "{cpu_seconds} s for {table_rows:,} rows"),
+    ("text-search", "Search for a rare word", "{rare_ms:.1f} ms in {documents:,} documents"),
+    ("idle", "Idle node", "{cpu_percent}% of a core"),
+)
 
 
 def matching(rows, part, **fields):
@@ -86,6 +100,10 @@ def find(rows, part, **fields):
 
 def postgres_name(rows):
     return next(row["peer"] for row in matching(rows, "pgbench") if row.get("peer", "").startswith("postgresql"))
+
+
+def ratio_name(rows, peer):
+    return "argosy/" + {"etcd": "etcd", "PostgreSQL": postgres_name(rows), "SQLite": "sqlite3"}[peer]
 
 
 def number(value, digits=3):
@@ -120,10 +138,9 @@ def table(headings, lines):
 
 def compared(rows):
     """Yield the cells of each line of the summary."""
-    names = {"etcd": "etcd", "PostgreSQL": postgres_name(rows), "SQLite": "sqlite3"}
     for peer, comparisons in COMPARISONS.items():
         for label, part, operation, fields in comparisons:
-            row = find(rows, part, ratio=f"argosy/{names[peer]}", operation=operation, **fields)
+            row = find(rows, part, ratio=ratio_name(rows, peer), operation=operation, **fields)
             ours = find(rows, part, peer="argosy", operation=operation, **fields)
             # The median of the runs has one more digit than that of the row.
             ratios = median(row["runs"]["per_second"]), row["per_second_min"], row["per_second_max"]
@@ -139,6 +156,26 @@ def summary(rows):
 def headlines(rows):
     lines = [(label, peer, cell) for label, peer, _, cell, _ in compared(rows) if label in HEADLINES]
     return table(("Workload", "Peer", "Argosy's rate divided by the peer's"), lines)
+
+
+def pooled(rows, build, **fields):
+    """Return the runs of a headline figure from all rounds of a build."""
+    found = [find(rows, round_name(build, each), **fields) for each in ROUNDS]
+    return [run for row in found for run in row["runs"]["per_second"]]
+
+
+def builds(rows):
+    def cell(build, **fields):
+        ratios = pooled(rows, build, **fields)
+        return spread(median(ratios), min(ratios), max(ratios))
+
+    lines = [
+        (label, peer, *(cell(each, ratio=ratio_name(rows, peer), operation=operation, **fields) for each in BUILDS))
+        for peer, comparisons in COMPARISONS.items()
+        for label, _, operation, fields in comparisons
+        if label in HEADLINES
+    ]
+    return table(("Workload", "Peer", "Plain build", "Compiled build"), lines)
 
 
 def machine(rows):
@@ -252,15 +289,55 @@ def bulk(rows):
     return table(("Work", "Rows per second", "MiB per second"), lines)
 
 
+def large(rows):
+    if not find(rows, "large", operation="incremental-backup")["finished"]:
+        raise SystemExit("the incremental backup of the large store was cut off, so its time is unknown")
+    lines = [(label, text.format_map(find(rows, "large", operation=case))) for case, label, text in LARGE_CASES]
+    return table(("Work", "Result"), lines)
+
+
+def endurance(rows):
+    fifths = [find(rows, "endurance", operation=f"endurance, fifth {each}") for each in range(1, 6)]
+    labels = {
+        "per_second": "Operations per second",
+        "update_p99_ms": "p99 of an update, ms",
+        "queue_p99_ms": "p99 of a queue's step, ms",
+        "scan_p99_ms": "p99 of a scan, ms",
+        "memory_mib": "Memory of all nodes, MiB",
+        "disk_mib": "Disk use of all nodes, MiB",
+        "garbage_mib": "Garbage of one replica, MiB",
+    }
+    lines = [(label, *(number(row[name]) for row in fifths)) for name, label in labels.items()]
+    return table(("Fifth of the run", *"12345"), lines)
+
+
+def plans(rows):
+    lines = []
+    for label, analyzed in (("Before ANALYZE", False), ("After ANALYZE", True)):
+        queries = matching(rows, "plans", analyzed=analyzed)
+        good = sum(row["verdict"] == "good" for row in queries)
+        ratios = [row["keys"] / max(row["postgresql_rows"], 1) for row in queries]
+        lines.append((label, f"{good} of {len(queries)}", number(median(ratios), 2), number(max(ratios), 2)))
+    return table(("Argosy", "Good plans", "Keys read per row that PostgreSQL reads, median", "Highest"), lines)
+
+
 TABLES = {
     each.__name__: each
-    for each in (summary, headlines, machine, latency, scaling, simulated, planes, many_ranges, resilience, bulk)
-}
+    for each in (
+        summary, headlines, builds, machine, latency, scaling, simulated, planes, many_ranges, resilience, bulk, large,
+        endurance, plans,
+    )
+}  # fmt: skip
 
 
 def filled(text, rows):
     """Return the text of a page with its figures written from these results."""
     return REGION.sub(lambda match: f"{match[1]}\n{TABLES[match[2]](rows)}\n{match[3]}", text)
+
+
+def has_wrong_build(row):
+    """Return whether a step ran on the other build, as it does when the compiled one is out of date."""
+    return "about" in row and (row["about"]["versions"]["build"] == "interpreted") == ("compiled" in row["part"])
 
 
 def collect(directory):
@@ -271,6 +348,7 @@ def collect(directory):
     rows = [{"part": name, **row} for name in finished for row in read_results(directory / name / RESULTS_FILE)]
     problems = [f"{row['part']}: {row['note']}" for row in rows if "note" in row]
     problems += [f"{name}: it was not run, or has failed." for name in names if name not in finished]
+    problems += sorted({f"{row['part']}: it measured the wrong build." for row in rows if has_wrong_build(row)})
     if problems:
         raise SystemExit("\n".join(["The results are incomplete. Run `make release-figures ONLY=STEP`.", *problems]))
     return [{"about": rows[0]["about"]}, *(row for row in rows if "about" not in row)]

@@ -33,3 +33,13 @@ def test_incomplete_run_is_refused(tmp_path):
     journal.record("kv", Result(PASSED, commit="", seconds=1.0))
     with pytest.raises(SystemExit, match=r"(?s)kv: Failed.*\nbulk: it was not run"):
         figures.main(tmp_path)
+
+
+def test_outdated_compiled_build_is_refused(tmp_path):
+    journal = Journal(tmp_path)
+    for name in ("headlines-plain-1", "headlines-compiled-1"):
+        (journal.begin(name) / "results.json").write_text('{"about": {"versions": {"build": "interpreted"}}}')
+        journal.record(name, Result(PASSED, commit="", seconds=1.0))
+    with pytest.raises(SystemExit, match="headlines-compiled-1: it measured the wrong build") as raised:
+        figures.collect(tmp_path)
+    assert "headlines-plain-1" not in str(raised.value)

@@ -6,6 +6,8 @@ from argosy.bench.suite.sections import SECTION_NAMES
 
 PYTHONS = ("python3.11", "python3.15")  # The oldest and the newest that Argosy supports.
 BUILDS = {"plain": "ARGOSY_BENCH_PLAIN=1 python -m argosy.bench", "compiled": "python -m argosy.bench"}
+ROUNDS = (1, 2, 3)
+UNPUBLISHED_SECTIONS = ("ycsb", "events", "idle", "scale", "skew")
 HEADLINE_BENCHMARKS = (
     "kv --write --peer etcd --seconds 2",
     "kv --write --ranges 100 --peer etcd --seconds 2",
@@ -47,21 +49,26 @@ def measurements() -> list[Step]:
     """Return the measurements. A machine's speed drifts, so the rounds of the headline figures lie between them."""
     bench = BUILDS["plain"]
     sections = [
-        Step(name, f'{bench} suite --full --only {name} --output "$OUTPUT"', minutes_max=70) for name in SECTION_NAMES
+        Step(name, f'{bench} suite --full --only {name} --output "$OUTPUT"', minutes_max=70)
+        for name in SECTION_NAMES
+        if name not in UNPUBLISHED_SECTIONS
     ]
     long_runs = [
         Step("large", f'{bench} large --mib 8192 --value-bytes 16000 --json > "$OUTPUT/results.json"'),
         Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"'),
         Step("endurance", f'{bench} endurance --output "$OUTPUT" --json > "$OUTPUT/results.json"'),
     ]
-    middle = SECTION_NAMES.index("tpcc")  # The sections before it take about as long as the rest.
     steps = [Step("build", "make compiled")]
-    for number, others in enumerate((sections[:middle], sections[middle:], long_runs, ()), start=1):
+    for number, others in zip(ROUNDS, (sections, long_runs, ()), strict=True):
         steps += [_headline_round(build, number) for build in BUILDS]
         steps += others
     return steps
 
 
+def round_name(build: str, number: int) -> str:
+    return f"headlines-{build}-{number}"
+
+
 def _headline_round(build: str, number: int) -> Step:
     commands = [f'{BUILDS[build]} {each} --runs 2 --json >> "$OUTPUT/results.json"' for each in HEADLINE_BENCHMARKS]
-    return Step(f"headlines-{build}-{number}", " && ".join(commands))
+    return Step(round_name(build, number), " && ".join(commands))

@@ -39,7 +39,9 @@ def checks() -> list[Step]:
         *(Step(target, f"make {target}") for target in ("test-sqlalchemy", "fuzz", "test-postgres", "chaos")),
         Step("chaos-etcd", "make chaos FAULTS=etcd"),
         Step("bench-keys", "python -m tests.compat check-bench"),
-        *(Step(target, f"make {target}") for target in ("test", "test-long", "test-apps", "test-compiled", "stress")),
+        *(Step(target, f"make {target}") for target in ("test", "test-long", "test-apps", "test-compiled")),
+        Step("stress", "python -m tests.stress"),  # The parts of `make stress` are long, so each is repeated alone.
+        *(Step(f"stress-{part}", f"python -m tests.stress.{part}") for part in ("memory", "plans", "large")),
         Step("soak", "make soak MINUTES=20"),
         Step("mutants", "make mutants", minutes_max=120),
     ]

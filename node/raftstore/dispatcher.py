@@ -11,6 +11,7 @@ from argosy.node.base.config import (
     DEFERRED_QUERIES_MAX,
     FLUSH_RETRY_SECONDS,
     INBOX_REQUESTS_MAX,
+    KEYS_SCANNED_PER_STEP,
     LEGACY_ENTRY_BYTES_MAX,
     REQUEST_TIMEOUT_SECONDS,
 )
@@ -126,7 +127,10 @@ class Dispatcher(DispatchQueues):
         """Dispatch the queries that the previous step deferred, ahead of newer requests."""
         requests, self.deferred = self.deferred, []
         for request in requests:
-            self.dispatch(request)
+            if self._store.keys_scanned < KEYS_SCANNED_PER_STEP:
+                self.dispatch(request)
+            else:  # A dispatch would only probe its pages again.
+                self.deferred.append(request)
 
     def on_log_synced(self) -> None:
         """Record a log sync, which lets this step release batched commands even if the log store is still busy."""

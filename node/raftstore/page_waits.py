@@ -4,12 +4,13 @@ While the state store is cold, work whose footprint is not in memory is set asid
 IO1 and IO2). A request waits before any of its checks, so for correctness it has merely arrived later.
 """
 
+from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
-from argosy.node.base.coroutine import Coro, Signal, Wait
+from argosy.node.base.coroutine import Coro, Signal, Sleep, Wait
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
 from argosy.node.protocol.messages import OVERLOADED
 from argosy.node.protocol.state_machine import Request
@@ -22,6 +23,10 @@ if TYPE_CHECKING:
 # Each fetch reveals the next level of a tree. Work runs after this many even if its pages were evicted again.
 FETCHES_MAX: Final = 10
 WAITING_REQUESTS_MAX: Final = 1024  # Half of what a node admits, which leaves room for reads of cached keys.
+# Probing a key's pages costs far more than reading it, so the probes of large requests are spread over steps.
+PROBES_PER_STEP: Final = 512
+SMALL_REQUEST_PROBES: Final = 32
+SCANNED_ROWS_PER_PROBE: Final = 64
 
 
 class PageWaits:
@@ -32,6 +37,9 @@ class PageWaits:
         self._retries: dict[int, list[Callable[[], None]]] = {}  # by the id of the fetch
         self._waiting_requests = 0
         self._released: Request | None = None
+        self._unprobed: deque[Callable[[], None]] = deque()  # A task drains it whenever it is not empty.
+        self._probes_left = 0
+        self._budget_step = -1
 
     def until_cached(self, footprint: Footprint) -> Coro[None]:
         """Wait until a footprint is in memory, for background work that reads the rows itself."""
@@ -39,16 +47,53 @@ class PageWaits:
         if self._wait(footprint, fetched.set):
             yield from Wait(fetched)
 
-    def _wait(self, footprint: Footprint, resume: Callable[[], None], fetches_left: int = FETCHES_MAX) -> bool:
+    def _wait(
+        self, footprint: Footprint, resume: Callable[[], None], is_paced: bool = False, fetches_left: int = FETCHES_MAX
+    ) -> bool:
         """Return False if a footprint is in memory. Otherwise fetch it, and call `resume` in a later step."""
-        fetch_id = self._store.state.fetch(footprint) if fetches_left and footprint != NO_FOOTPRINT else 0
+        if not fetches_left or footprint == NO_FOOTPRINT:
+            return False
+        if is_paced and not self._try_charge(footprint):
+            self._unprobed.append(partial(self._retry, footprint, resume, is_paced, fetches_left))
+            if len(self._unprobed) == 1:
+                self._store.start_task(self._probe_later())
+            return True
+        fetch_id = self._store.state.fetch(footprint)
         if fetch_id:
-            self._retries.setdefault(fetch_id, []).append(partial(self._retry, footprint, resume, fetches_left - 1))
+            retry = partial(self._retry, footprint, resume, is_paced, fetches_left - 1)
+            self._retries.setdefault(fetch_id, []).append(retry)
         return fetch_id > 0
 
-    def _retry(self, footprint: Footprint, resume: Callable[[], None], fetches_left: int) -> None:
-        if not self._wait(footprint, resume, fetches_left):
+    def _retry(self, footprint: Footprint, resume: Callable[[], None], is_paced: bool, fetches_left: int) -> None:
+        if not self._wait(footprint, resume, is_paced, fetches_left):
             resume()
+
+    def _try_charge(self, footprint: Footprint) -> bool:
+        """Count the probes of a large footprint. Returns False if this step has none left."""
+        probes = len(footprint.keys)
+        for window in footprint.windows:
+            probes += 1 + window.rows_max // SCANNED_ROWS_PER_PROBE
+        if probes <= SMALL_REQUEST_PROBES:
+            return True
+        if self._budget_step != self._store.steps:
+            self._renew_budget()
+        if self._probes_left <= 0:
+            return False
+        self._probes_left -= probes
+        return True
+
+    def _renew_budget(self) -> None:
+        self._budget_step = self._store.steps
+        self._probes_left = PROBES_PER_STEP
+
+    def _probe_later(self) -> Coro[None]:
+        """Probe the queued requests. They get a budget of their own, so that new requests cannot starve them."""
+        while self._unprobed:
+            yield Sleep(0.0)
+            self._renew_budget()
+            while self._unprobed and self._probes_left > 0:
+                self._unprobed[0]()
+                self._unprobed.popleft()
 
     def on_fetched(self, fetch_id: int) -> None:
         """Continue the work that has waited for a fetch."""
@@ -62,10 +107,12 @@ class PageWaits:
         if request is self._released or machine is None or is_redirected:
             return False
         footprint = machine.request_footprint(request)
-        if self._waiting_requests >= WAITING_REQUESTS_MAX and not self._store.state.is_cached(footprint):
+        if self._waiting_requests >= WAITING_REQUESTS_MAX:
+            if self._try_charge(footprint) and self._store.state.is_cached(footprint):
+                return False
             self._store.reply(request, OVERLOADED)
             return True
-        is_held = self._wait(footprint, partial(self._release_request, request))
+        is_held = self._wait(footprint, partial(self._release_request, request), is_paced=True)
         self._waiting_requests += is_held
         return is_held
 

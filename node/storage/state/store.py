@@ -40,7 +40,7 @@ from argosy.node.storage.state.cold.fetcher import MissRate, PageFetcher
 from argosy.node.storage.state.cold.first_pass import FirstPass
 from argosy.node.storage.state.cold.quick_verify import IntactSpan
 from argosy.node.storage.state.cold.read_ahead import HUGE_ROW_BYTES, ReadAhead, major_faults
-from argosy.node.storage.state.cold.residency import touch_key, touch_window
+from argosy.node.storage.state.cold.residency import leaf_end, touch_key, touch_window
 from argosy.node.storage.state.export_client import ExportClient
 from argosy.node.storage.state.format import StateTrees, corruption_error
 from argosy.node.storage.state.memtable import NO_LOOKUP, ROW_MEMORY_BYTES
@@ -540,14 +540,17 @@ class StateStore(StateReader):
                 except NotCached as window_error:
                     missing += window_error.extents
             covered = b""
-            for key in sorted(keys):
+            keys.sort()
+            for key in keys:
                 try:
                     is_unverified = not self._all_verified and self._verified.containing(key) is None
                     if is_unverified and self._confirm_intact(key) and not self._has_large_rows:
                         continue  # That has read all pages, except a neighbour's large value.
                     if key >= covered:
-                        covered = touch_key(search, key)
+                        covered = touch_key(search, key, is_last=key == keys[-1])
                 except NotCached as key_error:
+                    if key_error.extents == missing[-1:]:  # The keys share a missing page, so they are dense.
+                        covered = leaf_end(search, key)
                     missing += key_error.extents
         except (DiskError, *CORRUPTION_ERRORS, *SEARCH_ERRORS):
             missing.clear()

@@ -1,5 +1,7 @@
 """Reads that take longer than a lease, and nodes that still verify their rows (rules IO1 to IO3)."""
 
+from collections import Counter
+
 import pytest
 
 from argosy.node.base.coroutine import Gather, Sleep
@@ -89,6 +91,26 @@ def test_cached_reads_pass_when_too_many_requests_wait(monkeypatch):
     harness = cold_cluster(1)
     gets = map(harness.admin_client.database.get, KEYS[:7])
     assert list(harness.execute(together(cached_reads(harness), *gets)))[1:] == KEYS[:7]
+
+
+@pytest.mark.parametrize("prefix", [b"absent", b"key"], ids=["cached", "evicted"])
+def test_burst_of_large_reads_is_probed_over_many_steps(monkeypatch, prefix):
+    harness = cold_cluster(1)
+    node = harness.leader()
+    keys = [b"%s %02d" % (prefix, number) for number in range(1000)]
+    fetch = node.state_store.fetch
+    probes = Counter()
+
+    def counted_fetch(footprint):
+        probes[node.store.steps] += len(footprint.keys) == len(keys)
+        return fetch(footprint)
+
+    monkeypatch.setattr(node.state_store, "fetch", counted_fetch)
+    reads = [harness.admin_client.database.begin().get_many(keys) for _ in range(40)]
+    expected = [key if key in KEYS else None for key in keys]
+    assert [list(each) for each in harness.execute(together(*reads))] == [expected] * len(reads)
+    assert 0 < max(probes.values()) <= 2
+    assert prefix == b"key" or probes.total() <= 2 * len(reads)
 
 
 def test_ranges_are_served_while_all_nodes_are_warming():

@@ -10,20 +10,31 @@ from argosy.node.base.footprint import ScanWindow
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, Extent
 from argosy.node.storage.disk.lmdb_pages import LEAF
 from argosy.node.storage.disk.lmdb_search import RawPage, TreeSearch, join_extents
+from argosy.node.storage.disk.page_cache import NotCached
 from argosy.node.storage.state.format import ROWS_TREE
 
 LEAVES_PER_READ_MAX: Final = 1024
 
 
-def touch_key(search: TreeSearch, key: bytes) -> bytes:
+def touch_key(search: TreeSearch, key: bytes, is_last: bool) -> bytes:
     """Touch the rows on both sides of a key. Returns the key up to which later ones need no other pages."""
     tree = search.tree(ROWS_TREE)
     nodes = search.nodes_around(tree, key)
     if tree.overflow_pages:
         search.file.read([extent for page, offset in nodes if (extent := search.large_value(page.data, offset))])
     page, offset = nodes[-1]
+    if not is_last and not (tree.overflow_pages and page.has_large_values()):
+        offset = page.offsets[-1]
     following = page.key(offset)
     return following if following >= key else KEYS_END
+
+
+def leaf_end(search: TreeSearch, key: bytes) -> bytes:
+    """Return the end of the span of a key's leaf, or the key itself if a branch is not in memory."""
+    try:
+        return next(search.leaves_from(search.tree(ROWS_TREE), key))[2]
+    except NotCached:
+        return key
 
 
 def touch_window(search: TreeSearch, window: ScanWindow) -> bytes:

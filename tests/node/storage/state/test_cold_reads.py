@@ -197,6 +197,7 @@ def test_fetches_bring_in_a_footprint_and_little_else(state, events, monkeypatch
     state.enable_fetching()
     cases = [
         (Footprint([prefix(500), prefix(6_200)]), [499, 500, 6_199, 6_200]),
+        (Footprint([prefix(each) for each in range(5_800, 6_050)]), range(5_799, 6_050)),
         (Footprint(windows=[ScanWindow(prefix(1_000), b"l", 700, 1 << 20)]), range(1_000, 1_701)),
         (Footprint(windows=[ScanWindow(b"k", prefix(5_000), 700, 1 << 20, reverse=True)]), range(4_299, 5_000)),
         (Footprint(windows=[ScanWindow(prefix(6_010), b"l", 4_096, 1 << 20)]), range(6_010, 6_060)),
@@ -214,6 +215,21 @@ def test_fetches_bring_in_a_footprint_and_little_else(state, events, monkeypatch
     for number in range(0, 6_000, 100):
         state.first_row(prefix(number))
     assert state.is_cold, "reads that wait make the store cold before the step ends"
+
+
+@pytest.mark.parametrize("is_cached", [True, False])
+def test_dense_keys_are_probed_by_the_leaf(state, monkeypatch, is_cached):
+    reads = []
+
+    def cached_read(file, offset, size):
+        reads.append(offset)
+        data = os.pread(file.fd, size, offset)
+        return data if is_cached or b"><" not in data else b""
+
+    state.verify(b"", KEYS_END, 1_000)
+    monkeypatch.setattr(CachedFile, "_read_cached", cached_read)
+    assert state.is_cached(Footprint([prefix(each) for each in range(2_000)])) == is_cached
+    assert len(reads) <= 3 * len(set(reads)) < 1_000
 
 
 def test_only_frequent_misses_make_a_store_cold():

@@ -1,4 +1,4 @@
-"""Simulated clusters in several zones, with checks of where their replicas and leaders are (rules D1 to D3)."""
+"""Simulated clusters in several zones, with checks of where their replicas and leaders are (rules FD1 to FD3)."""
 
 from collections.abc import Callable
 

@@ -44,7 +44,7 @@ def misplaced_groups(cluster: SimCluster, preferences: Sequence[Locality]) -> li
 
 
 def check_spread(cluster: SimCluster, preferences: Sequence[Locality]) -> None:
-    """Check that all groups come to be placed as well as the running nodes allow (rules D1 and D3)."""
+    """Check that all groups come to be placed as well as the running nodes allow (rules FD1 and FD3)."""
     deadline = cluster.world.now + SPREAD_TIMEOUT_SECONDS
     while problems := misplaced_groups(cluster, preferences):
         if cluster.world.now > deadline:

@@ -304,12 +304,12 @@ RANGE_PROBES = (
         "argosy.ranges.placement.scheduler.projection:ProjectedView.plan_merge",
     ),
     CoverageProbe(
-        "placement: replica moves to another zone (D1)",
+        "placement: replica moves to another zone (FD1)",
         "argosy.ranges.placement.scheduler.policy:_diversified_voters",
         _result_is_true,
     ),
     CoverageProbe(
-        "placement: leader moves to a preferred zone (D3)",
+        "placement: leader moves to a preferred zone (FD3)",
         "argosy.ranges.placement.scheduler.policy:_preferred_leader",
         _result_is_true,
     ),

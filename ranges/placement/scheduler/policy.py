@@ -101,7 +101,7 @@ def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
     """Merge small, idle neighbors, but only while no group needs repair and every node with replicas is in service.
 
     A merge needs every replica of both ranges, and is never urgent. The right range moves to the nodes of the left
-    one, so it waits while those have a higher penalty (rule D2).
+    one, so it waits while those have a higher penalty (rule FD2).
     """
     cluster_view = projection.cluster_view
     if projection.unhealthy_placements() or not projection.index.by_node.keys() <= set(projection.targets):
@@ -116,7 +116,7 @@ def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
 
 
 def diversify(projection: ProjectedView) -> Iterator[Operator]:
-    """Spread each group over the failure domains, with a voter where leaders are preferred (rule D1)."""
+    """Spread each group over the failure domains, with a voter where leaders are preferred (rule FD1)."""
     return _change_voters(projection, projection.misplaced_placements(), _diversified_voters)
 
 
@@ -132,7 +132,7 @@ def drain_leaders(projection: ProjectedView) -> Iterator[Operator]:
 
 
 def prefer_leaders(projection: ProjectedView) -> Iterator[Operator]:
-    """Transfer leaderships, including the placement driver's, to voters in a more preferred locality (rule D3)."""
+    """Transfer leaderships, including the placement driver's, to voters in a more preferred locality (rule FD3)."""
     if projection.topology.preferences:
         rank, steady = projection.topology.leader_rank, set(projection.steady)
         pairs = [pair for pair in projection.index.by_leader if pair[1] in steady and rank(pair[1]) < rank(pair[0])]

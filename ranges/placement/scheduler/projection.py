@@ -79,7 +79,7 @@ class ProjectedView:
         return sum([node in self._responsive for node in voters]) > len(voters) // 2
 
     def may_hand_over(self, leader: int, node: int) -> bool:
-        """Return whether balancing may move a leadership to `node`: it is as preferred, and warm (rules D3, IO3)."""
+        """Return whether balancing may move a leadership to `node`: it is as preferred, and warm (rules FD3, IO3)."""
         if node in self.warming:
             return False
         return self.topology.leader_rank(node) <= self.topology.leader_rank(leader)
@@ -132,7 +132,7 @@ class ProjectedView:
         return queue[-1] if queue else None
 
     def group_to_even_counts(self, placement: Placement, target: Placement) -> int | None:
-        """Return the first unreserved range with this placement that can move to `target` under rules B5 and B8."""
+        """Return the first unreserved range with this placement that can move to `target` under rules LB5 and LB8."""
         if self.next_free_group(placement) is None:
             return None
         ignores_load = not self.cluster_view.settings.balance_load
@@ -145,7 +145,7 @@ class ProjectedView:
         return None
 
     def may_copy(self, placement: Placement) -> bool:
-        """Return whether balancing may add a replica now. A busy leader sends one snapshot at a time (rule B7)."""
+        """Return whether balancing may add a replica now. A busy leader sends one snapshot at a time (rule LB7)."""
         if not self.cluster_view.settings.balance_load:
             return True
         busy = self.cluster_view.load.busy

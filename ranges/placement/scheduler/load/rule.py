@@ -83,7 +83,7 @@ def _plan_move(projection: ProjectedView, source: int, candidates: list[tuple[in
 
 
 def _plan_split(projection: ProjectedView, source: int, candidates: list[tuple[int, RangeLoad]]) -> Operator | None:
-    """Plan to split the node's costliest range, if it is too large to move and a part of it could move (rule B3).
+    """Plan to split the node's costliest range, if it is too large to move and a part of it could move (rule LB3).
 
     A range with the work of several nodes is split into that many parts at once.
     """
@@ -121,7 +121,7 @@ def _spare_nodes(projection: ProjectedView, source: int) -> list[int]:
 
 
 def _without_returns(projection: ProjectedView, group_id: int, nodes: list[int]) -> list[int]:
-    """Return the nodes that have not given up a replica of the range recently (rule B8)."""
+    """Return the nodes that have not given up a replica of the range recently (rule LB8)."""
     return [node for node in nodes if not projection.cluster_view.load.is_return(group_id, (node,))]
 
 
@@ -133,7 +133,7 @@ def _has_spare(projection: ProjectedView, source: int, node: int) -> bool:
 def _useful_moves(
     projection: ProjectedView, source: int, load: RangeLoad, targets: list[int]
 ) -> Iterator[tuple[float, Placement]]:
-    """Yield (gain, placement) for each way to hand the node's part in the range to another node (rule B2).
+    """Yield (gain, placement) for each way to hand the node's part in the range to another node (rule LB2).
 
     The receiver must end up clearly below the present pressure on `source`, so that the opposite move never qualifies.
     """

@@ -119,16 +119,16 @@ class LoadView:
         return group_id in self._holds
 
     def is_held(self, group_id: int) -> bool:
-        """Return whether the range was moved by load too recently to move again (rule B4)."""
+        """Return whether the range was moved by load too recently to move again (rule LB4)."""
         hold = self._holds.get(group_id)
         return hold is not None and self._now < hold.until
 
     def is_return(self, group_id: int, voters: Iterable[int]) -> bool:
-        """Return whether one of the nodes has given up its replica of the range too recently to get one (rule B8)."""
+        """Return whether one of the nodes has given up its replica of the range too recently to get one (rule LB8)."""
         return any((group_id, node) in self._departures for node in voters)
 
     def may_sample(self, group_id: int) -> bool:
-        """Return False for a while after a sampling of the range found no split key (rule B6)."""
+        """Return False for a while after a sampling of the range found no split key (rule LB6)."""
         verdict = self._verdicts.get(group_id)
         return verdict is None or self._now - verdict.sampled_at >= RESAMPLE_SECONDS
 
@@ -190,7 +190,7 @@ class LoadView:
         """Start a scheduling round. `nodes` are those in service, and `reserved` the groups that have an operator.
 
         While a warm range is changing, the work already counts for its new placement and the busy fractions do not.
-        No conclusion is drawn then, unless the changes go on for long (rule B1).
+        No conclusion is drawn then, unless the changes go on for long (rule LB1).
         """
         elapsed, self._now = now - self._now, now
         if elapsed > 0.0:

@@ -162,3 +162,10 @@ def test_invalid_or_unsupported_database_statements_are_refused(pg, shop):
         assert (text, shop.error(text).state) == (text, state)
     shop("SET default_transaction_read_only = on")
     assert shop.error("DROP DATABASE plain").state == "25006"
+
+
+@pytest.mark.parametrize("form", ["CONNECTION LIMIT 5", "SET TABLESPACE x", "REFRESH COLLATION VERSION"])
+def test_unsupported_alter_database_names_the_supported_forms(pg, form):
+    error = pg.error(f"ALTER DATABASE argosy {form}")
+    assert (error.state, error.message) == ("0A000", "this form of ALTER DATABASE is not supported")
+    assert "OWNER TO" in error.hint

@@ -1,4 +1,4 @@
-"""The translation of CREATE DATABASE and DROP DATABASE."""
+"""The translation of CREATE DATABASE and DROP DATABASE, and the refusal of ALTER DATABASE's options."""
 
 from argosy.sql.parser.pg_query.nodes import Node, Rule, rule, unsupported, unwrap
 from argosy.sql.parser.pg_query.translator import Translator
@@ -54,7 +54,14 @@ def _drop(_: Translator, fields: Node) -> tuple[DropDatabase, str]:
     return DropDatabase(fields["dbname"], "missing_ok" in fields), "DROP DATABASE"
 
 
+def _refuse_alter(_translator: Translator, _fields: Node) -> Tagged:
+    hint = "the supported forms are SET and RESET of a setting, and OWNER TO; ALTER ROLE can limit connections"
+    raise unsupported("this form of ALTER DATABASE", hint=hint)
+
+
 RULES: dict[str, Rule[Tagged]] = {
     "CreatedbStmt": rule(_create, "dbname", "options"),
+    "AlterDatabaseStmt": rule(_refuse_alter, "dbname", "options"),
+    "AlterDatabaseRefreshCollStmt": rule(_refuse_alter, "dbname"),
     "DropdbStmt": rule(_drop, "dbname", "missing_ok", "options"),
 }

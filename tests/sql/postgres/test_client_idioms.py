@@ -35,12 +35,17 @@ def test_dropping_the_schema_empties_it(pg):
         "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM public",
         "GRANT SELECT (a) ON t TO ada",
         "CREATE POLICY p ON t USING (true)",
-        "COMMENT ON SCHEMA public IS 'mine'",
         "CREATE SCHEMA public CREATE TABLE t (a int)",
     ],
 )
 def test_what_would_have_an_effect_is_refused(pg, statement):
     assert pg.error(statement).state == "0A000"
+
+
+def test_comment_on_public_is_skipped_with_a_notice(pg):
+    pg("COMMENT ON SCHEMA public IS 'mine'")
+    assert pg.session.notices[-1].message == "the comment of the schema is fixed, skipping"
+    assert pg("SELECT obj_description('public'::regnamespace, 'pg_namespace')") == [("standard public schema",)]
 
 
 def test_there_is_no_other_session_to_terminate(pg):

@@ -1,6 +1,6 @@
 """Translation of the statements on schemas."""
 
-from argosy.sql.base.system.relations import PUBLIC, PUBLIC_COMMENT
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
 from argosy.sql.parser.pg_query.schema.enums_and_extensions import type_name
 from argosy.sql.parser.pg_query.schema.names import object_kind, relation, role_name
@@ -50,10 +50,8 @@ def set_schema(translator: Translator, node: Node) -> Tagged:
 
 
 def comment_on_schema(node: Node) -> Statement:
-    """Translate COMMENT ON SCHEMA. Dumps set the comment that `public` has anyway, or remove it."""
+    """Translate COMMENT ON SCHEMA. `public` has no descriptor for a comment, but a dump that sets one must load."""
     names, comment = strings([node["object"]]), node.get("comment", "")
     if names != (PUBLIC,):
         return AlterSchema(names, comment=comment)
-    if comment not in ("", PUBLIC_COMMENT):
-        raise unsupported("COMMENT ON SCHEMA public")
     return changes.NoChange("the comment of the schema is fixed, skipping")

@@ -11,32 +11,29 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
 from rich.console import Console
-from rich.progress import Progress
+from rich.progress import Progress, track
 from rich.table import Table
 
-from argosy.testing.workloads import WORKLOADS
 from tests.mutants import seeds
 from tests.mutants.mutant import LISTS, PACKAGES, ROOT, Mutant, listed, plant
 
 SECONDS = 900.0  # CPU time per mutant. The hardest needs more than 100 seeds.
-CONTROL_SECONDS = 60.0  # CPU time for which the unmodified source must pass
 COPIES = ROOT / "build/mutants"
 COLUMNS = ("mutant", "rule", "detected by", "seeds", "seconds")
 
 Result = dict[str, object]
 
 
-def run_mutant(mutant: Mutant | None, seconds: float, files: bool, seed: int = seeds.FIRST_SEED) -> Result:
-    """Run seeds in a child process, on a copy of the source with this mutant applied. None applies no patch."""
+def run_mutant(mutant: Mutant, seconds: float, seed: int, is_control: bool = False) -> Result:
+    """Run seeds in a child process, on a copy of the source with this mutant applied. A control has no patch."""
     COPIES.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=COPIES) as directory:
-        plant(mutant, Path(directory))
-        workloads = sorted(WORKLOADS) if mutant is None else mutant.workloads
-        disk = "files" if files else "simulated"
-        command = [sys.executable, "-m", "tests.mutants.sweep", f"{seconds:g}", disk, str(seed), *workloads]
+        plant(None if is_control else mutant, Path(directory))
+        disk = "files" if mutant.files else "simulated"
+        command = [sys.executable, "-m", "tests.mutants.sweep", f"{seconds:g}", disk, str(seed), *mutant.workloads]
         environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONHASHSEED": "0", "PYTHONPATH": directory}
         process = subprocess.run(command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True)
-    if process.returncode and mutant is not None:  # The other mutants go on, and this one counts as a survivor.
+    if process.returncode and not is_control:  # The other mutants go on, and this one counts as a survivor.
         print(f"{mutant.name}: the run failed with the error above; update the patch", file=sys.stderr)
         return {"found": "", "seeds": 0, "seconds": 0.0}
     process.check_returncode()
@@ -51,7 +48,7 @@ def run_mutants(selected: list[Mutant], seconds: float, jobs: int) -> dict[Mutan
     with Progress(console=Console(stderr=True)) as progress, ThreadPoolExecutor(jobs) as pool:
         bar = progress.add_task("mutants", total=len(selected))
         futures = {
-            pool.submit(run_mutant, each, seconds, each.files, last_seeds.get(each.name, seeds.FIRST_SEED)): each
+            pool.submit(run_mutant, each, seconds, last_seeds.get(each.name, seeds.FIRST_SEED)): each
             for each in selected
         }
         try:
@@ -67,6 +64,14 @@ def run_mutants(selected: list[Mutant], seconds: float, jobs: int) -> dict[Mutan
         finally:
             pool.shutdown(wait=False, cancel_futures=True)
     return {mutant: results[mutant] for mutant in selected}
+
+
+def failed_controls(results: dict[Mutant, Result], jobs: int) -> list[Result]:
+    """Run each seed that has found a mutant on the unmodified source, and return the failures."""
+    distinct = {(mutant.files, row["at"]): mutant for mutant, row in results.items() if row["found"]}
+    with ThreadPoolExecutor(jobs) as pool:
+        rows = pool.map(lambda each: run_mutant(each, 0.0, results[each]["seed"], is_control=True), distinct.values())
+        return [row for row in track(rows, "controls", len(distinct), console=Console(stderr=True)) if row["found"]]
 
 
 def table_rows(results: dict[Mutant, Result]) -> list[tuple[str, ...]]:
@@ -96,17 +101,15 @@ def main(arguments: list[str]) -> int:
         selected = [each for part in LISTS for each in listed(part) if each.name in options.only]
     for package in PACKAGES:  # Otherwise, every mutant would compile the whole source.
         compileall.compile_dir(ROOT / package, quiet=1)
-    for files in sorted({each.files for each in selected}):
-        control = run_mutant(None, CONTROL_SECONDS, files)
-        if control["found"]:
-            print(f"the unmodified source fails, so no mutant was run: {control['found']} ({control['at']})")
-            return 1
     results = run_mutants(selected, options.seconds, options.jobs)
     _print(table_rows(results), options.markdown)
     missed = [mutant.name for mutant, row in results.items() if not row["found"]]
     survivors = f"; survived: {', '.join(missed)}" if missed else ""
     print(f"{len(results) - len(missed)} of {len(results)} mutants detected{survivors}")
-    return 1 if missed else 0
+    failures = failed_controls(results, options.jobs)
+    for row in failures:
+        print(f"the unmodified source fails too: {row['found']} ({row['at']})")
+    return 1 if missed or failures else 0
 
 
 def _print(rows: list[tuple[str, ...]], markdown: bool) -> None:

@@ -4,8 +4,8 @@
 
 SEED is tried first. A WORKLOAD may also name one of the `SCENARIOS`.
 
-The command runs in a patched copy of the source. A seed fails if it hangs or raises an exception. `AttributeError` and
-`NameError` do not count, because they indicate an outdated patch.
+The command runs in a patched copy of the source. A seed fails if it hangs or raises an exception. `AttributeError`,
+`NameError` and `TypeError` do not count, because they indicate an outdated patch.
 """
 
 import itertools
@@ -51,7 +51,7 @@ def sweep(seconds: float, workloads: Sequence[str], files: bool, likely_seed: in
     """Return the first failure, with the number of seeds and the CPU time used. `found` is empty if no seed failed."""
     started_at, count = time.process_time(), 0
     other_seeds = (seed for seed in itertools.count(FIRST_SEED) if seed != likely_seed)
-    while time.process_time() - started_at < seconds:
+    while not count or time.process_time() - started_at < seconds:
         seed = next(other_seeds) if count else likely_seed
         workload = workloads[(seed - FIRST_SEED) % len(workloads)]
         count += 1
@@ -74,8 +74,8 @@ def _failure(seed: int, workload: str, files: bool) -> str:
             SCENARIOS[workload](seed)
         else:
             Simulation(seed, workload, files=files).run()
-    except (AttributeError, NameError):
-        raise  # The patch uses a name that does not exist, which is not a detection.
+    except (AttributeError, NameError, TypeError):
+        raise  # The patch uses an outdated name or signature, which is not a detection.
     except Exception as error:
         name = type(error).__name__
         return f"{name}: {error}".split("\n", 1)[0][:200]

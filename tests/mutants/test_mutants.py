@@ -1,5 +1,8 @@
 """Tests that every mutant still applies and compiles, and tests of the mutation runner."""
 
+import json
+from subprocess import CompletedProcess
+
 import pytest
 
 from tests.mutants import __main__, seeds, sweep
@@ -46,23 +49,29 @@ def test_seed_that_found_a_mutant_is_tried_first(monkeypatch, own_seeds):
         monkeypatch.setattr(sweep, "_failure", lambda seed, workload, _: "Violation" * ((seed, workload) == failing))
         return __main__.run_mutants(MUTANTS[:1], seconds=60.0, jobs=1)[MUTANTS[0]]["seeds"]
 
-    monkeypatch.setattr(__main__, "run_mutant", lambda _, seconds, files, seed: sweep.sweep(seconds, "ab", files, seed))
+    monkeypatch.setattr(__main__, "run_mutant", lambda _, seconds, seed: sweep.sweep(seconds, "ab", False, seed))
     assert count_runs((1007, "b")) == 8
     assert count_runs((1007, "b")) == 1
     assert count_runs((1002, "a")) == 4
     assert seeds.load() == {MUTANTS[0].name: 1002}
 
 
-def test_disk_mutants_and_their_control_run_use_real_files(monkeypatch, own_seeds):
-    runs = []
+@pytest.mark.parametrize("is_source_broken", [False, True])
+def test_each_detection_has_a_control_run_with_its_seed_and_disk(monkeypatch, own_seeds, is_source_broken):
+    planted = []
+    runs = set()
 
-    def run_mutant(mutant, _, files, seed=0):
-        runs.append((mutant and mutant.part, files))
-        return {"found": mutant and "Violation", "seed": seed, "seeds": 1, "seconds": 1.0}
+    def run(command, **_):
+        runs.add((planted[-1] and planted[-1].part, *command[4:6]))
+        found = "Violation" if planted[-1] or is_source_broken else ""
+        return CompletedProcess(command, 0, json.dumps({"found": found, "at": "", "seed": 7, "seeds": 1, "seconds": 1}))
 
-    monkeypatch.setattr(__main__, "run_mutant", run_mutant)
-    assert __main__.main(["--part", "link", "--part", "disk", "--jobs", "1"]) == 0
-    assert set(runs) == {(None, False), (None, True), ("link", False), ("disk", True)}
+    monkeypatch.setattr(__main__, "plant", lambda mutant, _: planted.append(mutant))
+    monkeypatch.setattr("subprocess.run", run)
+    monkeypatch.setattr("compileall.compile_dir", lambda *_, **__: None)
+    assert __main__.main(["--part", "link", "--part", "disk", "--jobs", "1"]) == is_source_broken
+    controls = {(None, "simulated", "7"), (None, "files", "7")}
+    assert runs == {("link", "simulated", "1000"), ("disk", "files", "1000"), *controls}
 
 
 def test_mutant_names_are_unique():

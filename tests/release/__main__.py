@@ -1,6 +1,8 @@
 """The command line: runs the steps that have not passed yet, one after another, and prints a table of all."""
 
 import os
+import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -14,13 +16,15 @@ from argosy.bench.harness.cluster import wait_for
 from argosy.bench.results.errors import BenchFailed
 from tests.mutants.seeds import SEEDS_FILE
 from tests.release.journal import PASSED, REPORTS, Journal, Result
-from tests.release.steps import Step, checks, measurements
+from tests.release.steps import PROGRAMS, PYTHONS, Step, checks, measurements
 
 LISTS = {"check": checks, "figures": measurements}
+NEEDED_PROGRAMS = {"check": PROGRAMS + PYTHONS, "figures": ("etcd", "h2load", "pgbench")}
 CLEANUP_SECONDS = 60.0
 EXIT_INTERRUPTED = 130
 # make exports its variables. These would narrow a step, which would then pass in place of the whole.
 UNSET_VARIABLES = ("MAKEFLAGS", "ONLY", "TESTS", "PART", "SEED", "COUNT", "DURATION", "ROWS", "FAULTS", "KILLS")
+UNSET_VARIABLES += ("OPTIMIZE", "PYTEST_ADDOPTS", "PYTHONOPTIMIZE", "PYTHONPATH", "ARGOSY_BENCH_PLAIN")
 
 
 def git(*arguments: str) -> str:
@@ -71,7 +75,12 @@ def execute(step: Step, directory: Path) -> str:
         return "TIMED OUT"
     finally:
         stop(process)
-    return f"FAILED with status {status}" if status else PASSED
+    if status:
+        return f"FAILED with status {status}"
+    for path in (directory / "log", *directory.glob("results.json")):
+        if step.omission and (found := re.search(step.omission, path.read_text(errors="replace"), re.MULTILINE)):
+            return f"INCOMPLETE: {found[0]}"
+    return PASSED
 
 
 def run_step(step: Step, journal: Journal) -> None:
@@ -98,11 +107,15 @@ def main(kind: str, only: str) -> None:
     names = only.split(",") if only else [name for name in steps if not journal.has_passed(name)]
     if unknown := [name for name in names if name not in steps]:
         raise click.UsageError(f"there is no step {unknown[0]!r}; choose from {', '.join(steps)}")
+    if missing := [each for each in NEEDED_PROGRAMS[kind] if shutil.which(each) is None]:
+        raise click.ClickException(f"put these programs on the PATH first: {', '.join(missing)}")
+    for name in names:
+        journal.forget(name)
     try:
         for name in names:
             run_step(steps[name], journal)
     except KeyboardInterrupt:
-        click.echo("Interrupted. The same command continues with the unfinished step.", err=True)
+        click.echo("Interrupted. Run the command without ONLY to continue with the unfinished steps.", err=True)
         sys.exit(EXIT_INTERRUPTED)
     finally:
         click.echo(journal.table(steps, head()))
@@ -111,6 +124,6 @@ def main(kind: str, only: str) -> None:
 
 if __name__ == "__main__":
     # A background job starts with SIGINT ignored. The steps would inherit that, and the tests of Ctrl-C would fail.
-    for number in (signal.SIGINT, signal.SIGTERM):
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     main(prog_name="python -m tests.release")

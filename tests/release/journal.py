@@ -29,6 +29,9 @@ class Journal:
         directory.mkdir(parents=True)
         return directory
 
+    def forget(self, name: str) -> None:
+        self._path(name).unlink(missing_ok=True)
+
     def record(self, name: str, result: Result) -> None:
         partial = self._path(name).with_suffix(".partial")
         partial.write_text(json.dumps(result._asdict()))

@@ -6,6 +6,8 @@ from argosy.bench.suite.sections import SECTION_NAMES
 
 PYTHONS = ("python3.11", "python3.15")  # The oldest and the newest that Argosy supports.
 BUILDS = {"plain": "ARGOSY_BENCH_PLAIN=1 python -m argosy.bench", "compiled": "python -m argosy.bench"}
+# Tests and faults are skipped without these.
+PROGRAMS = ("chromium", "etcd", "etcdctl", "h2load", "ip", "nft", "npm", "pgbench", "promtool", "psql", "sysbench")
 ROUNDS = (1, 2, 3)
 UNPUBLISHED_SECTIONS = ("ycsb", "events", "idle", "scale", "skew")
 HEADLINE_BENCHMARKS = (
@@ -20,11 +22,15 @@ HEADLINE_BENCHMARKS = (
 
 
 class Step(NamedTuple):
-    """A command that fails if it takes longer than `minutes_max`. It finds its own empty directory in `$OUTPUT`."""
+    """A command that fails if it takes longer than `minutes_max`. It finds its own empty directory in `$OUTPUT`.
+
+    The step is incomplete if its log or its results match the pattern `omission`.
+    """
 
     name: str
     command: str
     minutes_max: float = 60
+    omission: str = ""
 
 
 def checks() -> list[Step]:
@@ -39,7 +45,8 @@ def checks() -> list[Step]:
         *(Step(target, f"make {target}") for target in ("test-sqlalchemy", "fuzz", "test-postgres", "chaos")),
         Step("chaos-etcd", "make chaos FAULTS=etcd"),
         Step("bench-keys", "python -m tests.compat check-bench"),
-        *(Step(target, f"make {target}") for target in ("test", "test-long", "test-apps", "test-compiled")),
+        *(Step(target, f"make {target}") for target in ("test", "test-long", "test-compiled")),
+        Step("test-apps", "make test-apps", omission="^SKIPPED .*"),
         Step("stress", "python -m tests.stress"),  # The parts of `make stress` are long, so each is repeated alone.
         *(Step(f"stress-{part}", f"python -m tests.stress.{part}") for part in ("memory", "plans", "large")),
         Step("soak", "make soak MINUTES=20"),
@@ -51,7 +58,7 @@ def measurements() -> list[Step]:
     """Return the measurements. A machine's speed drifts, so the rounds of the headline figures lie between them."""
     bench = BUILDS["plain"]
     sections = [
-        Step(name, f'{bench} suite --full --only {name} --output "$OUTPUT"', minutes_max=70)
+        Step(name, f'{bench} suite --full --only {name} --output "$OUTPUT"', minutes_max=70, omission='"note": .*')
         for name in SECTION_NAMES
         if name not in UNPUBLISHED_SECTIONS
     ]
@@ -73,4 +80,4 @@ def round_name(build: str, number: int) -> str:
 
 def _headline_round(build: str, number: int) -> Step:
     commands = [f'{BUILDS[build]} {each} --runs 2 --json >> "$OUTPUT/results.json"' for each in HEADLINE_BENCHMARKS]
-    return Step(round_name(build, number), " && ".join(commands))
+    return Step(round_name(build, number), " && ".join(commands), omission="^measuring interpreted .*")

@@ -22,6 +22,7 @@ def run(tmp_path, monkeypatch):
     runner.git("init", "--quiet")
     Path(".gitignore").write_text("release-report\n*.ignored\n")
     commit()
+    monkeypatch.setitem(runner.NEEDED_PROGRAMS, "check", ["git"])
 
     def run(steps, *options):
         monkeypatch.setitem(runner.LISTS, "check", lambda: steps)
@@ -57,13 +58,14 @@ def test_interrupted_step_loses_its_earlier_result_and_is_resumed(run, monkeypat
     def interrupt(step, directory):
         raise KeyboardInterrupt
 
-    steps = [Step("one", "true")]
+    steps = [Step("one", "true"), Step("two", "true")]
     assert run(steps).exit_code == 0
     with monkeypatch.context() as patch:
         patch.setattr(runner, "execute", interrupt)
-        result = run(steps, "--only", "one")
+        result = run(steps, "--only", "one,two")
     assert result.exit_code == 130
     assert "| one | not run |" in result.stdout
+    assert "| two | not run |" in result.stdout
     assert "one: passed" in run(steps).stderr
 
 
@@ -71,3 +73,12 @@ def test_step_that_hangs_or_changes_the_source_does_not_pass(run):
     result = run([Step("hangs", "exec sleep 600", minutes_max=0.002), Step("edits", "touch source")])
     assert "| hangs | TIMED OUT |" in result.stdout
     assert "| edits | INVALID" in result.stdout
+
+
+def test_step_that_leaves_something_out_does_not_pass(run):
+    steps = [Step("some", "echo SKIPPED a", omission="^SKIPPED .*"), Step("all", "echo 0 SKIPPED", omission="^SKIP")]
+    result = run(steps)
+    assert "| some | INCOMPLETE: SKIPPED a |" in result.stdout
+    assert "| all | passed |" in result.stdout
+    runner.NEEDED_PROGRAMS["check"].append("absent-program")
+    assert "PATH first: absent-program" in run(steps).stderr

@@ -14,7 +14,8 @@ from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.testing.checkers.history import Outcome, Violation
-from argosy.testing.runner.simulation import Simulation
+from argosy.testing.invariants.convergence import run_full_gc
+from argosy.testing.runner.simulation import GC_TIMEOUT_SECONDS, Simulation
 from argosy.testing.workloads.base import Workload
 from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, query
 from argosy.txn.access import editing
@@ -127,6 +128,8 @@ class PollingSimulation(Simulation):
     """A cluster that never becomes idle, because nodes with users keep polling for the rules."""
 
     def _check_convergence(self, watch_checker):
+        # The model takes an unresolved intent for a lost write, and garbage collection resolves them all.
+        self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(self.admin_client.client.router))
         if self._precondition_checker is not None:
             self.cluster.safety.mvcc_model.check()
 

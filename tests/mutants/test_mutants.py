@@ -20,10 +20,10 @@ def test_planting_leaves_the_source_unchanged(monkeypatch, tmp_path):
     monkeypatch.setattr("tests.mutants.mutant.ROOT", tmp_path)
     monkeypatch.setattr("tests.mutants.mutant.PACKAGES", ["node"])
     (tmp_path / "node").mkdir()
-    (tmp_path / "node/a.py").write_text("\nright")
-    plant(Mutant("part", "name", "rule", path="node/a.py", before="right", after="wrong"), tmp_path / "copy")
-    assert (tmp_path / "copy/node/a.py").read_text() == "\nwrong"
-    assert (tmp_path / "node/a.py").read_text() == "\nright"
+    (tmp_path / "node/a").write_text("\nright")
+    plant(Mutant("part", "name", "rule", path="node/a", before="right", after="wrong"), tmp_path / "copy")
+    assert (tmp_path / "copy/node/a").read_text() == "\nwrong"
+    assert (tmp_path / "node/a").read_text() == "\nright"
 
 
 def test_unknown_mutant_name_is_rejected(monkeypatch):

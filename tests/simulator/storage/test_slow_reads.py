@@ -78,7 +78,25 @@ def warming(seed):
     assert harness.world.run(20.0, leads)
 
 
-SCENARIOS = {"slow-reads": slow_reads, "warming": warming}
+def late_split(seed):
+    """A follower is offered a snapshot of a new range while the split still waits for its disk."""
+    harness = ClusterHarness(seed)
+    harness.put(KEYS[0], b"old")
+    harness.world.run(5.0)
+    follower = next(node for node in harness.cluster.nodes if node is not harness.leader())
+    follower.state_store.evict(encode_key(USER_SPACE + KEYS[0]), 10.0)
+    harness.put(KEYS[0], b"new")
+    harness.execute(harness.admin_client.client.router.call_pd(AdminSplit(USER_SPACE + KEYS[1]), 10.0))
+    harness.put(KEYS[1], b"new")
+
+    def has_new_range():
+        return any(group > 1 and each.machine for group, each in follower.store.replicas.by_group.items())
+
+    assert not harness.world.run(5.0, has_new_range)
+    assert harness.world.run(60.0, has_new_range)
+
+
+SCENARIOS = {"slow-reads": slow_reads, "warming": warming, "late-split": late_split}
 
 
 @pytest.mark.parametrize("name", SCENARIOS)

@@ -359,6 +359,9 @@ class SqlWorkload(Workload):
             yield from session.execute(sql, (source, amount, amount, source, source, target))
         yield from self._insert_log_row(session, (number, source, target, amount))
         roll = self.rng.random()
+        if roll > 0.9:  # This fails only after it has deleted the source's row, which must be undone (rules S1 and S6).
+            moved = yield from self._try_write(session, "UPDATE accounts SET id = ? WHERE id = ?", target, source)
+            self._require(self.clock(), not moved, f"account {source} could take the key of account {target}")
         if roll < 0.1:
             yield from session.execute("ROLLBACK")
             return False
@@ -371,15 +374,15 @@ class SqlWorkload(Workload):
         """Insert a row into the log. Some rows try to take a seat, and go without if it is taken."""
         sql, begin = "INSERT INTO log VALUES (?, ?, ?, ?, ?, 0)", self.clock()
         seat = self.rng.randrange(SEATS) if self.rng.random() < 0.3 else None
-        if not (yield from self._try_insert(session, sql, *row, seat)):
+        if not (yield from self._try_write(session, sql, *row, seat)):
             holders = yield from query_rows(session, "SELECT seat FROM log WHERE seat = ?", seat)
             self._require(
                 begin, holders == [(seat,)], f"seat {seat} was refused as a duplicate, but {len(holders)} rows have it"
             )
             yield from session.execute(sql, (*row, None))
 
-    def _try_insert(self, session: Session, sql: str, *row: int | None) -> Coro[bool]:
-        """Return False if the insert violates a unique constraint. The transaction then continues unchanged."""
+    def _try_write(self, session: Session, sql: str, *row: int | None) -> Coro[bool]:
+        """Return False if the statement violates a unique constraint. The transaction then continues unchanged."""
         try:
             yield from session.execute(sql, row)
         except SqlError as error:
@@ -396,7 +399,7 @@ class SqlWorkload(Workload):
         yield from session.execute("BEGIN")
         copied = yield from execute_for_count(session, copy, *params)
         if copied and self.rng.random() < 0.3:
-            copied_twice = yield from self._try_insert(session, copy, *params)
+            copied_twice = yield from self._try_write(session, copy, *params)
             self._require(begin, not copied_twice, f"{copied} rows could be copied twice")
         deleted = yield from execute_for_count(session, f"DELETE {where}", *params)
         self._require(begin, copied == deleted, f"{copied} rows were copied and {deleted} deleted")

@@ -13,11 +13,13 @@ from argosy.testing.workloads.sql.connections import GatewayWorkload, query
 from argosy.txn.client.database import KvDatabase
 
 ACCOUNTS, BALANCE = 12, 10  # With fewer accounts, deadlocks take up most of a run.
-# With `id + 0`, the UPDATE reads its row before anything locks it.
+# With `id + 0`, an UPDATE reads its row before anything locks it. `receipts` has no trigger, so `locked` does so first.
 SCHEMA = f"""
 CREATE TABLE IF NOT EXISTS accounts (id int PRIMARY KEY, balance int, changes int, transfer int);
 CREATE TABLE IF NOT EXISTS ledger (transfer int, account int, amount int, PRIMARY KEY (transfer, account));
 CREATE TABLE IF NOT EXISTS refused (transfer int PRIMARY KEY);
+CREATE TABLE IF NOT EXISTS receipts (id int PRIMARY KEY, total int);
+INSERT INTO receipts SELECT generate_series(1, {ACCOUNTS}), 0 ON CONFLICT DO NOTHING;
 INSERT INTO accounts SELECT generate_series(1, {ACCOUNTS}), {BALANCE}, 0, 0 ON CONFLICT DO NOTHING;
 CREATE OR REPLACE FUNCTION keep_ledger() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF TG_WHEN = 'AFTER' THEN INSERT INTO ledger VALUES (NEW.transfer, NEW.id, NEW.balance - OLD.balance);
@@ -29,11 +31,12 @@ END $$;
 CREATE OR REPLACE TRIGGER counted BEFORE UPDATE ON accounts FOR EACH ROW EXECUTE FUNCTION keep_ledger();
 CREATE OR REPLACE TRIGGER logged AFTER UPDATE ON accounts FOR EACH ROW EXECUTE FUNCTION keep_ledger();
 CREATE OR REPLACE FUNCTION locked(account int, amount int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN
-    PERFORM FROM accounts WHERE id = account FOR UPDATE;
+    PERFORM FROM receipts WHERE id = account FOR UPDATE;
     RETURN amount;
 END $$;
 CREATE OR REPLACE FUNCTION move(number int, payer int, payee int, amount int) RETURNS void LANGUAGE plpgsql AS $$ BEGIN
-    UPDATE accounts SET balance = balance + locked(id, amount), transfer = number WHERE id + 0 = payee;
+    UPDATE receipts SET total = total + locked(id, amount) WHERE id + 0 = payee;
+    UPDATE accounts SET balance = balance + amount, transfer = number WHERE id + 0 = payee;
     UPDATE accounts SET balance = balance - amount, transfer = number WHERE id = payer;
 EXCEPTION WHEN check_violation THEN
     INSERT INTO refused VALUES (number);
@@ -43,6 +46,7 @@ STATE = """
 SELECT 'account', id, balance, changes FROM accounts
 UNION ALL SELECT 'ledger', account, amount, transfer FROM ledger
 UNION ALL SELECT 'refused', 0, 0, transfer FROM refused
+UNION ALL SELECT 'receipts', id, total, 0 FROM receipts
 """
 
 
@@ -79,6 +83,8 @@ class TriggerWorkload(GatewayWorkload):
             amounts = [amount for each, amount, _ in ledger if each == account]
             if (balance, changes) != (BALANCE + sum(amounts), len(amounts)) or balance < 0:
                 raise Violation(f"account {account} has {balance} after {changes} changes; its ledger has {amounts}")
+            if ("receipts", account, sum(each for each in amounts if each > 0), 0) not in self._rows:
+                raise Violation(f"the receipts of account {account} differ from its ledger, which has {amounts}")
         traces = Counter([each[2] for each in ledger] + [row[3] for row in self._rows if row[0] == "refused"] * 2)
         for number, outcome in self._transfers.items():
             if traces[number] not in {Outcome.OK: (2,), Outcome.FAILED: (0,)}.get(outcome, (0, 2)):

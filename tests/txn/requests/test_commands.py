@@ -218,6 +218,15 @@ def test_created_ts_zero_is_accepted_until_the_first_gc_pass() -> None:
     assert apply_directly(machine, Put(TXN_2, 0, KEY, b"v"), NOW_TS + 1) == replies.StartTsTooOld(NOW_TS)
 
 
+def test_prewrite_is_refused_if_the_gc_bound_rises_after_its_admission() -> None:
+    machine = make_leader()
+    request = make_request(machine, Prewrite(TXN_1, NOW_TS, NOW_TS, NOW_TS, ((KEY, b"v", False),), KEY, (KEY,), True))
+    proposal = machine.admit(request, 0.0)
+    machine.raise_min_start_ts(NOW_TS)
+    assert [each.reply for each in apply_admitted(machine, [(proposal, request)])] == [replies.StartTsTooOld(0)]
+    assert machine.mvcc.get_intent(KEY) is None
+
+
 def test_follower_returns_locked_without_a_wait() -> None:
     machine = make_leader()
     intent = Intent(KEY, TXN_2, NOW_TS, NOW_TS, NOW_TS, KEY, (KEY,), True)

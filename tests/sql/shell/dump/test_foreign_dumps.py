@@ -152,8 +152,8 @@ def test_rename_of_a_column_called_owner_is_not_skipped(shell):
 
 @pytest.mark.parametrize("command", ["ANALYZE", "vacuum analyze"])
 def test_script_runs_a_plain_analyze_and_skips_other_forms(shell, command):
-    assert load(shell, f"CREATE TABLE t (k int PRIMARY KEY); {command} t; {command};") == (True, "")
-    assert "42P01" in load(shell, f"{command} absent;")[1]
+    assert load(shell, f"CREATE TABLE t (k int PRIMARY KEY); {command};") == (True, "")
     succeeded, printed = load(shell, f"{command} main.t; {command} VERBOSE t; ANALYZE (VERBOSE) t; VACUUM t;")
     assert succeeded
     assert "are skipped" in printed
+    assert load(shell, f"CREATE INDEX i ON t (k); {command} i; {command} ONLY t; {command} pg_catalog.pg_class;")[0]

@@ -29,7 +29,7 @@ def main(python: str, source: str) -> None:
             subprocess.run(command, cwd=directory, env=environment, check=True)
 
         run(python, "-m", "venv", "venv")
-        url = f"git+{ROOT.as_uri()}"
+        url = ROOT.as_uri().replace("file://", "git+file://localhost", 1)  # pip 23 requires a host.
         if source == "wheel":
             run(programs / "pip", "wheel", "--no-deps", url)
             (wheel,) = directory.glob("*.whl")

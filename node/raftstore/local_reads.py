@@ -55,7 +55,7 @@ class LocalReader:
         request = Request(
             LOCAL_CONNECTION, 0, instruction.group_id, instruction.range_version, b"", message, now, timestamp
         )
-        if store.state.is_cold and not store.state.is_cached(machine.request_footprint(request)):
+        if store.state.is_cold and not store.page_waits.is_known_cached(machine.request_footprint(request)):
             return None
         outcome = machine.read(request, now)
         store.keys_scanned += request.keys_scanned

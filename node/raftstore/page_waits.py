@@ -47,6 +47,10 @@ class PageWaits:
         if self._wait(footprint, fetched.set):
             yield from Wait(fetched)
 
+    def is_known_cached(self, footprint: Footprint) -> bool:
+        """Return whether this step may still probe a footprint, and finds it in memory."""
+        return self._try_charge(footprint) and self._store.state.is_cached(footprint)
+
     def _wait(
         self, footprint: Footprint, resume: Callable[[], None], is_paced: bool = False, fetches_left: int = FETCHES_MAX
     ) -> bool:
@@ -101,14 +105,14 @@ class PageWaits:
             retry()
 
     def hold_request(self, replica: Replica, request: Request) -> bool:
-        """Return whether a request needs the disk. It is then dispatched again later, or has been rejected."""
+        """Return whether a request may need the disk. It is then dispatched again later, or has been rejected."""
         machine = replica.machine
         is_redirected = replica.is_follower and request.message.kind != "nearby"
         if request is self._released or machine is None or is_redirected:
             return False
         footprint = machine.request_footprint(request)
         if self._waiting_requests >= WAITING_REQUESTS_MAX:
-            if self._try_charge(footprint) and self._store.state.is_cached(footprint):
+            if self.is_known_cached(footprint):
                 return False
             self._store.reply(request, OVERLOADED)
             return True

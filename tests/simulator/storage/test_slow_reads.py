@@ -4,10 +4,11 @@ from collections import Counter
 
 import pytest
 
-from argosy.node.base.coroutine import Gather, Sleep
+from argosy.node.base.coroutine import Gather, Send, Sleep
 from argosy.node.raftstore import page_waits
 from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.txn.requests.read import Refresh
 from tests.simulator.cluster_harness import ClusterHarness
 
 READ_SECONDS = 2.0
@@ -129,6 +130,19 @@ def test_burst_of_large_reads_is_probed_over_many_steps(monkeypatch, prefix):
     assert [list(each) for each in harness.execute(together(*reads))] == [expected] * len(reads)
     assert 0 < max(probes.values()) <= 2
     assert prefix == b"key" or probes.total() <= 2 * len(reads)
+
+
+def test_local_reads_share_the_budget_for_probes(monkeypatch):
+    harness = cold_cluster(1)
+    assert harness.get(b"first") == b"row"
+    node = harness.leader()
+    probes = []
+    monkeypatch.setattr(node.state_store, "is_cached", probes.append)
+    keys = tuple(USER_SPACE + b"key %03d" % number for number in range(1000))
+    refresh = Refresh(bytes(16), start_ts=1, priority=1, commit_ts=2, reads=keys, spans=())
+    for _ in range(10):
+        assert node.store.local_reader.try_read(Send(node.node, 1, 1, refresh, 1.0)) is None
+    assert len(probes) == 1
 
 
 def test_ranges_are_served_while_all_nodes_are_warming():

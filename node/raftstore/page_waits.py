@@ -52,25 +52,38 @@ class PageWaits:
         return self._try_charge(footprint) and self._store.state.is_cached(footprint)
 
     def _wait(
-        self, footprint: Footprint, resume: Callable[[], None], is_paced: bool = False, fetches_left: int = FETCHES_MAX
+        self,
+        footprint: Footprint,
+        resume: Callable[[], None],
+        request: Request | None = None,
+        fetches_left: int = FETCHES_MAX,
     ) -> bool:
-        """Return False if a footprint is in memory. Otherwise fetch it, and call `resume` in a later step."""
+        """Return False if a footprint is in memory. Otherwise fetch it, and call `resume` in a later step.
+
+        The probes for a `request` share the step's budget.
+        """
         if not fetches_left or footprint == NO_FOOTPRINT:
             return False
-        if is_paced and not self._try_charge(footprint):
-            self._unprobed.append(partial(self._retry, footprint, resume, is_paced, fetches_left))
+        if request is not None and not self._try_charge(footprint):
+            self._unprobed.append(partial(self._retry, footprint, resume, request, fetches_left))
             if len(self._unprobed) == 1:
                 self._store.start_task(self._probe_later())
             return True
         fetch_id = self._store.state.fetch(footprint)
         if fetch_id:
-            retry = partial(self._retry, footprint, resume, is_paced, fetches_left - 1)
+            retry = partial(self._retry, footprint, resume, request, fetches_left - 1)
             self._retries.setdefault(fetch_id, []).append(retry)
         return fetch_id > 0
 
-    def _retry(self, footprint: Footprint, resume: Callable[[], None], is_paced: bool, fetches_left: int) -> None:
-        if not self._wait(footprint, resume, is_paced, fetches_left):
+    def _retry(
+        self, footprint: Footprint, resume: Callable[[], None], request: Request | None, fetches_left: int
+    ) -> None:
+        needs_no_probe = request is not None and (self._has_expired(request) or not self._store.state.is_cold)
+        if needs_no_probe or not self._wait(footprint, resume, request, fetches_left):
             resume()
+
+    def _has_expired(self, request: Request) -> bool:
+        return request.arrived_at < self._store.now - REQUEST_TIMEOUT_SECONDS
 
     def _try_charge(self, footprint: Footprint) -> bool:
         """Count the probes of a large footprint. Returns False if this step has none left."""
@@ -116,14 +129,14 @@ class PageWaits:
                 return False
             self._store.reply(request, OVERLOADED)
             return True
-        is_held = self._wait(footprint, partial(self._release_request, request), is_paced=True)
+        is_held = self._wait(footprint, partial(self._release_request, request), request)
         self._waiting_requests += is_held
         return is_held
 
     def _release_request(self, request: Request) -> None:
         store = self._store
         self._waiting_requests -= 1
-        if request.arrived_at < store.now - REQUEST_TIMEOUT_SECONDS:
+        if self._has_expired(request):
             store.admission.completed.append(request)
             return
         self._released = request

@@ -5,7 +5,10 @@ from collections import Counter
 import pytest
 
 from argosy.node.base.coroutine import Gather, Send, Sleep
+from argosy.node.protocol.messages import OVERLOADED
+from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore import page_waits
+from argosy.node.raftstore.local_reads import LOCAL_CONNECTION
 from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.txn.requests.read import Refresh
@@ -13,6 +16,8 @@ from tests.simulator.cluster_harness import ClusterHarness
 
 READ_SECONDS = 2.0
 KEYS = [b"key %02d" % number for number in range(12)]
+MANY_KEYS = tuple(USER_SPACE + b"key %03d" % number for number in range(1000))
+LARGE_READ = Refresh(bytes(16), start_ts=1, priority=1, commit_ts=2, reads=MANY_KEYS, spans=())
 
 
 def cold_cluster(seed):
@@ -132,16 +137,50 @@ def test_burst_of_large_reads_is_probed_over_many_steps(monkeypatch, prefix):
     assert prefix == b"key" or probes.total() <= 2 * len(reads)
 
 
+def hold_large_reads(harness, monkeypatch, count):
+    """Pass large reads of cached keys to the leader in one step. Returns their outcomes and the list of probes."""
+    assert harness.get(b"first") == b"row"
+    store = harness.leader().store
+    probes, outcomes = [], Counter()
+    monkeypatch.setattr(store.state, "fetch", lambda footprint: probes.append(footprint) or 0)
+    monkeypatch.setattr(store.state, "is_cached", lambda footprint: probes.append(footprint) or True)
+    monkeypatch.setattr(store, "dispatch_to_replica", lambda request: outcomes.update(["dispatched"]))
+    monkeypatch.setattr(store, "reply", lambda request, reply: outcomes.update([reply]))
+    for _ in range(count):
+        request = Request(LOCAL_CONNECTION, 0, 1, 1, b"", LARGE_READ, store.now, 0)
+        outcomes["passed"] += not store.page_waits.hold_request(store.replicas.by_group[1], request)
+    return outcomes, probes
+
+
+@pytest.mark.parametrize("event", ["expiry", "warm store"])
+def test_queued_request_is_not_probed_in_vain(monkeypatch, event):
+    harness = cold_cluster(1)
+    outcomes, probes = hold_large_reads(harness, monkeypatch, count=5)
+    store = harness.leader().store
+    if event == "expiry":
+        store.now += page_waits.REQUEST_TIMEOUT_SECONDS + 1
+    else:
+        store.state.is_cold = False
+    list(store.page_waits._probe_later())
+    assert len(probes) == outcomes["passed"] == 1
+    assert outcomes["dispatched"] == (0 if event == "expiry" else 4)
+
+
+def test_full_backlog_rejects_a_large_request_without_probing_it(monkeypatch):
+    harness = cold_cluster(1)
+    monkeypatch.setattr(page_waits, "WAITING_REQUESTS_MAX", 2)
+    outcomes, probes = hold_large_reads(harness, monkeypatch, count=5)
+    assert (len(probes), outcomes) == (1, {"passed": 1, OVERLOADED: 2})
+
+
 def test_local_reads_share_the_budget_for_probes(monkeypatch):
     harness = cold_cluster(1)
     assert harness.get(b"first") == b"row"
     node = harness.leader()
     probes = []
     monkeypatch.setattr(node.state_store, "is_cached", probes.append)
-    keys = tuple(USER_SPACE + b"key %03d" % number for number in range(1000))
-    refresh = Refresh(bytes(16), start_ts=1, priority=1, commit_ts=2, reads=keys, spans=())
     for _ in range(10):
-        assert node.store.local_reader.try_read(Send(node.node, 1, 1, refresh, 1.0)) is None
+        assert node.store.local_reader.try_read(Send(node.node, 1, 1, LARGE_READ, 1.0)) is None
     assert len(probes) == 1
 
 

@@ -39,6 +39,7 @@ SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
 SCENARIOS["grants"] = test_grants.run_grants
 SCENARIOS["relays"] = test_relays.run_with_relays
 SCENARIOS["surveys"] = test_collection.run_with_slow_surveys
+SCENARIOS["gc-bound"] = test_collection.race_prewrite_with_bound
 SCENARIOS["survey-pages"] = test_survey.run_interleavings
 SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
 

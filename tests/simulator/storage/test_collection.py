@@ -3,6 +3,7 @@
 import pytest
 
 from argosy.backup.export import SpanReader
+from argosy.node.base.coroutine import Gather
 from argosy.ranges.base.keys import MAX_KEY, USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, ListRanges
 from argosy.ranges.placement.protocol.messages import RaiseGcBounds
@@ -15,7 +16,10 @@ from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc import collector, survey
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.protocol.errors import Aborted
+from argosy.txn.protocol.replies import StartTsTooOld
 from argosy.txn.requests.clear import ClearSpan
+from argosy.txn.requests.gc import RaiseMinStartTs
+from argosy.txn.requests.write import Prewrite
 from tests.simulator.cluster_harness import ClusterHarness
 
 SETTLE_SECONDS = 3 * collector.CHECK_SECONDS
@@ -199,6 +203,24 @@ def test_incremental_export_reads_only_the_changed_range_after_a_restart(harness
         versions += harness.execute(reader.next_page()).versions
     assert [(key, value) for key, _, value in versions] == [(USER_SPACE + b"b007", b"new")]
     assert [harness.keys_read(each) for each in (b"a", b"b", b"c")] == [0, 100, 0]
+
+
+def race_prewrite_with_bound(seed):
+    """A prewrite is admitted before the preceding entry, which raises the GC bound, has been applied (rule F4)."""
+    harness = ClusterHarness(seed)
+    router, key = harness.admin_client.database.router, USER_SPACE + b"first"
+    start_ts = harness.execute(router.get_timestamps())
+    prewrite = Prewrite(bytes(range(16)), start_ts, start_ts, start_ts, ((key, b"late", False),), key, (key,), True)
+
+    def race():
+        return (yield from Gather([router.call(key, each, 5.0) for each in (RaiseMinStartTs(start_ts), prewrite)]))
+
+    _, result = harness.execute(race())
+    assert result.reply == StartTsTooOld(0)
+
+
+def test_prewrite_is_refused_by_a_bound_that_was_still_in_the_log():
+    race_prewrite_with_bound(1)
 
 
 def run_with_slow_surveys(seed):

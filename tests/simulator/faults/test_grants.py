@@ -52,9 +52,9 @@ class GrantsWorkload(Workload):
         self._gateways = Gateways()
         self._periods = {}
 
-    def _execute(self, database, text):
+    def _execute(self, database, text, expected=TRANSIENT_STATES):
         session = self._gateways.connect(database, {})
-        fields, _ = yield from self.run_operation(0, query(session, text, TRANSIENT_STATES))
+        fields, _ = yield from self.run_operation(0, query(session, text, expected))
         yield from session.close()
         return fields[2]
 
@@ -62,8 +62,10 @@ class GrantsWorkload(Workload):
         tables = [f"CREATE TABLE IF NOT EXISTS {each} (n int)" for each in TABLES]
         users = "DO 'BEGIN CREATE USER root SUPERUSER; CREATE USER ann; EXCEPTION WHEN duplicate_object THEN END'"
         for each in (*tables, users, "GRANT SELECT ON a, b TO ann"):
-            while (yield from self._execute(database, each)) is not Outcome.OK:
-                pass
+            expected = TRANSIENT_STATES
+            while (outcome := (yield from self._execute(database, each, expected))) is not Outcome.OK:
+                if outcome is Outcome.UNKNOWN:  # That attempt can still store its roles during the next one.
+                    expected = (*TRANSIENT_STATES, "42710")
         enable = partial(editing.set_enabled, True)
         yield from self.retry_until_ok(lambda: editing.change_rules(database.router, enable, 10.0))
         self._periods = {each: Period(each in "ab", self.clock()) for each in TABLES}

@@ -1,6 +1,7 @@
 """The commands `argosy status` and `argosy nodes`."""
 
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
@@ -15,6 +16,7 @@ from argosy.cli.support.options import cluster_options
 from argosy.cli.support.upgrade_status import describe_upgrade, upgrade_json
 from argosy.node.base.terminal import escape_control_chars, format_groups
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, NodeStatus
+from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.txn.protocol.config import RETENTION_SECONDS
 
@@ -22,6 +24,7 @@ if TYPE_CHECKING:
     from argosy.cli.support.cert_expiry import CertificateReport
 
 NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "replicas", "leaders", "busy", "labels")
+LEADER_HEARTBEATS_MAX = 6  # The longest wait for unknown leaders, in intervals between heartbeats.
 
 
 @click.command("status")
@@ -47,7 +50,7 @@ def nodes_command(session: AdminSession) -> None:
 
 def print_status(session: AdminSession) -> bool:
     """Print the cluster's status, and return whether it is healthy."""
-    status: ClusterStatusResponse = session.request(GetClusterStatus())
+    status = _fetch_status(session)
     certificates = _fetch_certificates(session, status)
     holds = fetch_holds(session, status)
     if session.as_json:
@@ -61,6 +64,20 @@ def print_status(session: AdminSession) -> bool:
     for line in (*_status_lines(status, certificates), *hot_spots, *describe_holds(holds)):
         click.echo(line)
     return status.healthy
+
+
+def _fetch_status(session: AdminSession) -> ClusterStatusResponse:
+    """Fetch the status, after giving running leaders the time to report.
+
+    The placement driver learns of leaders from heartbeats. It lacks some just after a split or its own election.
+    """
+    status: ClusterStatusResponse = session.request(GetClusterStatus())
+    for _ in range(LEADER_HEARTBEATS_MAX):
+        if not status.leaderless or status.suspect_nodes:
+            break
+        time.sleep(NODE_HEARTBEAT_SECONDS)
+        status = session.request(GetClusterStatus())
+    return status
 
 
 def _status_lines(status: ClusterStatusResponse, certificates: "CertificateReport | None") -> Iterator[str]:

@@ -31,7 +31,9 @@ def test_tutorial(tmp_path, monkeypatch):
             else:
                 for line in block.splitlines():
                     command = [sys.executable, "-m", *shlex.split(line)]
-                    output += subprocess.check_output(command, text=True, timeout=SECONDS)
+                    process = subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=SECONDS)
+                    assert process.returncode == 0, f"{line}\n{process.stdout}"
+                    output += process.stdout
         assert "free/A6" in output and "Ada" in output
         dev.expect("Node 1 was killed by SIGKILL")
     finally:

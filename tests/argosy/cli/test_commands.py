@@ -257,6 +257,15 @@ def test_unhealthy_status_lists_problems_and_remedies(monkeypatch):
     )
 
 
+@pytest.mark.parametrize(("unreported", "exit_code"), [(2, 0), (100, 1)])
+def test_status_waits_briefly_for_the_leader_of_a_new_range(monkeypatch, unreported, exit_code):
+    healthy = ClusterStatusResponse(True, 1, 3, 2, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings())
+    replies = iter([healthy.replace(healthy=False, leaderless=1)] * unreported)
+    monkeypatch.setattr(AdminSession, "request", lambda session, message: next(replies, healthy))
+    monkeypatch.setattr("argosy.cli.status.NODE_HEARTBEAT_SECONDS", 0.0)
+    assert run("status").exit_code == exit_code
+
+
 def test_narrow_table_wraps_cells_without_truncating(capsys):
     console = Console(width=30)
     console.print(output.make_table("", ("node", "address", "state"), [(1, "192.168.100.1:24480", "decommissioned")]))

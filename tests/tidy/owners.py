@@ -163,6 +163,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/storage/state/cold/clean_stop.py",
         "argosy/gateway/postgres/housekeeping.py",
         "argosy/gateway/backups/child.py",
+        "argosy/cli/status.py",
         "bench/*",
     ),
     "datetime": (

@@ -2,10 +2,10 @@
 
     python -m tests.mutants.sweep SECONDS DISK SEED WORKLOAD …        DISK is `files` or `simulated`
 
-SEED is tried first. A WORKLOAD may also name one of the `SCENARIOS`.
+SEED is tried first. A WORKLOAD may also name one of the `scenarios`.
 
 The command runs in a patched copy of the source. A seed fails if it hangs or raises an exception. `AttributeError`,
-`NameError` and `TypeError` do not count, because they indicate an outdated patch.
+`ImportError`, `NameError` and `TypeError` do not count, because they indicate an outdated patch.
 """
 
 import itertools
@@ -17,30 +17,9 @@ from collections.abc import Sequence
 from types import FrameType
 
 from argosy.testing.runner.simulation import Simulation
+from argosy.testing.workloads import WORKLOADS
 from tests.mutants.seeds import FIRST_SEED
-from tests.simulator import (
-    load_scenarios,
-    test_counts,
-    test_large_transactions,
-    test_pins,
-    upgrade_scenario,
-    zone_scenarios,
-)
-from tests.simulator.faults import test_grants, test_relays
-from tests.simulator.storage import test_collection, test_many_spans, test_sampling, test_slow_reads
-from tests.txn.gc import test_survey
 
-SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
-SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
-SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS
-SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
-SCENARIOS["many-spans"] = test_many_spans.run_spans
-SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
-SCENARIOS["grants"] = test_grants.run_grants
-SCENARIOS["relays"] = test_relays.run_with_relays
-SCENARIOS["surveys"] = test_collection.run_with_slow_surveys
-SCENARIOS["gc-bound"] = test_collection.race_prewrite_with_bound
-SCENARIOS["survey-pages"] = test_survey.run_interleavings
 SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
 
 
@@ -71,11 +50,13 @@ def sweep(seconds: float, workloads: Sequence[str], files: bool, likely_seed: in
 def _failure(seed: int, workload: str, files: bool) -> str:
     signal.setitimer(signal.ITIMER_PROF, SEED_SECONDS_MAX)
     try:
-        if workload in SCENARIOS:
-            SCENARIOS[workload](seed)
-        else:
+        if workload in WORKLOADS:
             Simulation(seed, workload, files=files).run()
-    except (AttributeError, NameError, TypeError):
+        else:
+            from tests.mutants.scenarios import SCENARIOS  # This import takes as long as a typical seed.
+
+            SCENARIOS[workload](seed)
+    except (AttributeError, ImportError, NameError, TypeError):
         raise  # The patch uses an outdated name or signature, which is not a detection.
     except Exception as error:
         name = type(error).__name__

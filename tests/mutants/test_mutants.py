@@ -5,8 +5,10 @@ from subprocess import CompletedProcess
 
 import pytest
 
+from argosy.testing.workloads import WORKLOADS
 from tests.mutants import __main__, seeds, sweep
 from tests.mutants.mutant import LISTS, Mutant, listed, plant
+from tests.mutants.scenarios import SCENARIOS
 
 MUTANTS = [mutant for part in LISTS for mutant in listed(part)]
 
@@ -14,6 +16,10 @@ MUTANTS = [mutant for part in LISTS for mutant in listed(part)]
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
 def test_mutant_can_be_planted(mutant):
     compile(mutant.mutated(), mutant.path, "exec")
+
+
+def test_mutants_name_only_known_workloads_and_scenarios():
+    assert {name for mutant in MUTANTS for name in mutant.workloads} <= WORKLOADS.keys() ^ SCENARIOS.keys()
 
 
 def test_planting_leaves_the_source_unchanged(monkeypatch, tmp_path):

@@ -1,0 +1,26 @@
+"""The scenarios that a mutant can name in place of a workload. Each is a function of the seed."""
+
+from argosy.testing.runner.simulation import Simulation
+from tests.simulator import (
+    load_scenarios,
+    test_counts,
+    test_large_transactions,
+    test_pins,
+    upgrade_scenario,
+    zone_scenarios,
+)
+from tests.simulator.faults import test_grants, test_relays
+from tests.simulator.storage import test_collection, test_many_spans, test_sampling, test_slow_reads
+from tests.txn.gc import test_survey
+
+SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
+SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
+SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS
+SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
+SCENARIOS["many-spans"] = test_many_spans.run_spans
+SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
+SCENARIOS["grants"] = test_grants.run_grants
+SCENARIOS["relays"] = test_relays.run_with_relays
+SCENARIOS["surveys"] = test_collection.run_with_slow_surveys
+SCENARIOS["gc-bound"] = test_collection.race_prewrite_with_bound
+SCENARIOS["survey-pages"] = test_survey.run_interleavings

@@ -8,11 +8,12 @@ is negligible. Compiled code cannot be wrapped, and raises `CompiledCodeError`.
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import wraps
 from importlib import import_module
-from inspect import isfunction, isgeneratorfunction
+from inspect import isgeneratorfunction
+from types import FunctionType
 from typing import Any
 
 DEFAULT_PROBE_HOURS = 5.0  # simulated hours; ten minutes on two cores simulate more than this
@@ -47,36 +48,35 @@ def measure_coverage(probes: Sequence[CoverageProbe]) -> Iterator[Counter[str]]:
     by_target: dict[str, list[CoverageProbe]] = {}
     for probe in probes:
         by_target.setdefault(probe.target, []).append(probe)
-    undo: list[Callable[[], None]] = []
     # This module is imported lazily. Import it first, or it would keep references to the wrappers.
     import_module("argosy.testing.workloads.sql.transfers")
-    try:
+    wrappers: dict[FunctionType, object] = {}
+    with ExitStack() as undo:
         for target, target_probes in by_target.items():
-            _instrument(target, target_probes, counts, undo)
+            owner, name, original = _resolve(target)
+            wrappers[original] = _wrap_with_counter(original, target_probes, counts)
+            if isinstance(owner, type):
+                setattr(owner, name, wrappers[original])
+                undo.callback(setattr, owner, name, original)
+        for namespace in _namespaces():
+            for key, value in list(namespace.items()):
+                if type(value) is FunctionType and value in wrappers:
+                    namespace[key] = wrappers[value]
+                    undo.callback(namespace.__setitem__, key, value)
         yield counts
-    finally:
-        for each in reversed(undo):
-            each()
 
 
-def _instrument(target: str, probes: list[CoverageProbe], counts: Counter[str], undo: list[Callable[[], None]]) -> None:
-    module, _, name = target.partition(":")
-    owner: Any = import_module(module)
-    *classes, last = name.split(".")
+def _resolve(target: str) -> tuple[object, str, FunctionType]:
+    """Return the module or class that holds a target, the target's name there, and its function."""
+    module, _, path = target.partition(":")
+    owner: object = import_module(module)
+    *classes, name = path.split(".")
     for each in classes:
         owner = getattr(owner, each)
-    original = vars(owner)[last]
-    if not isfunction(original):
+    function = vars(owner)[name]
+    if not isinstance(function, FunctionType):
         raise CompiledCodeError(f"{module} is compiled: coverage probes need the interpreted build")
-    wrapper = _wrap_with_counter(original, probes, counts)
-    if classes:
-        setattr(owner, last, wrapper)
-        undo.append(lambda: setattr(owner, last, original))
-    for namespace in _namespaces():
-        for key, value in list(namespace.items()):
-            if value is original:
-                namespace[key] = wrapper
-                undo.append(lambda namespace=namespace, key=key: namespace.__setitem__(key, original))  # type: ignore[misc]
+    return owner, name, function
 
 
 def _namespaces() -> Iterator[dict[Any, Any]]:

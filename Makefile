@@ -6,6 +6,8 @@ VENV ?= .venv
 BIN := $(VENV)/bin
 LOCK := .ci/constraints.txt
 WITH := $(VENV)/.with
+# Automatic loading would make pytest rewrite the assertions of the whole source, because that contains a plugin.
+PYTEST := -m pytest --disable-plugin-autoload -p xdist -p trio -p hypothesispytest -p argosy.plugin
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
 .PHONY: help demo docs test test-long stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
@@ -14,7 +16,7 @@ SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 help:
 	@echo "make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
 	@echo "make test           Run the tests, with warnings as errors. TESTS=path runs a subset."
-	@echo "make test-long      Run the long tests that make test leaves out: more seeds, and whole benchmarks."
+	@echo "make test-long      Run the long tests that make test leaves out: more seeds, slow cluster faults and benchmarks."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
 	@echo "make fix            Format the code and apply automatic lint fixes."
 	@echo "make docs           Build the manual as a searchable site in build/site. Broken links fail the build."
@@ -61,10 +63,10 @@ docs: $(WITH)-docs
 
 # Three workers suit two cores, because some tests mostly wait for node processes while others are CPU-bound.
 test: $(WITH)-test
-	$(BIN)/python -m pytest --numprocesses 3 --dist worksteal -m 'not long' $(TESTS)
+	$(BIN)/python $(PYTEST) --numprocesses 3 --dist worksteal -m 'not long' $(TESTS)
 
 test-long: $(WITH)-test
-	$(BIN)/python -m pytest --numprocesses 3 --dist worksteal -m long $(TESTS)
+	$(BIN)/python $(PYTEST) --numprocesses 3 --dist worksteal -m long $(TESTS)
 
 # SQLAlchemy's pytest plugin takes over collection, so its suite has a run and a configuration of its own.
 test-sqlalchemy: $(WITH)-test

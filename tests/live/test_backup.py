@@ -5,6 +5,8 @@ from contextlib import closing, suppress
 from random import Random
 from urllib.request import urlopen
 
+import pytest
+
 import argosy
 from argosy import dbapi
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
@@ -37,6 +39,7 @@ def tables(target):
         return [connection.execute(query).fetchall() for query in QUERIES]
 
 
+@pytest.mark.long
 def test_a_backup_under_transfers_survives_a_killed_node(tmp_path):
     stop, commits, killed = threading.Event(), [], []
     with ProcessCluster(str(tmp_path)) as cluster:

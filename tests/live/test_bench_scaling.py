@@ -51,6 +51,7 @@ def tls_node(tmp_path_factory):
             process.kill()
 
 
+@pytest.mark.long
 def test_capped_node_is_measured():
     put, get = scaling("--nodes", "1", "--share", "0.3", "--workload", "put", "--workload", "get")
     assert (put["operation"], get["operation"]) == ("scaling-put", "scaling-get")

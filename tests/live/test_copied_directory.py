@@ -40,6 +40,7 @@ def test_copy_does_not_start_while_original_runs(cluster):
     cluster.wait_healthy(3)
 
 
+@pytest.mark.long
 def test_copy_with_same_incarnation_is_refused_permanently(cluster):
     cluster.kill(3)
     shutil.rmtree(cluster.directory / "copy", ignore_errors=True)

@@ -34,6 +34,7 @@ def rows(cluster: ProcessCluster) -> dict[bytes, bytes]:
         return dict(db.scan("0", "1"))
 
 
+@pytest.mark.long
 def test_drained_node_can_stop_and_rejoin(cluster):
     slot = cluster.slot_of(1)
     assert "has no leaders left" in run(cluster, "drain", "1", "--yes")

@@ -151,6 +151,7 @@ def check_health(cluster):
     cluster.expect(3, "/health/live", "true")
 
 
+@pytest.mark.long
 def test_cluster_is_monitored_through_failures(tmp_path):
     """One test, so that the workers of a parallel run start only one cluster."""
     with Cluster() as cluster:

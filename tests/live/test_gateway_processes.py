@@ -9,6 +9,7 @@ import sys
 from http.client import HTTPConnection
 
 import psycopg
+import pytest
 from click.testing import CliRunner
 
 from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
@@ -60,6 +61,7 @@ class Node(Cluster):
             return connection.execute("SELECT 7").fetchone()[0]
 
 
+@pytest.mark.long
 def test_failing_gateway_is_reported_and_replaced_while_the_other_serves():
     with Node() as node:
         node.start(1)

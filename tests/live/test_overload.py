@@ -3,6 +3,7 @@
 import re
 from pathlib import Path
 
+import pytest
 import trio
 
 import argosy
@@ -34,6 +35,7 @@ def test_burst_of_large_reads_uses_bounded_memory(tmp_path):
     assert int(peak[1]) << 10 < GETS * len(VALUE) * 2 // 3
 
 
+@pytest.mark.long
 def test_benchmark_reports_goodput_at_each_load_multiple():
     rows = overload.run(1, "put", 0.3, 1, lambda text: None)
     assert [row["shape"]["multiple"] for row in rows] == list(overload.MULTIPLES)

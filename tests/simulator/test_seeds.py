@@ -70,7 +70,8 @@ def run(config, record_totals):
     ],
 )
 def test_guarantees_hold_under_faults(workload, seed, record_totals):
-    probes = PROBES if seed == 0 else ()  # Exercise the probes, which the soak enables in every run.
+    is_last = seed == SEEDS_OF.get(workload, SEEDS) - 1
+    probes = PROBES if is_last else ()  # Exercise the probes, which the soak enables in every run.
     with measure_coverage(probes) as reached:
         run(RunConfig(seed, workload), record_totals)
     assert reached or not probes

@@ -24,6 +24,7 @@ def assert_reads(db):
     assert db.get(KEYS[7][:-1]) is None
 
 
+@pytest.mark.long
 def test_long_keys_survive_splits_restarts_compaction_and_a_restore(tmp_path):
     with argosy.open(tmp_path / "data") as db:
         db.batch(ROWS)

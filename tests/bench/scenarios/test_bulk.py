@@ -6,6 +6,7 @@ from argosy.bench.results.errors import BenchFailed
 from argosy.bench.scenarios.bulk.run import BulkParams, run
 
 
+@pytest.mark.long
 def test_load_gives_a_row():
     (row,) = run("load", BulkParams(500, 100, "random"), 1, None, lambda text: None)
     assert row["shape"]["rows"] == 500

@@ -12,6 +12,7 @@ from argosy.bench.scenarios.coordination import loads
 from argosy.bench.scenarios.coordination.run import CoordinationParams, run
 
 
+@pytest.mark.long
 def test_every_load_gives_a_row():
     params = CoordinationParams(seconds=0.05, runs=1, leases=20, watches=10, idle_seconds=0.05)
     rows = {row["operation"]: row for batch in run(params, None, lambda text: None) for row in batch}

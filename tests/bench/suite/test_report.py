@@ -163,6 +163,7 @@ def test_puts_are_compared_with_etcd_for_one_range_and_for_a_hundred(report_path
     assert re.findall(r"put, 64 × 1, (\d+ ranges?)", summary) == ["1 range", "100 ranges"]
 
 
+@pytest.mark.long
 def test_report_can_be_rebuilt_from_the_results_file(tmp_path, rows, report_path):
     results = tmp_path / "results.json"
     results.write_text("\n".join(map(json.dumps, rows)))

@@ -5,6 +5,8 @@ import pytest
 from tests.simulator.load_scenarios import SCENARIOS
 
 
-@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize(
+    "name", [pytest.param(each, marks=[pytest.mark.long] * (each == "sharded_inserts")) for each in SCENARIOS]
+)
 def test_scenario(name: str) -> None:
     SCENARIOS[name](1)

@@ -8,7 +8,7 @@ from tests.postgres_differential.histories.model import TABLE_NAMES
 from tests.postgres_differential.histories.subjects import FAILED, running_node
 from tests.sql.support.shrinking import set_constant, shrink_budgets
 
-SEEDS = 4
+SEEDS = 1
 LONG_SEEDS = 60
 REWRITE_EVERY = 3
 

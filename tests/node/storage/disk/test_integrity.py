@@ -170,7 +170,7 @@ def test_bit_flip_in_replica_state_is_detected_at_startup(tmp_path: Path) -> Non
     assert file.read_bytes() == stored
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in (1, 2))])
 def test_randomly_damaged_log_is_read_intact_or_rejected(tmp_path: Path, seed: int) -> None:
     """Each read runs in a child process, because a bad page may crash LMDB."""
     rng = random.Random(seed)

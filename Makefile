@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 LOCK := .ci/constraints.txt
 WITH := $(VENV)/.with
 # Automatic loading would make pytest rewrite the assertions of the whole source, because that contains a plugin.
-PYTEST := -m pytest --disable-plugin-autoload -p xdist -p trio -p hypothesispytest -p argosy.plugin
+PYTEST := -m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p hypothesispytest -p argosy.plugin
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
 .PHONY: help demo docs test test-long stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean

@@ -55,6 +55,7 @@ def test_tpcc_leaves_a_consistent_database(database):
     assert "not an official result" in outcomes(database.trials[0], 1.0)["notice"]
 
 
+@pytest.mark.long
 def test_tpcc_notices_damage_and_lost_commits(database):
     counts = database.trials[0].counts + database.trials[1].counts
     with connect(database.urls[0]) as connection:

@@ -215,7 +215,10 @@ def race_prewrite_with_bound(seed):
     def race():
         return (yield from Gather([router.call(key, each, 5.0) for each in (RaiseMinStartTs(start_ts), prewrite)]))
 
+    raft = harness.leader().store.replicas.by_group[1].raft
+    applied = raft.applied
     _, result = harness.execute(race())
+    assert raft.applied == applied + 2, "both commands have reached the log"
     assert result.reply == StartTsTooOld(0)
 
 

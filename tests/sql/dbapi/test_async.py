@@ -6,6 +6,7 @@ import pytest
 import argosy
 import argosy.testing
 from argosy import dbapi
+from argosy.bench.harness.processes import free_ports
 from tests.argosy.event_loops import on_each_loop
 
 CREATE = "CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT)"
@@ -98,8 +99,8 @@ async def test_a_cancelled_statement_fails_its_transaction_and_a_cancelled_block
 
 
 @on_each_loop
-async def test_a_remote_connection_shares_its_transaction_with_another_client(tmp_path, free_tcp_port):
-    address = f"127.0.0.1:{free_tcp_port}"
+async def test_a_remote_connection_shares_its_transaction_with_another_client(tmp_path):
+    address = f"127.0.0.1:{free_ports(1)[0]}"
     async with argosy.open(tmp_path, listen=address) as db, dbapi.connect_async(address) as connection:
         jobs = db.queue("jobs")
         async with db.lock("l") as lock, connection:

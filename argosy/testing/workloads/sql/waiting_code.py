@@ -69,6 +69,7 @@ BEGINNINGS = (
 )
 # The CHECK either refuses an invoice or is refused for it. An unfinished index can refuse a schema change.
 EXPECTED_STATES = (*TRANSIENT_STATES, "23514", "55000")
+BUILD_STATES = (*EXPECTED_STATES, "42704")  # Another client can drop the index while it is being built.
 RULES = {
     "a number was given twice": "SELECT counter, number FROM invoices GROUP BY 1, 2 HAVING count(*) > 1",
     "a counter differs from its invoices": (
@@ -116,7 +117,8 @@ class WaitingCodeWorkload(GatewayWorkload):
             yield from self.run_operation(client, self._transact(session, text))
         else:
             text = self.rng.choice(SCHEMA_CHANGES).format(newest=self._newest_started)
-            yield from self.run_operation(client, query(session, text, EXPECTED_STATES))
+            expected = BUILD_STATES if text.startswith("CREATE INDEX") else EXPECTED_STATES
+            yield from self.run_operation(client, query(session, text, expected))
         yield from session.close()
 
     def _insert(self, client: int, session: SimulatedSession, counter: int) -> Coro[None]:

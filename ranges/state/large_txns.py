@@ -33,6 +33,10 @@ class LargeTxnAgent:
         """Wait for the transaction's outcome, abort it if its owner falls silent, and resolve all its intents."""
         raise NotImplementedError
 
+    def sweep(self, txn_id: bytes, start_ts: int, commit_ts: int, spans: tuple[tuple[bytes, bytes], ...]) -> Coro[bool]:
+        """Resolve a decided transaction's intents in the spans, and return whether that succeeded."""
+        raise NotImplementedError
+
 
 NO_AGENT: Final = LargeTxnAgent()
 

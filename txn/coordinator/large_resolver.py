@@ -65,7 +65,7 @@ class LargeTxnResolver(LargeTxnAgent):
                     return
                 failures = 0 if type(status) is LargeTxnStatus else failures + 1
                 if type(status) is LargeTxnStatus and status.commit_ts is not None:
-                    if (yield from self._sweep(txn_id, start_ts, status.commit_ts, status.spans)):
+                    if (yield from self.sweep(txn_id, start_ts, status.commit_ts, status.spans)):
                         yield from self._call(primary, EndLargeTxn(primary, txn_id, start_ts))
                     return
         finally:
@@ -80,9 +80,7 @@ class LargeTxnResolver(LargeTxnAgent):
             return (yield from self._call(primary, AwaitLargeTxn(primary, txn_id, start_ts, 0.0, wants_spans)))
         return status
 
-    def _sweep(
-        self, txn_id: bytes, start_ts: int, commit_ts: int, spans: tuple[tuple[bytes, bytes], ...]
-    ) -> Coro[bool]:
+    def sweep(self, txn_id: bytes, start_ts: int, commit_ts: int, spans: tuple[tuple[bytes, bytes], ...]) -> Coro[bool]:
         """Resolve the intents in the spans, page by page (rule B7). Returns False if a range stays unavailable."""
         if not commit_ts:  # The owner may write more intents until its next heartbeat is answered.
             yield Sleep(2 * HEARTBEAT_SECONDS)

@@ -10,6 +10,7 @@ from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, key_weight, version_commit_ts
 from argosy.ranges.base.messages import Intent
+from argosy.ranges.state.large_txns import NEVER
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.observer import WriteObserver
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -277,6 +278,10 @@ class RangeTrackers(WriteObserver):
             yield from self.machine.push_txn(sample, 0)
             for tracker in trackers:
                 tracker.wake()
+            if (self.machine.mvcc.commit_bounds or {}).get(sample.txn_id) == (NEVER, False):
+                # A prewrite can arrive after the primary's leader has resolved the aborted transaction's intents.
+                span = min([each.start for each in trackers]), max([each.end for each in trackers])
+                yield from self.machine.large_txn_agent.sweep(sample.txn_id, sample.start_ts, 0, (span,))
         self._pushing.discard(sample.txn_id)
 
     # -- Abandoned intents -------------------------------------------------------------------------------------------

@@ -14,6 +14,8 @@ from argosy.ranges.state.mvcc import MvccStorage
 from argosy.testing.runner import simulation
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.worker import GcWorker
+from argosy.txn.requests.large import FindIntents, LargePrewrite
+from argosy.txn.requests.resolve import PutTxnRecord
 from argosy.txn.watch.client import KvWatch
 from argosy.txn.watch.limits import IDLE_SECONDS, POLL_ADDS_MAX, PROGRESS_SECONDS, WatchCounters, WatchLimits
 from argosy.txn.watch.messages import ChangesRequest, PollResponse, PollWatches
@@ -167,6 +169,26 @@ def test_hot_key_and_large_transaction_pass_through_small_replies(cluster, limit
     assert [batch.timestamp for batch in batches[:30]] == versions
     assert keys_of(batches[30]) == keys and batches[30].changes[20].previous == b"29"
     assert bool(totals(cluster).history_scans) == bool(limits)
+
+
+@pytest.mark.parametrize("overlap", [0, 10], ids=["whole range", "own span"])
+def test_late_intent_of_an_aborted_large_transaction_is_removed(cluster, overlap):
+    set_limits(cluster, overlap=overlap)
+    cluster.split("m")  # The range of the primary would refuse the prewrite.
+    db, txn_id, primary, key = cluster.database, b"t" * 16, b"\x10a", b"\x10w1"
+    start_ts = db.put("b", "1")
+    late = LargePrewrite(txn_id, start_ts, start_ts, start_ts + 1, ((key, b"1", False),), primary, (), False)
+
+    def has_intent():
+        return db.runner.run(db.router.call(key, FindIntents(txn_id, key, b"\x10x"), 5.0)).reply.keys == (key,)
+
+    with db.watch(prefix="w") as watch:
+        assert watch.next_batch(1) is None
+        db.runner.run(db.router.call(primary, PutTxnRecord(primary, txn_id, start_ts, 0, False), 5.0))
+        db.runner.run(db.router.call(key, late, 5.0))
+        assert has_intent()
+        assert watch.next_batch(5) is None
+        assert not has_intent()
 
 
 def test_slow_consumer_buffers_little_and_misses_nothing(cluster):

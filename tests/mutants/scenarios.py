@@ -1,5 +1,7 @@
 """The scenarios that a mutant can name in place of a workload. Each is a function of the seed."""
 
+import hypothesis
+
 from argosy.testing.runner.simulation import Simulation
 from tests.simulator import (
     load_scenarios,
@@ -12,6 +14,7 @@ from tests.simulator import (
 from tests.simulator.faults import test_grants, test_relays
 from tests.simulator.storage import test_collection, test_many_spans, test_sampling, test_slow_reads
 from tests.txn.gc import test_survey
+from tests.txn.watch.test_structures import test_buffer_delivers_each_change_once_whatever_the_replies as run_replies
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
@@ -24,3 +27,4 @@ SCENARIOS["relays"] = test_relays.run_with_relays
 SCENARIOS["surveys"] = test_collection.run_with_slow_surveys
 SCENARIOS["gc-bound"] = test_collection.race_prewrite_with_bound
 SCENARIOS["survey-pages"] = test_survey.run_interleavings
+SCENARIOS["watch-replies"] = lambda seed: hypothesis.seed(seed)(run_replies)()

@@ -65,7 +65,7 @@ def measurements() -> list[Step]:
     long_runs = [
         Step("large", f'{bench} large --mib 8192 --value-bytes 16000 --json > "$OUTPUT/results.json"'),
         Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"'),
-        Step("endurance", f'{bench} endurance --output "$OUTPUT" --json > "$OUTPUT/results.json"'),
+        Step("endurance", f'{bench} endurance --minutes 20 --output "$OUTPUT" --json > "$OUTPUT/results.json"'),
     ]
     steps = [Step("build", "make compiled")]
     for number, others in zip(ROUNDS, (sections, long_runs, ()), strict=True):

@@ -183,7 +183,7 @@ def run_backfill(
     """Backfill an index to the end. `progress` receives the rows done and, in the last call, the total.
 
     Raises 23505 or another error if a row cannot be indexed, in which case the index is dropped. Raises 42704 if
-    another session dropped the index, and 55000 if the build was interrupted.
+    another session dropped or rebuilt the index, and 55000 if the build was interrupted.
     """
     try:
         yield from _backfill_batches(backfill, database, locker, schemas, rng, progress)
@@ -204,7 +204,7 @@ def _backfill_batches(
         schema = yield from schemas.current(transaction)
         pair = yield from schema.index(transaction, backfill.name)
         if pair is None or (pair[0].id, pair[1].id) != (backfill.table_id, backfill.index_id):
-            raise SqlError("42704", f"index {backfill.name} was dropped while it was being built")
+            raise SqlError("42704", f"index {backfill.name} was dropped or rebuilt while it was being built")
         return pair if pair[1].building else None
 
     def remove(transaction: KvTransaction) -> Coro[None]:

@@ -69,7 +69,7 @@ BEGINNINGS = (
 )
 # The CHECK either refuses an invoice or is refused for it. An unfinished index can refuse a schema change.
 EXPECTED_STATES = (*TRANSIENT_STATES, "23514", "55000")
-BUILD_STATES = (*EXPECTED_STATES, "42704")  # Another client can drop the index while it is being built.
+BUILD_STATES = (*EXPECTED_STATES, "42704")  # Another client can drop or rebuild the index while it is being built.
 RULES = {
     "a number was given twice": "SELECT counter, number FROM invoices GROUP BY 1, 2 HAVING count(*) > 1",
     "a counter differs from its invoices": (

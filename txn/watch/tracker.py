@@ -269,7 +269,7 @@ class RangeTrackers(WriteObserver):
             self._store.start_task(self._push(sample))
 
     def _push(self, sample: Intent) -> Coro[None]:
-        """Keep pushing a large transaction, so that watches get the changes of others meanwhile (rule W8)."""
+        """Keep pushing a large transaction, so that watches advance, and remove its intents if it aborts (rule W8)."""
         while True:
             yield Sleep(INTENT_AGE_SECONDS)
             trackers = [each for each in self.by_span.values() if sample.txn_id in each.large]

@@ -16,7 +16,7 @@ from argosy.bench.suite.sections.resilience import RANGE_COUNTS
 from argosy.bench.suite.sections.scaling import SIZES
 from argosy.bench.suite.suite import RESULTS_FILE
 from tests.release.journal import REPORTS, Journal
-from tests.release.steps import BUILDS, ROUNDS, measurements, round_name
+from tests.release.steps import ROUNDS, measurements, round_name
 
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "docs/benchmarks.jsonl"
@@ -73,16 +73,16 @@ HEADLINES = (
 # Each line is (case, label, template for the fields of the case's row).
 LARGE_CASES = (
     ("load", "Load", "{mib_per_second:.0f} MiB/s"),
-    ("full-backup", "Full backup", "{mib_per_second:.0f} MiB/s"),
+    ("full-backup", "First GiB of a full backup", "{mib_per_second:.0f} MiB/s"),
     ("incremental-backup", "Incremental backup of one key", "{seconds} s"),
     ("restart", "From a start to the first read", "{start_seconds} s"),
-    ("restart", "CPU of a get just after that", "{cpu_of_small:.1f} times that of a small store"),
+    ("restart", "CPU of a get just after that", "{cpu_of_small:.1f} times that in a store of 32 MiB"),
     ("cold-gets", "Gets with an empty page cache", "{per_second:,}/s after a start, and {later_per_second:,}/s later"),
     ("cold-scan", "p99 of cached gets", "{p99_ms:.0f} ms beside a scan from the disk, and {alone_p99_ms:.0f} ms alone"),
     ("old-versions", "CPU of reading 500 rows", "{cpu_of_fresh:.1f} times as much after {updates:,} updates"),
     ("drop", "CPU of dropping a table", "{cpu_seconds} s for {table_rows:,} rows"),
     ("text-search", "Search for a rare word", "{rare_ms:.1f} ms in {documents:,} documents"),
-    ("idle", "Idle node", "{cpu_percent}% of a core"),
+    ("idle", "Idle node, whose safe point advances every 2 s", "{cpu_percent}% of a core"),
 )
 
 
@@ -126,56 +126,47 @@ def verdict(middle, lowest, highest):
     return f"{text}, but runs disagree" if lowest < 1 < highest and factor != "1.0" else text
 
 
-def marked(label, row):
-    """Mark the label of a row that was added to the results after their run. Such a row names its own commit."""
-    return f"{label} †" if "commit" in row else str(label)
-
-
 def table(headings, lines):
     rendered = ["| " + " | ".join(line) + " |\n" for line in (headings, *lines)]
     return "".join([rendered[0], "|---" * len(headings) + "|\n", *rendered[1:]])
 
 
+def runs_of(rows, parts, **fields):
+    """Return the runs of a figure from all these parts of the results."""
+    return [run for part in parts for run in find(rows, part, **fields)["runs"]["per_second"]]
+
+
+def rounds_of(build):
+    return [round_name(build, each) for each in ROUNDS]
+
+
+def ratios_of(rows, parts, peer, **fields):
+    """Return the median, the lowest and the highest ratio to a peer."""
+    ratios = runs_of(rows, parts, ratio=ratio_name(rows, peer), **fields)
+    return median(ratios), min(ratios), max(ratios)
+
+
 def compared(rows):
-    """Yield the cells of each line of the summary."""
+    """Yield the cells of each line of the summary. A headline figure comes from its rounds, not from its section."""
     for peer, comparisons in COMPARISONS.items():
         for label, part, operation, fields in comparisons:
-            row = find(rows, part, ratio=ratio_name(rows, peer), operation=operation, **fields)
-            ours = find(rows, part, peer="argosy", operation=operation, **fields)
-            # The median of the runs has one more digit than that of the row.
-            ratios = median(row["runs"]["per_second"]), row["per_second_min"], row["per_second_max"]
-            yield label, peer, number(ours["per_second"]), spread(*ratios), verdict(*ratios)
+            selection = {"operation": operation, **fields}
+            parts = rounds_of("plain") if label in HEADLINES else [part]
+            rate = median(runs_of(rows, parts, peer="argosy", **selection))
+            ratios = ratios_of(rows, parts, peer, **selection)
+            compiled = spread(*ratios_of(rows, rounds_of("compiled"), peer, **selection)) if label in HEADLINES else ""
+            yield label, peer, number(rate), spread(*ratios), verdict(*ratios), compiled
     speed = 1 / find(rows, "analytics", operation="tpch-all")["cpu_ratio"]
-    yield "22 analytic queries", "SQLite", "", number(speed, 2), verdict(speed, speed, speed)
+    yield "22 analytic queries", "SQLite", "", number(speed, 2), verdict(speed, speed, speed), ""
 
 
 def summary(rows):
-    return table(("Workload", "Peer", "Argosy, per second", "Ratio", "Argosy is"), compared(rows))
-
-
-def headlines(rows):
-    lines = [(label, peer, cell) for label, peer, _, cell, _ in compared(rows) if label in HEADLINES]
-    return table(("Workload", "Peer", "Argosy's rate divided by the peer's"), lines)
-
-
-def pooled(rows, build, **fields):
-    """Return the runs of a headline figure from all rounds of a build."""
-    found = [find(rows, round_name(build, each), **fields) for each in ROUNDS]
-    return [run for row in found for run in row["runs"]["per_second"]]
+    return table(("Workload", "Peer", "Argosy, per second", "Ratio", "Argosy is", "Ratio, compiled"), compared(rows))
 
 
 def builds(rows):
-    def cell(build, **fields):
-        ratios = pooled(rows, build, **fields)
-        return spread(median(ratios), min(ratios), max(ratios))
-
-    lines = [
-        (label, peer, *(cell(each, ratio=ratio_name(rows, peer), operation=operation, **fields) for each in BUILDS))
-        for peer, comparisons in COMPARISONS.items()
-        for label, _, operation, fields in comparisons
-        if label in HEADLINES
-    ]
-    return table(("Workload", "Peer", "Plain build", "Compiled build"), lines)
+    lines = [(label, peer, plain, compiled) for label, peer, _, plain, _, compiled in compared(rows) if compiled]
+    return table(("Workload", "Peer", "Interpreted build", "Compiled build"), lines)
 
 
 def machine(rows):
@@ -183,14 +174,13 @@ def machine(rows):
     versions, hardware = about["versions"], about["machine"]
     postgres = postgres_name(rows).removeprefix("postgresql-")
     text = (
-        f"The figures on this page come from one run of `make bench-full`, while nothing else ran on a virtual machine "
-        f"with {hardware['cores']} cores ({hardware['processor']}) and {hardware['memory_gib']:.0f} GiB of memory. It "
-        f"measured Argosy {versions['argosy']} under Python {versions['python']}, beside etcd {versions['etcd']}, "
-        f"PostgreSQL {postgres} and SQLite {versions['sqlite3']}. The build was {versions['build']}. "
-        f"`docs/{RESULTS.name}` holds the results, and `make figures` writes the tables and plots from them."
+        f"The figures on this page come from one run of `make release-figures`, while nothing else ran on a virtual "
+        f"machine with {hardware['cores']} cores ({hardware['processor']}) and {hardware['memory_gib']:.0f} GiB of "
+        f"memory. It measured Argosy {versions['argosy']} under Python {versions['python']}, beside etcd "
+        f"{versions['etcd']}, PostgreSQL {postgres} and SQLite {versions['sqlite3']}. The figures are those of the "
+        f"interpreted build, unless a column says otherwise. `make figures` copies the results to "
+        f"`docs/{RESULTS.name}`, and the tables and plots to this page."
     )
-    if later := sorted({row["commit"] for row in rows if "commit" in row}):
-        text += f" Rows marked † were measured separately, on a later version ({', '.join(later)})."
     return textwrap.fill(text, 120) + "\n"
 
 
@@ -220,17 +210,13 @@ def scaling(rows):
         rates = {row["shape"]["nodes"]: row["per_second"] for row in matching(rows, "scaling", peer="argosy", **fields)}
         cells = [number(rates[size]) if size in rates else "" for size in SIZES]
         growth = find(rows, "scaling", ratio="9/3 nodes", **fields)
-        lines.append((marked(label, growth), *cells, ratio(growth)))
+        lines.append((label, *cells, ratio(growth)))
     return table(("Per second", "1 node", *(f"{size} nodes" for size in SIZES[1:]), "9 against 3"), lines)
 
 
 def simulated(rows):
     lines = [
-        (
-            marked(f"{row['shape']['nodes']:,}", row),
-            number(row["per_second_per_node"]),
-            f"{row['cores_of_placement_driver']:.2f}",
-        )
+        (f"{row['shape']['nodes']:,}", number(row["per_second_per_node"]), f"{row['cores_of_placement_driver']:.2f}")
         for row in matching(rows, "simulated")
         if "cores_of_placement_driver" in row
     ]
@@ -239,7 +225,7 @@ def simulated(rows):
 
 def planes(rows):
     lines = [
-        (marked(row["shape"]["probe"].capitalize(), row), *(f"{row[name]:.1f} s" for name in PAUSES))
+        (row["shape"]["probe"].capitalize(), *(f"{row[name]:.1f} s" for name in PAUSES))
         for row in matching(rows, "planes", operation="planes-outage")
     ]
     return table(("Longest pause of", "Leader killed", "Second member killed, and restarted after 4 s"), lines)
@@ -255,7 +241,7 @@ def many_ranges(rows):
     lines = []
     for step, label in steps.items():
         found = [find(rows, "many-ranges", operation=f"many-ranges-{step}", ranges=each) for each in RANGE_COUNTS]
-        lines.append((marked(label, found[0]), *(number(row["seconds"], 2) for row in found)))
+        lines.append((label, *(number(row["seconds"], 2) for row in found)))
     return table(("Seconds, in one run", *(f"{each:,} ranges" for each in RANGE_COUNTS)), lines)
 
 
@@ -303,7 +289,7 @@ def endurance(rows):
         "update_p99_ms": "p99 of an update, ms",
         "queue_p99_ms": "p99 of a queue's step, ms",
         "scan_p99_ms": "p99 of a scan, ms",
-        "memory_mib": "Memory of all nodes, MiB",
+        "memory_mib": "Memory of all nodes without mapped files, MiB",
         "disk_mib": "Disk use of all nodes, MiB",
         "garbage_mib": "Garbage of one replica, MiB",
     }
@@ -324,8 +310,8 @@ def plans(rows):
 TABLES = {
     each.__name__: each
     for each in (
-        summary, headlines, builds, machine, latency, scaling, simulated, planes, many_ranges, resilience, bulk, large,
-        endurance, plans,
+        summary, builds, machine, latency, scaling, simulated, planes, many_ranges, resilience, bulk, large, endurance,
+        plans,
     )
 }  # fmt: skip
 
@@ -341,7 +327,7 @@ def has_wrong_build(row):
 
 
 def collect(directory):
-    """Return the rows of all steps. Only the first description of the machine is kept."""
+    """Return the rows of all steps. Only the first description of the machine is kept, and no timeline."""
     journal = Journal(directory)
     names = [step.name for step in measurements() if step.name != "build"]
     finished = [name for name in names if journal.has_passed(name)]
@@ -351,6 +337,8 @@ def collect(directory):
     problems += sorted({f"{row['part']}: it measured the wrong build." for row in rows if has_wrong_build(row)})
     if problems:
         raise SystemExit("\n".join(["The results are incomplete. Run `make release-figures ONLY=STEP`.", *problems]))
+    for row in rows:
+        row.pop("timeline", None)
     return [{"about": rows[0]["about"]}, *(row for row in rows if "about" not in row)]
 
 

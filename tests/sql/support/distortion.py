@@ -1,7 +1,5 @@
 """Ways to mislead the optimizer or to shard all keys, under each of which every statement must keep its result."""
 
-import os
-from pathlib import Path
 from random import Random
 
 import pytest
@@ -13,6 +11,7 @@ from argosy.sql.optimizer.search.paths import Search
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.storage.statistics.model import ColumnStatistics, TableStatistics
+from tests.sql.support.children import patched_environment
 
 PROHIBITIVE = 1e12
 # The prices that force each alternative wherever it exists.
@@ -60,9 +59,7 @@ def _shard_by_default(monkeypatch: pytest.MonkeyPatch, definition: type, count: 
 
 def distorted_environment(name: str) -> dict[str, str]:
     """Return the environment variables with which a process and its children call `distort_plans`."""
-    folder = Path(__file__).parent
-    path = os.pathsep.join(map(str, (folder / "distorted_site", folder.parents[2])))
-    return os.environ | {"PYTHONPATH": path, "PLANS": name}
+    return patched_environment(PLANS=name)
 
 
 def _random_statistics(table, random: Random) -> TableStatistics:

@@ -4,16 +4,15 @@ Test tables fit one page of the default size. An operator that loses its state b
 wrongly, would give correct results on them.
 """
 
-import os
 import sys
 from importlib import import_module
 from itertools import count
-from pathlib import Path
 
 import pytest
 
 from argosy.sql.base.memory import MemoryPool
 from argosy.sql.executor.spill.workspace import TURN_SECONDS, Workspace
+from tests.sql.support.children import patched_environment
 
 ROW_BYTES = 200  # about what a row of a test table is estimated to take
 # The constants that count rows or keys, by the module that defines them.
@@ -99,6 +98,4 @@ def shrink_process(monkeypatch: pytest.MonkeyPatch, size: int) -> None:
 
 def shrunk_environment(size: int) -> dict[str, str]:
     """Return the environment variables with which a process and its children call `shrink_process`."""
-    folder = Path(__file__).parent
-    path = os.pathsep.join(map(str, (folder / "shrunk_site", folder.parents[2])))
-    return os.environ | {"PYTHONPATH": path, "SHRINK_ROWS": str(size)}
+    return patched_environment(SHRINK_ROWS=str(size))

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.identity import value_identity
 from argosy.sql.base.limits import BATCH_ROWS, HASH_ENTRY_BYTES
 from argosy.sql.base.memory import Reservation, estimate_batch_bytes
 from argosy.sql.base.rows import Row, Rows, Value
@@ -12,7 +13,6 @@ from argosy.sql.executor.operators import Append, ExecutionContext, Operator, Op
 from argosy.sql.executor.query.block_join import BlockJoin, CompiledJoin, RowsByKey
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.spill.row_index import RowIndex
-from argosy.sql.executor.subquery import exact_key
 from argosy.sql.expression.nodes import referenced_fields
 from argosy.sql.planner import plan
 
@@ -73,7 +73,7 @@ class JoinMatcher(CompiledJoin):
         for row, key, found in zip(rows, keys, matches, strict=True):
             values = None
             if self.only_filters and found and len(found) > FEW_CANDIDATES:
-                values = key + exact_key(tuple(row[each] for each in self._tested_positions))
+                values = key, value_identity([row[each] for each in self._tested_positions])
                 if values in outcomes:
                     output += self.last_rows(row, outcomes[values])
                     continue

@@ -1,9 +1,10 @@
 """The nodes of bound expressions, whose names are resolved and whose types are known, and their traversal."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field, replace
 
 from argosy.sql.base.datatypes.definition import DataType
+from argosy.sql.base.identity import is_same_value
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 
@@ -39,11 +40,16 @@ class ImplicitField(Field):
 
 @dataclass(frozen=True, slots=True)
 class Constant:
-    """A constant value."""
+    """A constant value. Two constants are equal only if they have the same value, unlike 1.0 and 1.00."""
 
     value: Value
     type: Type
     declared: DataType | None = None
+
+    def __eq__(self, other: object) -> bool:
+        if not isinstance(other, Constant):
+            return False
+        return self.type is other.type and self.declared == other.declared and is_same_value(self.value, other.value)
 
     @property
     def nullable(self) -> bool:
@@ -88,17 +94,21 @@ class Operation:
 
     `exact` is set on a REAL operation whose only REAL inputs are float parameters. It is the same calculation in
     decimal, which the binder uses instead if the result is combined with a NUMERIC.
+
+    Equal operations stand for each other, so the compared fields must determine `function` and `declared`. `variant`
+    holds whatever else has gone into those two, such as the declared type that an argument has lost in a cast.
     """
 
     name: str
     arguments: tuple["Expression", ...]
     type: Type
     nullable: bool
-    function: Callable[..., Value] | None = field(default=None, compare=False)  # implied by the name and the arguments
+    function: Callable[..., Value] | None = field(default=None, compare=False)
     exact: "Expression | None" = field(default=None, compare=False, repr=False)
     volatile: bool = field(default=False, compare=False)
     strict: bool = field(default=True, compare=False)
     declared: DataType | None = field(default=None, compare=False)
+    variant: Hashable = field(default=None, repr=False)
 
     def __str__(self) -> str:
         inner = [str(each) for each in self.arguments]

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.identity import is_same_value
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.qualified import bare_name, schema_of, written_name
 from argosy.sql.base.types import Type
@@ -41,6 +42,11 @@ class Constant:
     type: Type
     location: int = -1
     declared: DataType | None = None
+
+    def __eq__(self, other: object) -> bool:
+        if not isinstance(other, Constant) or self.location != other.location:
+            return False
+        return self.type is other.type and self.declared == other.declared and is_same_value(self.value, other.value)
 
 
 @dataclass(frozen=True, slots=True)

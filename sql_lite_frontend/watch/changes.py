@@ -6,6 +6,7 @@ from typing import Any, Literal, NamedTuple
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.identity import is_same_value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.row_decoder import compile_decoder
@@ -74,7 +75,7 @@ class RowFormat:
         if change.value is None or change.previous is None or change.value[0] == change.previous[0]:
             return False
         new, old = self.decode((change.value, change.previous))
-        return repr(new) == repr(old)
+        return all(map(is_same_value, new.values(), old.values()))
 
 
 def _as_result(value: object, length: int) -> object:

@@ -5,6 +5,7 @@ from functools import partial
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.identity import is_same_value
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import MAX_BYTE
 from argosy.sql.watch.changes import NamedRow, RowChange, RowFormat, TableBatch, decode_changes
@@ -117,8 +118,7 @@ class Comparison:
                 self._size += change_size(each.key, each.value, each.previous)
 
     def _differ(self, old: NamedRow, new: NamedRow) -> bool:
-        # Values of different types can be equal, as 1 and 1.0 are.
-        return any(repr(old.get(was)) != repr(new[name]) for was, name in self._names)
+        return not all(is_same_value(old.get(was), new[name]) for was, name in self._names)
 
 
 def _key_of(table: Table) -> list[tuple[int, object]]:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.records import RowValue
+from argosy.sql.base.identity import is_same_value
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.memory import estimate_batch_bytes
 from argosy.sql.base.rows import Row, Rows
@@ -96,7 +97,9 @@ class TableEvents:
         for positions in dict.fromkeys(link.parent_positions for link in self._links.to_children) if old_rows else ():
             new_values = map(tuple_getter(positions), new_rows) if new_rows else [()] * len(old_rows)
             pairs = zip(_old_values(positions, old_positions, old_rows), new_values, strict=False)
-            if removed := [old + new for old, new in pairs if old != new and None not in old]:
+            # As in PostgreSQL, a change from 1.0 to 1.00 reaches the children.
+            changed = [(old, new) for old, new in pairs if old != new or not is_same_value(old, new)]
+            if removed := [old + new for old, new in changed if None not in old]:
                 self.removed[Removal(positions, is_delete=not new_rows)].add(removed)
 
     def add_firings(self, event: str, old_rows: Sequence[Row], new_rows: Sequence[Row]) -> Coro[None]:

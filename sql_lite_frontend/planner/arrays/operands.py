@@ -1,6 +1,7 @@
 """The types of array arguments, and the compilation of expressions that are applied to each element."""
 
 from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
@@ -49,35 +50,42 @@ def convert_arguments(args: Arguments, roles: str, site: Site) -> tuple[Argument
         raise undefined_call(args, site) if error.state in ("42804", "42846") else error from None
 
 
-def to_function(body: Expression, inputs: Sequence[Field]) -> tuple[Callable[..., Value], Arguments]:
-    """Compile an expression over `inputs`, and return it with the parameters that it uses, such as the environment.
+class CompiledBody(NamedTuple):
+    """A function of some inputs and then of the `used` parameters. Functions with equal `source` are the same."""
 
-    The function takes the values of the inputs, and then those of the parameters.
-    """
+    function: Callable[..., Value]
+    used: Arguments
+    source: Expression
+
+
+def to_function(body: Expression, inputs: Sequence[Field]) -> CompiledBody:
+    """Compile an expression over `inputs` and over parameters, such as the environment."""
     used = tuple(dict.fromkeys(each for each in nodes.walk(body) if isinstance(each, Parameter)))
     variables: Arguments = (*inputs, *used)
     slots = {each: Parameter(at, each.type, each.nullable, "variable") for at, each in enumerate(variables)}
-    compute = compile_scalar(nodes.substitute(body, slots.get))
-    return lambda *values: compute(values), used
+    source = nodes.substitute(body, slots.get)
+    compute = compile_scalar(source)
+    return CompiledBody(lambda *values: compute(values), used, source)
 
 
 def map_elements(array: Expression, element: Field, body: Expression) -> Expression:
     """Return the array in which `body`, an expression over `element`, replaces each non-NULL element."""
     if body is element:
         return array
-    function, used = to_function(body, (element,))
+    function, used, source = to_function(body, (element,))
 
     def apply(values: Value, *rest: Value) -> Value:
         return None if values is None else values.map(lambda each: function(each, *rest))
 
-    return Operation(f"each {body}", (array, *used), body.type.array, array.nullable, apply, strict=False)
+    arguments = (array, *used)
+    return Operation(f"each {body}", arguments, body.type.array, array.nullable, apply, strict=False, variant=source)
 
 
 def computed_once(array: Expression) -> Expression:
     """Return an array that is the same for all rows in a form that is computed again only if a parameter changes."""
     if not isinstance(array, Operation) or nodes.referenced_fields(array) or nodes.is_volatile(array):
         return array
-    function, used = to_function(array, ())
+    function, used, source = to_function(array, ())
     latest: tuple[Row, Value] | None = None
 
     def compute(*values: Value) -> Value:
@@ -87,4 +95,4 @@ def computed_once(array: Expression) -> Expression:
             known = latest = values, function(*values)
         return known[1]
 
-    return Operation(f"once {array}", used, array.type, array.nullable, compute, strict=False)
+    return Operation(f"once {array}", used, array.type, array.nullable, compute, strict=False, variant=source)

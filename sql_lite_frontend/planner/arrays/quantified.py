@@ -72,10 +72,10 @@ def _quantified(args: Arguments, site: Site) -> Expression:
     test = bind_postgres_call(operator, (value if is_untyped(value) else operand, element), site)
     if test.type is not Type.BOOLEAN:
         raise SqlError("42809", "op ANY/ALL (array) requires operator to yield boolean", site.location)
-    function, used = to_function(test, (operand, element))
+    function, used, source = to_function(test, (operand, element))
     operands = Constant(None, Type.NULL) if is_untyped(value) else value, computed_once(array), *used
     compute = partial(quantify, function, quantifier == "any")
-    return Operation(f"{quantifier} {test}", operands, Type.BOOLEAN, True, compute, strict=False)
+    return Operation(f"{quantifier} {test}", operands, Type.BOOLEAN, True, compute, strict=False, variant=source)
 
 
 FUNCTIONS = (

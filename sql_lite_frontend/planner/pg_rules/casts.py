@@ -55,7 +55,7 @@ def relabel(value: Expression, declared: DataType | None) -> Expression:
         return value
     if isinstance(value, Constant):
         return replace(value, declared=declared)
-    return Operation("coalesce", (bare(value),), value.type, value.nullable, declared=declared)
+    return Operation("coalesce", (bare(value),), value.type, value.nullable, declared=declared, variant=declared)
 
 
 def bare(value: Expression) -> Expression:
@@ -78,7 +78,10 @@ def _apply(
             return Constant(None if value.value is None else function(value.value), result.type, result.declared)
         except SqlError:
             pass  # It is an error only if the statement reaches it.
-    return replace(strict(name, tuple(map(bare, arguments)), result.type, function), declared=result.declared)
+    conversion = strict(name, tuple(map(bare, arguments)), result.type, function)
+    source = arguments[-1].declared
+    is_hidden = source != conversion.arguments[-1].declared  # `real::text` and `real::float8::text` differ.
+    return replace(conversion, declared=result.declared, variant=(source,) if is_hidden else None)
 
 
 def _convert(value: Expression, conversion: Conversion, target: TypeInfo, site: Site) -> Expression:

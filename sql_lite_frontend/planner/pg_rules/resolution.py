@@ -12,7 +12,7 @@ from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions.pg_library.conversions import find_conversion
 from argosy.sql.functions.pg_library.overloads import ANY, Candidate, Types, best_overloads
-from argosy.sql.functions.registry import by_name
+from argosy.sql.functions.registry import Overload, by_name
 from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
@@ -38,8 +38,21 @@ def bind_postgres_call(name: str, args: Arguments, site: Site) -> Expression:
 
 
 @lru_cache(4096)
-def _candidates(name: str, actual: Types) -> Sequence[Candidate]:
-    return best_overloads(name, rules_of(Dialect.POSTGRES).functions.overloads[name], actual)
+def _candidates(name: str, actual: Types) -> Sequence[tuple[Candidate, Types | None]]:
+    overloads = rules_of(Dialect.POSTGRES).functions.overloads[name]
+    best = best_overloads(name, overloads, actual)
+    return [((overload, types), _variant(overload, overloads)) for overload, types in best]
+
+
+def _variant(chosen: Overload, overloads: Sequence[Overload]) -> Types | None:
+    """Return the types that tell an overload from the others for the same storage types, as `real + real` needs.
+
+    The one with the plainest types needs none. It can therefore match an index that was made in Argosy's dialect.
+    """
+    rivals = [each for each in overloads if each.argument_types == chosen.argument_types]
+    plainest = min(rivals, key=lambda each: sum(kind.declared is not None for kind in each.arguments))
+    is_alike = chosen.function.compute is plainest.function.compute and chosen.result is plainest.result
+    return None if is_alike else chosen.arguments
 
 
 def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
@@ -50,7 +63,7 @@ def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
         return None
     if len(candidates) > 1:
         raise call_error("42725", "is not unique", args, site)
-    ((overload, types),) = candidates
+    (overload, types), variant = candidates[0]
     function, result = overload.function, overload.result.info
     arguments = tuple(
         resolve_unknown(each) if kind is ANY else implicit(each, kind, site)
@@ -69,6 +82,7 @@ def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
         volatile=function.volatile,
         strict=function.strict,
         declared=result.declared,
+        variant=variant,
     )
 
 

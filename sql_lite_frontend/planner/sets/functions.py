@@ -107,7 +107,7 @@ def _series(args: Arguments, site: Site) -> SetCall:
     value, increment = result_field("", kinds[0]), result_field("", kinds[-1])
     if value.type is Type.INTEGER:
         return SetCall(site.name, (start, stop, step), (value,), sets.integers)
-    add, used = to_function(bind_postgres_call("+", (value, increment), site), (value, increment))
+    add, used, _ = to_function(bind_postgres_call("+", (value, increment), site), (value, increment))
     return SetCall(site.name, (start, stop, step, *used), (value,), partial(sets.series, add))
 
 

@@ -1,0 +1,18 @@
+"""Values and expressions that are equal, but not the same, never stand for each other."""
+
+from pathlib import Path
+
+import pytest
+
+SECTIONS = Path(__file__).with_name("same_values.txt").read_text().split("\n== ")[1:]
+
+
+@pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
+def test_recorded_answers(pg, section):
+    pg.check_script(section)
+
+
+def test_a_conflict_target_finds_an_index_of_the_other_dialect(pg, run):
+    pg("CREATE TABLE t (a int, b int); INSERT INTO t VALUES (1, 2)")
+    run("CREATE UNIQUE INDEX total ON t ((a + b))")
+    assert pg("INSERT INTO t VALUES (2, 1) ON CONFLICT ((a + b)) DO NOTHING") == "INSERT 0 0"

@@ -19,8 +19,7 @@ def prune_columns(root: plan.Node) -> plan.Node:
 def _prune(node: plan.Node, needed: dict[Field, None]) -> plan.Node:
     match node:
         case plan.Scan():
-            fields = tuple(each for each in node.all_fields if each in needed)
-            return node if fields == node.fields else replace(node, fields=fields, unpruned_fields=node.all_fields)
+            return node.producing(needed)
         case plan.SystemScan():
             return replace(node, fields=tuple(each for each in node.fields if each in needed))
         case plan.Project():

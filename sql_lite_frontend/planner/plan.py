@@ -5,8 +5,8 @@ where they consume the rows of their source. The optimizer rewrites the tree, an
 operators.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, is_dataclass
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, is_dataclass, replace
 from typing import Literal
 
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
@@ -103,7 +103,7 @@ class Scan:
 
     `limit_hint` estimates how many rows are needed, and sets the size of the first page. `original_condition` is the
     condition before part of it was turned into `span`. `index_expressions` holds the expressions of the index.
-    `unpruned_fields` has a field for each column of the table, once `fields` has only those that are needed.
+    `all_fields` has a field for each column of the table, by position. A new scan produces them all.
 
     With `key_sources`, a scan of the whole primary index reads only the rows whose keys one of them finds. They only
     save work, since `condition` is complete.
@@ -119,13 +119,17 @@ class Scan:
     limit_hint: Expression | None = None
     original_condition: Expression | None = None
     index_expressions: tuple[Expression, ...] = ()
-    unpruned_fields: tuple[Field, ...] = ()
+    all_fields: tuple[Field, ...] = ()
     key_sources: "tuple[Scan | InvertedLookup, ...]" = ()
 
-    @property
-    def all_fields(self) -> tuple[Field, ...]:
-        """The fields of all columns, by position."""
-        return self.unpruned_fields or self.fields
+    def __post_init__(self) -> None:
+        if not self.all_fields:
+            object.__setattr__(self, "all_fields", self.fields)
+
+    def producing(self, wanted: Container[Expression]) -> "Scan":
+        """Return the scan whose rows have those of its table's fields that are `wanted`, in the table's order."""
+        fields = tuple(each for each in self.all_fields if each in wanted)
+        return self if fields == self.fields else replace(self, fields=fields)
 
     def has_unique_key(self, values: Iterable[Expression]) -> bool:
         """Return whether `values` include all columns of a unique index."""
@@ -142,8 +146,8 @@ class Scan:
 
     @property
     def visible_fields(self) -> tuple[Field, ...]:
-        """The fields that have a name in SQL. No field may have been pruned yet."""
-        return self.fields[: len(self.table.visible_columns)]
+        """The fields that have a name in SQL."""
+        return self.all_fields[: len(self.table.visible_columns)]
 
     @property
     def prefix(self) -> bytes:

@@ -100,8 +100,9 @@ def _materialize_scan(scan: plan.Scan, outer_params: OuterParams) -> plan.Node:
     original_condition = conjoin(
         *(part for part in split_conjuncts(scan.original_condition) if not plan.uses_parameters(part, outer_params))
     )
+    widened = scan.producing(nodes.referenced_fields(*scan.fields, *keys, *residual))
     materialized = plan.Materialize(
-        replace(scan, condition=conjoin(*uncorrelated), original_condition=original_condition),
+        replace(widened, condition=conjoin(*uncorrelated), original_condition=original_condition),
         keys,
         values,
         scan.condition,

@@ -32,7 +32,7 @@ def rules(search: Search) -> tuple[Rule, ...]:
         partial(choose_methods, search=search),
         push_limits,
         partial(materialize_scans, search=search),  # After all rules that expect a scan in its original place.
-        prune_columns,  # Again, because the chosen methods need other columns.
+        prune_columns,  # Again, because the chosen methods may need fewer columns.
         add_system_keys,  # It copies finished parts of the plan.
     )
 

@@ -16,13 +16,20 @@ def transform_up(node: plan.Node, rule: Rule) -> plan.Node:
 
 
 def map_children(node: plan.Node, rule: Rule) -> plan.Node:
-    """Return `node` with `rule` applied to each of its children."""
+    """Return `node` with `rule` applied to each of its children.
+
+    A rule may add fields to a child, or reorder them. A node that uses whole rows still receives the original ones.
+    """
     if isinstance(node, plan.Leaf):
         return node
     if isinstance(node, plan.Binary):
         left = rule(node.left)
         right = rule(node.right)
-        return node if left is node.left and right is node.right else replace(node, left=left, right=right)
+        if left is node.left and right is node.right:
+            return node
+        if isinstance(node, plan.Join):
+            return replace(node, left=left, right=right)
+        return replace(node, left=with_fields(left, node.left.fields), right=with_fields(right, node.right.fields))
     source = rule(node.source)
     if isinstance(node, plan.Correlated):
         return replace(node, source=source, query=rule(node.query))
@@ -31,7 +38,12 @@ def map_children(node: plan.Node, rule: Rule) -> plan.Node:
     if isinstance(node, plan.CachedScan):
         assert isinstance(source, plan.Scan), "a rule must not replace a cached scan by another kind of node"
         return replace(node, source=source)
-    return replace(node, source=source)
+    return replace(node, source=with_fields(source, node.fields) if isinstance(node, plan.Distinct) else source)
+
+
+def with_fields(node: plan.Node, fields: tuple[Field, ...]) -> plan.Node:
+    """Return the rows of `node` with exactly these of its fields."""
+    return node if node.fields == fields else plan.Project(node, fields, fields)
 
 
 def is_bound_by(expression: Expression, node: plan.Node) -> bool:

@@ -145,7 +145,8 @@ class JoinStep:
     def _lookup_join(self, lookup: _Lookup, left: plan.Node) -> plan.Join:
         others = (equality(*each) for each in self._pairs if each not in lookup.keys)
         condition = conjoin(*others, *self._residual)
-        join = replace(self._join(left, lookup.scan, lookup.keys), condition=condition, lookup=True)
+        scan = lookup.scan.producing({*lookup.scan.fields, *(key for _, key in lookup.keys)})
+        join = replace(self._join(left, scan, lookup.keys), condition=condition, lookup=True)
         if lookup.is_unique:
             return join
         hashing = cost.UNBOUNDED_SCAN + self._search.estimator.table(lookup.scan).rows * (cost.ROW + cost.HASH_BUILD)

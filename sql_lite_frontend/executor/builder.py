@@ -131,7 +131,10 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
         factory = build_operator(part.source if isinstance(part, plan.Write) else part, instrument)
         return factory, WritePlan(part) if isinstance(part, plan.Write) else None
 
-    init_plans = tuple(CompiledInitPlan(each.kind, each.position, *build(each.query)) for each in prepared.init_plans)
+    init_plans = tuple(
+        CompiledInitPlan(each.kind, each.position, plan.is_volatile(each.query), *build(each.query))
+        for each in prepared.init_plans
+    )
     root = prepared.root
     factory, writer = build(root)
     point_plan = factory if isinstance(factory, PointPlan) and not prepared.extra_params else None

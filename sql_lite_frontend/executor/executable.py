@@ -19,7 +19,7 @@ from argosy.sql.executor.scan import (
     PointPlan,
     SpanEvaluator,
 )
-from argosy.sql.executor.subquery import evaluate_subquery
+from argosy.sql.executor.subquery import collect_result, evaluate_subquery
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.queue import EventRunner
@@ -40,6 +40,7 @@ class CompiledInitPlan:
 
     kind: str
     position: int
+    is_volatile: bool
     factory: OperatorFactory
     writer: WritePlan | None = None
 
@@ -106,14 +107,14 @@ class Executable:
         if prepared.environment is not None:
             values[prepared.environment] = state.environment()
         for each in self.init_plans:
-            source = each.factory(execution)
-            if each.writer is not None:
+            if each.writer is None:
+                result = yield from evaluate_subquery(each.kind, each.factory, execution, each.is_volatile)
+            else:
                 assert command is not None, "a write needs a command"
-                returned = (yield from each.writer.execute(source, execution, command)).rows
+                returned = (yield from each.writer.execute(each.factory(execution), execution, command)).rows
                 source = InMemoryScan(iter([returned] if returned else []))
-            values[each.position] = yield from evaluate_subquery(
-                "rows" if each.writer else each.kind, source, execution
-            )
+                result = yield from collect_result("rows", source, execution)
+            values[each.position] = result
         return execution
 
     def run(

@@ -2,8 +2,8 @@
 
 A correlated subquery that calls a volatile function runs for every outer row.
 
-Cardinality and data errors (SQLSTATE classes 21 and 22) are stored as the result and raised only when the result is
-used, because a CASE may never use it.
+A subquery runs before the expression that contains it. Its error is therefore stored as the result and raised only when
+the result is used, because a CASE may never use it.
 """
 
 from collections.abc import Callable, Iterator
@@ -23,39 +23,53 @@ from argosy.sql.expression.compiler import BatchFunction, InSet, compile_project
 from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import plan
 
-DEFERRED_ERROR_CLASSES = ("21", "22")  # SQLSTATE classes of errors that are stored as a result
+# The SQLSTATEs, or their classes, that are about the transaction or the server and not about the subquery's values.
+URGENT_STATES = ("08", "25", "28", "40", "53", "54001", "55P03", "57", "58", "72", "XX")
+# A volatile subquery may have failed in the middle of an effect, so only cardinality and data errors are deferred.
+DATA_STATES = ("21", "22")
 COPIED_VALUES_MAX = 1 << 16  # A plain set is faster to search, but it is built without a pause and has no reservation.
 
 
-def evaluate_subquery(kind: str, source: Operator, execution: ExecutionContext) -> Coro[Value]:
-    """Evaluate a subquery to a scalar, an array, a boolean for EXISTS, a summary for IN or ANY, or a deferred error."""
+def evaluate_subquery(kind: str, query: OperatorFactory, execution: ExecutionContext, is_volatile: bool) -> Coro[Value]:
+    """Return the result of a subquery, or its deferred error."""
+    may_have_effects = False
+    try:
+        source = query(execution)  # This already evaluates keys and limits.
+        may_have_effects = is_volatile
+        return (yield from collect_result(kind, source, execution))
+    except SqlError as error:
+        is_urgent = (
+            not error.state.startswith(DATA_STATES) if may_have_effects else error.state.startswith(URGENT_STATES)
+        )
+        if is_urgent or kind == "rows":
+            raise
+        return error
+
+
+def collect_result(kind: str, source: Operator, execution: ExecutionContext) -> Coro[Value]:
+    """Turn the rows of a subquery into a scalar, an array, a boolean for EXISTS, or a summary for IN or ANY."""
     if kind == "rows":  # A work table holds them all.
         spool = execution.spool()
         while (batch := (yield from source.next())) is not None:
             spool.append(batch)
         return spool
-    try:
-        if kind in ("in", "in rows"):
-            rows_with_null, others = yield from _collect_rows(source, execution)
-            if kind == "in rows":
-                return InRows(others, rows_with_null)
-            values, is_small = ValueSet(others), len(others) <= COPIED_VALUES_MAX and not others.has_spilled
-            return InSet(frozenset(values) if is_small else values, bool(rows_with_null))
-        if kind == "any":
-            return (yield from _find_extremes(source))
-        if kind in ("array", "array of arrays"):
-            rows = yield from _read_rows(source, ELEMENTS_MAX + 1)
-            return accumulate([value for (value,) in rows], kind != "array")
-        rows = yield from _read_rows(source, 1 if kind == "exists" else 2)
-        if kind == "exists":
-            return bool(rows)
-        if len(rows) > 1:
-            raise SqlError("21000", "scalar subquery returned more than one row", hint="add LIMIT 1, or use IN")
-        return rows[0][0] if rows else None
-    except SqlError as error:
-        if error.state[:2] in DEFERRED_ERROR_CLASSES:
-            return error
-        raise
+    if kind in ("in", "in rows"):
+        rows_with_null, others = yield from _collect_rows(source, execution)
+        if kind == "in rows":
+            return InRows(others, rows_with_null)
+        values, is_small = ValueSet(others), len(others) <= COPIED_VALUES_MAX and not others.has_spilled
+        return InSet(frozenset(values) if is_small else values, bool(rows_with_null))
+    if kind == "any":
+        return (yield from _find_extremes(source))
+    if kind in ("array", "array of arrays"):
+        rows = yield from _read_rows(source, ELEMENTS_MAX + 1)
+        return accumulate([value for (value,) in rows], kind != "array")
+    rows = yield from _read_rows(source, 1 if kind == "exists" else 2)
+    if kind == "exists":
+        return bool(rows)
+    if len(rows) > 1:
+        raise SqlError("21000", "scalar subquery returned more than one row", hint="add LIMIT 1, or use IN")
+    return rows[0][0] if rows else None
 
 
 def _read_rows(source: Operator, count: int) -> Coro[Rows]:
@@ -139,9 +153,10 @@ class ApplyOperator:
 
     def _evaluate(self, queue: Iterator[tuple[Row, Row]], runs: int) -> Coro[None]:
         """Run the subquery for outer values from a queue that `runs` callers share, until the cache is full."""
+        is_volatile = self._cache_key is None
         for key, values in queue:
             execution = self._execution.for_outer_row(self._positions, values, runs)
-            result = self._results[key] = yield from evaluate_subquery(self._kind, self._query(execution), execution)
+            result = self._results[key] = yield from evaluate_subquery(self._kind, self._query, execution, is_volatile)
             self._memory.add_bytes(_estimate_result_bytes(key, result))
             yield from execution.workspace.pace(0, execution.transaction)
             if self._memory.is_full:

@@ -213,7 +213,8 @@ class ClauseBinder:
         else:
             holder = self._context.new_parameter(value, name)
             self._context.init_plans.append(plan.InitPlan(name, kind, root, holder.position))
-        if plan.is_volatile(root):
+        # A stored function may call itself in a subquery, and rely on CASE to end the recursion.
+        if plan.is_volatile(root) or (self._context.calls_routines and isinstance(holder, Parameter)):
             self._volatile[holder] = None
             self.binder.on_choice = self._restrict_to_branches
         return holder

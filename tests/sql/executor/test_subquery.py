@@ -13,9 +13,9 @@ def evaluations(run, monkeypatch):
     kinds = []
     original = subquery.evaluate_subquery
 
-    def recording(kind, source, execution):
+    def recording(kind, *arguments):
         kinds.append(kind)
-        return original(kind, source, execution)
+        return original(kind, *arguments)
 
     monkeypatch.setattr(subquery, "evaluate_subquery", recording)
     monkeypatch.setattr("argosy.sql.executor.executable.evaluate_subquery", recording)

@@ -6,13 +6,14 @@ from typing import NamedTuple
 
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Constant, Expression, Operation, split_conjuncts
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts
 from argosy.sql.optimizer.visitor import is_bound_by
 from argosy.sql.planner import plan
 
 COMMUTED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 LIKE_WILDCARD = re.compile("[%_]")
 CHARS_WITHOUT_SUCCESSOR = ("\ud7ff", "\U0010ffff")  # The next code point is not a valid character.
+_TOTAL_FUNCTIONS = frozenset(("+", "-", "*", "->", "length", "to_TEXT"))  # They can at most overflow.
 
 KeyPair = tuple[Expression, Expression]  # the operands of an equality on the left and on the right side of a join
 
@@ -67,7 +68,8 @@ def split_join_keys(conjuncts: Iterable[Expression], right: plan.Node) -> tuple[
     """Return the equalities between the left side of a join and its `right` side, and the other conjuncts."""
     pairs = []
     residual = []
-    for conjunct in conjuncts:
+    movable, pinned = split_movable(conjuncts)
+    for conjunct in movable:
         for value, key in equality_operands(conjunct):
             used = nodes.referenced_fields(value)
             if used and used.keys().isdisjoint(right.fields) and is_bound_by(key, right):
@@ -75,7 +77,45 @@ def split_join_keys(conjuncts: Iterable[Expression], right: plan.Node) -> tuple[
                 break
         else:
             residual.append(conjunct)
-    return pairs, residual
+    return pairs, [*residual, *pinned]
+
+
+def can_reject(operation: Operation) -> bool:
+    """Return whether an operation may fail for some rows, as a cast does. Predicates and text functions are trusted."""
+    if operation.function is None or operation.name in _TOTAL_FUNCTIONS or not nodes.referenced_fields(operation):
+        return False
+    if operation.name in ("/", "%"):
+        return bool(nodes.referenced_fields(operation.arguments[1]))
+    return operation.name.startswith("to_") or operation.type not in (Type.BOOLEAN, Type.TEXT)
+
+
+def split_movable(conjuncts: Iterable[Expression]) -> tuple[tuple[Expression, ...], tuple[Expression, ...]]:
+    """Return the conjuncts that may be evaluated early, and those that must keep their place and their order.
+
+    The latter are the volatile ones, and those that can fail and that an earlier volatile one may guard.
+    """
+    movable = []
+    pinned = []
+    is_guarded = False
+    for conjunct in conjuncts:
+        if nodes.is_volatile(conjunct):
+            is_guarded = is_guarded or _tests_row(conjunct)
+            pinned.append(conjunct)
+        elif is_guarded and any(map(can_reject, plan.operations_in(conjunct))):
+            pinned.append(conjunct)
+        else:
+            movable.append(conjunct)
+    return tuple(movable), tuple(pinned)
+
+
+def _tests_row(condition: Expression) -> bool:
+    """Return whether a condition uses a field outside its volatile calls.
+
+    A bare call such as `claim(id)` is no guard. It runs last, so that it has its effect only on the selected rows.
+    """
+    if isinstance(condition, Operation):
+        return not condition.volatile and any(map(_tests_row, condition.arguments))
+    return isinstance(condition, Field)
 
 
 def equality(left: Expression, right: Expression) -> Operation:

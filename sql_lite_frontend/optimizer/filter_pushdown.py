@@ -9,7 +9,7 @@ from argosy.sql.base.types import INEXACT_TYPES, Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import equality_operands
+from argosy.sql.optimizer.conditions import equality_operands, split_movable
 from argosy.sql.optimizer.constant_propagation import implied_for_matches
 from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import is_bound_by, original_value, transform_up
@@ -61,8 +61,8 @@ def push_filters(root: plan.Node) -> plan.Node:
     A filter above an outer join is not pushed into its right side. There it would turn matched left rows into
     NULL-padded ones instead of removing them. A FULL JOIN pads both sides.
 
-    A volatile conjunct stays in a filter, where it is evaluated once for
-    each row and is hidden from the rules that choose spans and join keys.
+    A volatile conjunct stays in a filter, where it is evaluated once for each row and is hidden from the rules that
+    choose spans and join keys. So do the conjuncts that it guards.
     """
     return transform_up(root, _push_filter)
 
@@ -71,15 +71,15 @@ def _push_filter(node: plan.Node) -> plan.Node:
     if isinstance(node, plan.Filter):
         return push_conjuncts(node.source, split_conjuncts(node.condition))
     if isinstance(node, plan.Join) and node.condition is not None and not node.full:
-        left, right, rest = _partition_conjuncts(node, split_conjuncts(node.condition))
+        movable, pinned = split_movable(split_conjuncts(node.condition))
+        left, right, rest = _partition_conjuncts(node, movable)
         if node.kind in ("left", "anti"):
             left, rest = (), (*left, *rest)
-        volatile = [] if node.kind != "inner" else [each for each in rest if nodes.is_volatile(each)]
-        condition = conjoin(*(each for each in rest if each not in volatile))
+        condition = conjoin(*rest) if node.kind == "inner" else conjoin(*rest, *pinned)
         pushed = replace(
             node, left=push_conjuncts(node.left, left), right=push_conjuncts(node.right, right), condition=condition
         )
-        return plan.with_filter(pushed, conjoin(*volatile))
+        return plan.with_filter(pushed, conjoin(*pinned)) if node.kind == "inner" else pushed
     return node
 
 
@@ -125,10 +125,9 @@ def push_conjuncts(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
     """Return `node` filtered by `conjuncts`, each of which is evaluated as early as possible."""
     if not conjuncts:
         return node
-    if volatile := [each for each in conjuncts if nodes.is_volatile(each)]:
-        return plan.with_filter(
-            push_conjuncts(node, tuple(each for each in conjuncts if each not in volatile)), conjoin(*volatile)
-        )
+    movable, pinned = split_movable(conjuncts)
+    if pinned:
+        return plan.with_filter(push_conjuncts(node, movable), conjoin(*pinned))
     match node:
         case plan.Scan():
             known = split_conjuncts(node.condition)

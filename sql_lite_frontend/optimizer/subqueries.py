@@ -10,16 +10,14 @@ from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
 
-from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import equality, split_join_keys
+from argosy.sql.optimizer.conditions import can_reject, equality, split_join_keys
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 
 JOINED_MAX = 16  # of the subqueries of one filter. Each join makes the plan deeper.
-_TOTAL_FUNCTIONS = frozenset(("+", "-", "*", "->", "length", "to_TEXT"))  # They can at most overflow.
 
 
 class _Test(NamedTuple):
@@ -86,7 +84,7 @@ def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node])
     if test.is_negated and any(each.nullable for each in comparisons):  # NULL matches too, which no join key does.
         return None
     right, pulled = _pull_up(_as_set(query) if test.operands else _without_outputs(query), outer)
-    if own and any(map(_can_reject, plan.operations_in((right, *pulled)))):
+    if own and any(map(can_reject, plan.operations_in((right, *pulled)))):
         return None
     conjuncts = [
         nodes.substitute(each, lambda part: outer.get(part.position) if isinstance(part, Parameter) else None)
@@ -101,15 +99,6 @@ def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node])
     for each in reversed(applies):
         source = source if each is own else replace(each, source=source)
     return source
-
-
-def _can_reject(operation: Operation) -> bool:
-    """Return whether an operation may fail for some rows, as a cast does. Predicates and text functions are trusted."""
-    if operation.function is None or operation.name in _TOTAL_FUNCTIONS or not nodes.referenced_fields(operation):
-        return False
-    if operation.name in ("/", "%"):
-        return bool(nodes.referenced_fields(operation.arguments[1]))
-    return operation.name.startswith("to_") or operation.type not in (Type.BOOLEAN, Type.TEXT)
 
 
 def _as_set(query: plan.Node) -> plan.Node:

@@ -14,7 +14,7 @@ from argosy.sql.base.system.keys import TABLE_KEYS, Key
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts
-from argosy.sql.optimizer.conditions import equality_operands
+from argosy.sql.optimizer.conditions import equality_operands, split_movable
 from argosy.sql.optimizer.visitor import map_children, transform_up
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.session import call_session
@@ -96,7 +96,8 @@ def add_system_keys(root: plan.Node) -> plan.Node:
 
 
 def _stable_part(condition: Expression) -> Expression | None:
-    return nodes.conjoin(*(each for each in split_conjuncts(condition) if not nodes.is_volatile(each)))
+    movable, _ = split_movable(split_conjuncts(condition))
+    return nodes.conjoin(*movable)
 
 
 def _add_feeds(inputs: dict[int, _Input], join: plan.Join, source: plan.Node, target: plan.Node) -> None:

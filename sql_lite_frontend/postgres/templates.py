@@ -31,6 +31,7 @@ from argosy.sql.parser.query.lowering import NEGATED
 from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.utility.postgres_ast import Unparsed
 from argosy.sql.planner import plan
+from argosy.sql.planner.pg_rules.casts import modifier_affects_reading
 from argosy.sql.postgres.statements import Prepared, cached_statement, undescribed
 from argosy.sql.session.planned import prepare_statement
 from argosy.sql.session.resources import EngineResources
@@ -145,6 +146,8 @@ def plan_template(template: Template, engine: EngineResources, state: Transactio
     scans = (each for root in roots for each in plan.walk(root) if isinstance(each, plan.Scan))
     if any(index.predicate for each in scans for index in each.table.indexes):
         return TemplatePlan(schema.version)  # Only a constant can show that a partial index applies.
+    if any(map(modifier_affects_reading, plan.operations_in(roots))):
+        return TemplatePlan(schema.version)  # The type of a parameter has no modifier.
     key, types = (source.text, (schema.version, template.types)), planned.param_types
     schema.cache_plan(state.session.settings.plan_key(key), compile_with_origins(planned))
     parsed = replace(cached_statement(source.text, source.statement, types), plan_key=key, only_version=schema.version)

@@ -204,16 +204,22 @@ def _parameter_type(kind: PgType) -> TypeInfo:
     return named_type("text[]" if kind.element else "text").info if is_name else kind.info
 
 
+def modifier_affects_reading(target: Typed) -> bool:
+    """Return whether a literal must be read with the type's modifier, as '30' must for INTERVAL DAY."""
+    return isinstance(target.declared, IntervalType)
+
+
 def _to_base_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expression:
     """Convert a value to the type of `target`, and leave the modifier to the caller."""
     kind = pg_type_of(target)
+    read_as = target if modifier_affects_reading(target) else kind.info
     match value:
-        case Constant(text, Type.UNKNOWN):  # The fields of an interval decide what a bare number means.
-            return _from_literal(text, target if isinstance(target.declared, IntervalType) else kind.info, site)
+        case Constant(text, Type.UNKNOWN):
+            return _from_literal(text, read_as, site)
         case Constant(text, Type.TEXT) if mode is Mode.EXPLICIT and _clock_word(text or "", target):
             return _from_literal(text, kind.info, site)  # Old dumps write CURRENT_DATE as ('now'::text)::date.
     if value.type is Type.UNKNOWN:
-        return _convert(value, from_string(kind.info), kind.info, site)
+        return _convert(value, from_string(read_as), read_as, site)
     if (conversion := find_conversion(pg_type_of(value), kind)) is None or conversion.mode > mode:
         raise _cast_error(pg_type_of(value), kind, mode, site)
     reads_spaces = padded_length(value.declared) and kind.type in (Type.BLOB, Type.JSON)

@@ -64,3 +64,32 @@ def test_a_literal_follows_the_type_that_another_gateway_gives_its_column(pg):
     assert [pg.text(insert) for _ in range(3)] == [[("2020-01-02 03:04:00",)]] * 3
     other("DROP TABLE t")
     assert pg.error(f" {insert}").offset == pg.error(f" {insert}").offset == insert.index("t VALUES") + 1
+
+
+@pytest.mark.parametrize(
+    ("kind", "literal", "expected"),
+    [
+        ("interval day", "'30'", "30 days"),
+        ("interval minute to second", "'1:30'", "00:01:30"),
+        ("interval", "'2'::interval hour", "02:00:00"),
+        ("months", "'14'", "1 year 2 mons"),
+        ("interval", "'14'::months", "1 year 2 mons"),
+        ("text", "'2'::interval year", "2 years"),
+        ("text", "'101'::bit(5)", "10100"),
+        ("text", "'abcd'::varchar(2)", "ab"),
+        ("timestamp(0)", "'2020-01-02 03:04:05.6'", "2020-01-02 03:04:06"),
+        ("numeric(3, 1)", "'1.25'", "1.3"),
+    ],
+)
+def test_every_path_reads_a_literal_with_its_modifier(pg, kind, literal, expected):
+    pg(f"BEGIN; CREATE DOMAIN months AS interval month; CREATE TABLE t (v {kind})")
+    for row_count in (1, 20):
+        insert = "INSERT INTO t VALUES " + ", ".join([f"({literal})"] * row_count)
+        for text in (insert, f"{insert} RETURNING v", f"UPDATE t SET v = {literal}"):
+            for _ in range(3):
+                pg(text)
+                assert pg.text("SELECT DISTINCT v::text FROM t") == [(expected,)], text
+    if "::" in literal and kind == "interval":
+        pg("CREATE INDEX ON t (v)")
+        assert [pg(f"SELECT v FROM t WHERE v <> {literal}") for _ in range(3)] == [[]] * 3
+        assert [len(pg(f"SELECT v FROM t WHERE v = {literal}")) for _ in range(3)] == [126] * 3

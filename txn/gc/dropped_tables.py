@@ -6,9 +6,9 @@ and deletes the marker (rules DR1 to DR3 in docs/internals/schema-changes.md).
 The session itself deletes a dropped part of the catalog, and below cluster version 10 all rows. Each delete writes a
 tombstone, so on a full disk it stops when the reserve is used up. This module then continues after each collection.
 
-It also drops the storage that a SQL transaction was loading when its process died. Such storage has a lease with the
-transaction's start timestamp (sql_lite_frontend/storage/unpublished/leases.py). The lease is revoked only once that
-timestamp is below the GC safe point, when the transaction can no longer read or commit.
+It also drops the storage that a SQL transaction was loading when its process died. Such storage has a lease
+(sql_lite_frontend/storage/unpublished/leases.py), which is revoked once the safe point has passed it. An active
+transaction holds the safe point at its first snapshot, which precedes its leases.
 """
 
 from contextlib import suppress
@@ -140,11 +140,14 @@ def _delete_markers(markers: list[DropMarker], transaction: KvTransaction) -> Co
 
 
 def _revoke_leases(safe_point: int, transaction: KvTransaction) -> Coro[None]:
-    """Replace the leases of the transactions that began below `safe_point` with drop markers."""
-    leases = yield from transaction.scan(LEASE_PREFIX, LEASE_PREFIX + PREFIX_END)
-    for key, value in leases:
-        start_ts, prefix = decode_plain(value)
-        if start_ts < safe_point:
+    """Replace the leases that were taken below `safe_point` with drop markers.
+
+    A lease's age is that of its row, because a client of release 0.4.0 may store the timestamp 0 in it.
+    """
+    leases = yield from transaction.scan_versioned(LEASE_PREFIX, LEASE_PREFIX + PREFIX_END)
+    for key, value, taken_ts in leases:
+        _, prefix = decode_plain(value)
+        if taken_ts < safe_point:
             transaction.delete(key)
             transaction.put(DROP_MARKER_PREFIX + key[len(LEASE_PREFIX) :], prefix)
 

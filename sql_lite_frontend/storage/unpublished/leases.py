@@ -8,23 +8,25 @@ Each batch of spilled rows reads the lease in its own transaction, and a lease i
 precede the revocation, however late their commit arrives, and the purge that follows it finds them.
 
 A session revokes the leases of its transactions when they end. If its process dies, garbage collection does so once the
-transaction is too old to commit (txn/gc/dropped_tables.py).
+safe point has passed the lease (txn/gc/dropped_tables.py).
 """
 
 from collections.abc import Collection
+from functools import partial
 
 from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.sql.storage.key_encoding import dropped_key, lease_key
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted
 
 REVOKED_MESSAGE = "the transaction took too long, and the rows that it loaded were removed; retry it"
 
 
-def take_leases(prefixes: Collection[bytes], start_ts: int, transaction: KvTransaction) -> Coro[None]:
-    """Write the leases of the transaction that began at `start_ts`."""
-    transaction.write_many({lease_key(each): encode_plain((start_ts, each)) for each in prefixes})
-    yield from ()
+def take_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[None]:
+    """Write leases with the present timestamp. A READ COMMITTED holder has none of its own between two statements."""
+    yield from transaction.ensure_start_ts()
+    transaction.write_many({lease_key(each): encode_plain((transaction.start_ts, each)) for each in prefixes})
 
 
 def holds_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[bool]:
@@ -33,8 +35,14 @@ def holds_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Cor
 
 
 def end_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[None]:
-    """Make the commit of the lease holder `transaction` end its leases, or fail if one was revoked."""
+    """Make the commit of the lease holder `transaction` end its leases, or fail if one was revoked. Raises Aborted.
+
+    A revocation after the read of the markers conflicts with the commit. An earlier one has removed a lease, so the
+    leases are read second. A marker's value proves nothing: it may be purged already, or be the holder's own drop.
+    """
     yield from transaction.get_many([dropped_key(each) for each in prefixes])
+    if not (yield from transaction.database.run(partial(holds_leases, prefixes))):
+        raise Aborted(REVOKED_MESSAGE)
     transaction.write_many(dict.fromkeys(map(lease_key, prefixes)))
 
 

@@ -197,7 +197,7 @@ class UnpublishedStorage:
                     yield from revert(self.database, prefix, self._buffer.spilled)
             if new := [each for each in self._prefixes if each not in self._leased]:
                 self._leased += new
-                yield from self.database.run(partial(take_leases, new, self._inner.start_ts))
+                yield from self.database.run(partial(take_leases, new))
             yield from write_in_batches(self.database, self._prefixes, keys, writes)
             snapshot = yield from self._snapshot()
         except OutcomeUnknown as error:

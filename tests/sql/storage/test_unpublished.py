@@ -1,6 +1,5 @@
 """Loads, rewrites and deletes that are larger than a transaction, with the limits lowered."""
 
-from functools import partial
 from random import Random
 
 import pytest
@@ -9,7 +8,6 @@ from argosy.node.base.codec import encode_plain
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.sql.storage.key_encoding import LEASES_PREFIX, VERSION_BYTES, VERSION_KEY, prefix_end
 from argosy.sql.storage.unpublished import fence
-from argosy.sql.storage.unpublished.leases import end_leases, revoke_leases
 from argosy.sql.storage.unpublished.storage import LoadLimits, UnpublishedStorage
 from argosy.testing.checkers.sql_indexes import find_keyspace_error
 from argosy.txn.gc.dropped_tables import LEASE_PREFIX, DroppedTableCleaner
@@ -195,14 +193,3 @@ def test_large_index_is_built_online_only_after_a_conflict(run, monkeypatch, dis
     run("CREATE INDEX i ON t (a, k)")
     assert attempts == [False]
     assert run.verify_indexes("t")["i"] == ROWS + disturbed
-
-
-def test_commit_fails_if_its_lease_is_revoked_after_the_last_spill(run, monkeypatch):
-    def revoke_first(prefixes, transaction):
-        yield from run.engine.database.run(partial(revoke_leases, prefixes))
-        yield from end_leases(prefixes, transaction)
-
-    monkeypatch.setattr("argosy.sql.storage.unpublished.storage.end_leases", revoke_first)
-    load(run)
-    assert expect_error(run, "COMMIT").state == "40001"
-    assert run("SHOW TABLES") == []

@@ -115,7 +115,7 @@ class SqlCopy:
 def _spans(table: Table) -> list[Span]:
     """Return the spans of a table's key counter, rows and index entries, in order. Dropped indexes lie between them."""
     counter = row_counter_key(table.storage_id)
-    prefixes = sorted(map(table.index_prefix, (table.primary_index, *table.indexes)))
+    prefixes = sorted({table.index_prefix(each) for each in (table.primary_index, *table.indexes)})
     return [(counter, counter + b"\x00"), *((each, prefix_end(each)) for each in prefixes)]
 
 

@@ -6,16 +6,14 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import with_key_form
-from argosy.sql.statements.schema.storage import add_built_index, discard_storage
+from argosy.sql.statements.schema.storage import with_rebuilt_indexes
 from argosy.sql.storage.catalog import Index, Table
 
 
 def rebuild_index(context: SchemaContext, table: Table, index: Index) -> Coro[Table]:
-    """Build `index` from the rows, in the place of the secondary index that has its id."""
-    extended = yield from add_built_index(context, table, replace(index, id=table.next_index_id, building=False))
-    discard_storage(context, table.index_prefix(index))
-    in_place = tuple(extended.indexes[-1] if each.id == index.id else each for each in table.indexes)
-    return context.save(table, replace(extended, indexes=in_place))
+    """Build `index` from the rows, in the place of the secondary index that has its name and id."""
+    indexes = tuple(index if (each.name, each.id) == (index.name, index.id) else each for each in table.indexes)
+    return context.save(table, (yield from with_rebuilt_indexes(context, replace(table, indexes=indexes), index.id)))
 
 
 def set_bucket_count(context: SchemaContext, table: Table, index: Index, count: int) -> Coro[None]:

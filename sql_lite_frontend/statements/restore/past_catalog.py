@@ -8,6 +8,7 @@ from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.schema.storage import reserve_index_ids
 from argosy.sql.storage.catalog_writes import allocate_id
 from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, DEFAULT_NAMES, catalog_prefix, name_key
 from argosy.sql.storage.descriptors import Sequence, Table
@@ -75,6 +76,9 @@ class RestorePlan:
         """Return a past table with new, unpublished storage, and without the indexes that were still being built."""
         self.notes += [f"the unfinished index {each.name} was left out" for each in table.indexes if each.building]
         table = replace(table, indexes=tuple(each for each in table.indexes if not each.building))
+        if len({each.id for each in table.indexes}) < len(table.indexes):
+            self.notes.append(f"indexes of table {table.name} shared their storage; run REINDEX TABLE on its copy")
+        yield from reserve_index_ids(context, table)
         storage_id = yield from allocate_id(context.transaction)
         context.loading.add_storage(table_prefix(storage_id))
         self.copies.append(StorageCopy(table, storage_id))

@@ -11,7 +11,7 @@ from argosy.sql.parser.schema.changes import Drop, Truncate
 from argosy.sql.statements.definition.foreign_keys import has_references
 from argosy.sql.statements.definition.sequences import change_sequence, drop_sequence
 from argosy.sql.statements.schema.context import CASCADE_HINT, SchemaContext, dependency_error
-from argosy.sql.statements.schema.storage import discard_storage, empty_table
+from argosy.sql.statements.schema.storage import discard_storage, empty_table, with_rebuilt_indexes
 from argosy.sql.statements.schema.views import dependent_views, drop_view
 from argosy.sql.storage.catalog import ForeignKey, Index, Table
 from argosy.sql.storage.catalog_writes import delete_table
@@ -105,8 +105,8 @@ def drop_index(context: SchemaContext, table: Table, index: Index, cascade: bool
     references = yield from references_through(context, table, index, cascade)
     yield from drop_references(context, references, cascade, f"drop index {index.name}", location)
     table = yield from context.current(table)
-    discard_storage(context, table.index_prefix(index))
-    return context.save(table, replace(table, indexes=tuple(each for each in table.indexes if each.id != index.id)))
+    remaining = replace(table, indexes=tuple(each for each in table.indexes if each.name != index.name))
+    return context.save(table, (yield from with_rebuilt_indexes(context, remaining, index.id)))
 
 
 def references_through(context: SchemaContext, table: Table, index: Index, cascade: bool) -> Coro[list[Reference]]:

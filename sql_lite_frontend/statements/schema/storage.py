@@ -13,9 +13,9 @@ from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import with_key_form, with_key_forms
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.catalog_writes import allocate_id, mark_dropped
+from argosy.sql.storage.catalog_writes import allocate_id, mark_dropped, skip_ids
 from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder, format_stored_key, split_by_terms
-from argosy.sql.storage.key_encoding import lease_key, prefix_end, table_prefix
+from argosy.sql.storage.key_encoding import dropped_key, index_prefix, lease_key, prefix_end, table_prefix
 from argosy.sql.storage.transaction import get_values
 
 # Added to an allocated id, this gives an index id that counting within a table never reaches.
@@ -47,6 +47,40 @@ def empty_table(context: SchemaContext, table: Table) -> Coro[Table]:
     return context.save(table, emptied)
 
 
+def reserve_index_ids(context: SchemaContext, table: Table) -> Coro[None]:
+    """Move the cluster's counter past the ids of a table's indexes, which another cluster may have allocated."""
+    highest = max((each.id for each in table.indexes), default=0)
+    if highest > UNPUBLISHED_INDEX_IDS:
+        yield from skip_ids(context.transaction, highest - UNPUBLISHED_INDEX_IDS + 1)
+
+
+def _allocate_index_id(context: SchemaContext, table: Table) -> Coro[int]:
+    """Return an id that no other index can get, because the entries of an abandoned build stay for a while.
+
+    Release 0.4.0 restored tables without reserving their ids. The counter can reach one that is in use, or dropped.
+    """
+    yield from reserve_index_ids(context, table)
+    while True:
+        index_id = UNPUBLISHED_INDEX_IDS + (yield from allocate_id(context.transaction))
+        if (yield from context.transaction.get(dropped_key(index_prefix(table.storage_id, index_id)))) is None:
+            return index_id
+
+
+def with_rebuilt_indexes(context: SchemaContext, table: Table, index_id: int) -> Coro[Table]:
+    """Discard the entries under an id, and build each index of `table` that has it under a new one. Raises 23505.
+
+    Two indexes have the same id only in a table that release 0.4.0 has restored, and this separates them.
+    """
+    for position, index in enumerate(table.indexes):
+        if index.id == index_id:
+            table = yield from add_built_index(context, table, replace(index, id=table.next_index_id, building=False))
+            *indexes, rebuilt = table.indexes
+            indexes[position] = rebuilt
+            table = replace(table, indexes=tuple(indexes))
+    discard_storage(context, index_prefix(table.storage_id, index_id))
+    return table
+
+
 def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[Table]:
     """Return the table with a new index, whose entries are written within the transaction. Raises 23505."""
     transaction, next_index_id = context.transaction, index.id + 1
@@ -54,9 +88,9 @@ def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[
         limit = context.loading.limits.inline_index_rows + 1
         page = yield from transaction.scan_page(table.prefix, prefix_end(table.prefix), limit)
         if page.resume_key is not None:
-            # The entries of an abandoned build stay until they are reclaimed, so no other index may get this id.
-            index = replace(index, id=UNPUBLISHED_INDEX_IDS + (yield from allocate_id(transaction)))
+            index = replace(index, id=(yield from _allocate_index_id(context, table)))
             context.loading.add_storage(table.index_prefix(index))
+    assert all(each.id != index.id for each in table.indexes), "a new index must have storage of its own"
     index = yield from with_key_form(context, table, index)
     encoder, entry_values = entry_encoder(table, index), compile_entries(table, index, index.source_columns)
 

@@ -375,13 +375,13 @@ class Router:
 
     # -- placement driver --------------------------------------------------------------------------------------------
 
-    def call_pd(self, message: Any, timeout: float) -> Coro[Any]:
+    def call_pd(self, message: Any, timeout: float, result: SendResult | None = None) -> Coro[Any]:
         """Send a request to the placement driver's leader.
 
-        Returns None on timeout. Raises ValueError if the request exceeds a limit.
+        Returns None on timeout. Raises ValueError if the request exceeds a limit. `result` counts ambiguous attempts.
         """
         message.check()
-        return (yield from self._call_with_retry(PD_GROUP_ID, 0, None, message, timeout))
+        return (yield from self._call_with_retry(PD_GROUP_ID, 0, None, message, timeout, result))
 
     def get_timestamps(self, count: int = 1, timeout: float = RPC_TIMEOUT_SECONDS_MAX) -> Coro[int | None]:
         """Allocate `count` timestamps, `TIMESTAMP_STEP` apart, and return the first, or None on timeout.
@@ -427,7 +427,13 @@ class Router:
         self._relay_bypassed_until = self.now() + RELAY_BYPASS_SECONDS
 
     def _call_with_retry(
-        self, group_id: int, range_version: int, nodes: tuple[int, ...] | None, message: Any, timeout: float
+        self,
+        group_id: int,
+        range_version: int,
+        nodes: tuple[int, ...] | None,
+        message: Any,
+        timeout: float,
+        result: SendResult | None = None,
     ) -> Coro[Any]:
         range_cache, deadline = self.range_cache, self.now() + timeout
         retry = self._new_retry_state()
@@ -449,6 +455,8 @@ class Router:
                 return reply
             if reply is None:
                 retry.record_timeout(node)
+                if result is not None:
+                    result.ambiguous += 1
             elif kind is NotLeader and not reply.node:
                 retry.unresponsive.add(node)  # it knows no leader, or was not reached at all
             self._update_leader(group_id, node, reply)

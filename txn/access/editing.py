@@ -14,10 +14,11 @@ from argosy.ranges.placement.protocol.access import (
     SetAccessRules,
     User,
 )
-from argosy.ranges.routing.router import Router
-from argosy.txn.protocol.errors import QUORUM_HINT, BadInput, OutcomeUnknown, Unavailable
+from argosy.ranges.routing.router import Router, SendResult
+from argosy.txn.protocol.errors import QUORUM_HINT, BadInput, OutcomeUnknown, RequestRejected, Unavailable
 
 RETRY_SECONDS: Final = 0.02
+UNCONFIRMED_MESSAGE: Final = "the change was not confirmed; check with `argosy auth status` whether it was made"
 Edit = Callable[[AccessRules], AccessRules]
 
 
@@ -45,12 +46,29 @@ def change_rules(router: Router, edit: Edit, timeout: float) -> Coro[AccessRules
             rules.check()
         except ValueError as error:
             raise BadInput(str(error)) from None
-        reply = yield from router.call_pd(SetAccessRules(rules), deadline - router.now())
-        if isinstance(reply, AccessRulesChanged):
+        if (yield from _store(router, rules, deadline - router.now())):
             return rules
-        if not isinstance(reply, Refused):
-            raise OutcomeUnknown("the change was not confirmed; check with `argosy auth status` whether it was made")
         yield Sleep(RETRY_SECONDS * (0.5 + router.rng()))
+
+
+def _store(router: Router, rules: AccessRules, timeout: float) -> Coro[bool]:
+    """Store the next version of the rules. Returns False if another change certainly took that version.
+
+    A refusal speaks only for the last attempt. An earlier one without a reply may have succeeded, and applying the edit
+    again would then undo the changes that followed it.
+    """
+    attempts = SendResult()
+    try:
+        reply = yield from router.call_pd(SetAccessRules(rules), timeout, attempts)
+    except RequestRejected as error:
+        if attempts.ambiguous:
+            raise OutcomeUnknown(UNCONFIRMED_MESSAGE) from error
+        raise
+    if isinstance(reply, AccessRulesChanged):
+        return True
+    if attempts.ambiguous or not isinstance(reply, Refused):
+        raise OutcomeUnknown(UNCONFIRMED_MESSAGE)
+    return False
 
 
 def add_user(name: str, grants: tuple[Grant, ...], verifier: str, rules: AccessRules) -> AccessRules:

@@ -12,7 +12,7 @@ from argosy import PermissionDenied
 from argosy.node.base.coroutine import Gather, Send
 from argosy.node.protocol.access import Denied
 from argosy.node.protocol.messages import NotLeader
-from argosy.ranges.placement.protocol.access import Grant
+from argosy.ranges.placement.protocol.access import Grant, SetAccessRules
 from argosy.ranges.placement.protocol.messages import GetStaleTimestamp
 from argosy.txn.access import editing
 from argosy.txn.access.acting import act_as
@@ -205,6 +205,30 @@ def test_refusal_after_a_lost_reply_leaves_the_outcome_unknown(cluster, app):
     with pytest.raises(argosy.OutcomeUnknown, match="there is no user app_writer") as caught:
         cluster.database.runner.run(lose_first_reply(act_as("app_writer", app._core.put(b"app/k", b"new"))))
     assert cluster.database.outcome(caught.value.ticket)
+
+
+@pytest.mark.parametrize("removes_sender", [False, True])
+def test_change_whose_reply_is_lost_does_not_undo_a_later_one(cluster, removes_sender):
+    router = cluster.database.router
+    roles = (Grant("write"),)
+    change(cluster, partial(editing.add_user, "sender", (Grant("admin"),), ""))
+
+    def revoke(rules):
+        rules = editing.revoke_roles("reader", roles, rules)
+        return editing.remove_user("sender", rules) if removes_sender else rules
+
+    def grant_and_lose_the_reply():
+        grant = editing.change_rules(router, partial(editing.grant_roles, "reader", roles), 10.0)
+        send = next(grant)
+        while type(send.message) is not SetAccessRules:
+            send = grant.send((yield send))
+        yield send
+        yield from editing.change_rules(router, revoke, 10.0)
+        yield from act_as("sender", grant)
+
+    with pytest.raises(argosy.OutcomeUnknown, match="argosy auth status"):
+        cluster.database.runner.run(grant_and_lose_the_reply())
+    assert cluster.database.runner.run(editing.read_rules(router, 10.0)).find("reader").grants == ROLES["reader"]
 
 
 def ask(cluster, node, user):

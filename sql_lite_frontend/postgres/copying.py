@@ -34,9 +34,11 @@ from argosy.sql.postgres.settings.formats import TextStyle
 from argosy.sql.postgres.statements import cached_statement
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.loading import prepare_load
-from argosy.sql.session.planned import execute_batches
+from argosy.sql.session.planned import execute_batches, execute_planned
+from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session
+from argosy.sql.session.transactions.records import Work
 from argosy.sql.storage.catalog import Column, Table
 from argosy.txn.access.privileges import INSERT
 
@@ -116,19 +118,26 @@ def start_copy_out(statement: Copy, text: str, style: TextStyle, transactions: S
     """Run the query of a COPY TO in the open transaction, and return its encoder and its result."""
     options, query = _options(statement, style), statement.query
     if statement.table is not None:
-        table = yield from transactions.within(partial(_find_table, statement.table))
-        if table is None:
-            columns: Sequence[ast.Expression] = statement.columns or [ast.Star("")]
-        else:
-            columns = [
-                ast.Column("", each.name, dialect=Dialect.POSTGRES) for each in _copied_columns(statement, table)
-            ]
-        outputs = tuple(ast.SelectItem(each, getattr(each, "name", "")) for each in columns)
-        query = ast.Select(outputs, statement.table, dialect=Dialect.POSTGRES)
-    elif not isinstance(query, ast.Query) and not getattr(query, "returning", ()):
+        read = partial(_read_table, statement, text, transactions.engine)
+        result = yield from transactions.run(Work(read, text, params=()))
+    elif isinstance(query, ast.Query) or getattr(query, "returning", ()):
+        result = yield from transactions.execute_parsed(cached_statement(text, query), ())
+    else:
         raise SqlError("0A000", "COPY query must have a RETURNING clause")
-    result = yield from transactions.execute_parsed(cached_statement(text, query), ())
     return CopyOut(result, options, style), result
+
+
+def _read_table(statement: Copy, text: str, engine: EngineResources, state: TransactionState) -> Coro[Result]:
+    """List the columns of a table and read them, both on one snapshot."""
+    assert statement.table is not None, "the statement names a table"
+    table = yield from _find_table(statement.table, state)
+    if table is None:
+        columns: Sequence[ast.Expression] = statement.columns or [ast.Star("")]
+    else:
+        columns = [ast.Column("", each.name, dialect=Dialect.POSTGRES) for each in _copied_columns(statement, table)]
+    outputs = tuple(ast.SelectItem(each, getattr(each, "name", "")) for each in columns)
+    query = ast.Select(outputs, statement.table, dialect=Dialect.POSTGRES)
+    return (yield from execute_planned(cached_statement(text, query), (), engine, state))
 
 
 # -- COPY FROM -------------------------------------------------------------------------------------------------------

@@ -38,24 +38,40 @@ class GcSample(NamedTuple):
     time: float
     timestamp: int
     cluster: bytes | None = None
-    step: int = GC_START[0]
-    key: bytes = GC_START[1]
+    progress: GcProgress = GC_START
+
+    def stored_fields(self) -> tuple[float | bytes, ...]:
+        """Return the arguments of `_stored_sample`."""
+        if self.cluster is None:
+            return self.time, self.timestamp
+        return self.time, self.timestamp, self.cluster, self.progress.step, self.progress.key
+
+
+def _stored_sample(
+    time: float, timestamp: int, cluster: bytes | None = None, step: int = GC_START.step, key: bytes = GC_START.key
+) -> GcSample:
+    return GcSample(time, timestamp, cluster, GcProgress(step, key))
 
 
 def read_samples(database: KvDatabase) -> Coro[list[GcSample]]:
     """Return the stored samples, oldest first. `database` must be on the system key space."""
     stored = yield from database.get(SAMPLES_KEY)
-    return [] if stored is None else [GcSample(*row) for row in decode_plain(stored)]
+    return [] if stored is None else [_stored_sample(*fields) for fields in decode_plain(stored)]
 
 
 @dataclass(slots=True)
 class _GcPass:
-    """The state of one pass: the persisted samples, their split by age, and the time of the next checkpoint."""
+    """The state of one pass. `target` is the sample that is to become the safe point, and `retained` the later ones."""
 
     stored: list[GcSample]
-    expired: list[GcSample]
+    target: GcSample | None
     retained: list[GcSample]
     checkpoint_at: float
+
+    @property
+    def samples(self) -> list[GcSample]:
+        """The samples that are still needed."""
+        return [*self.retained] if self.target is None else [self.target, *self.retained]
 
 
 class SafePointTracker:
@@ -100,39 +116,56 @@ class SafePointTracker:
 
     def _run_pass(self) -> Coro[None]:
         """Advance to the newest expired sample, and take a new sample if one is due."""
+        gc_pass = yield from self._plan_pass()
+        if (target := gc_pass.target) is not None:
+            on_progress = partial(self._checkpoint, gc_pass)
+            if (yield from self._worker.advance(target.timestamp, target.progress, on_progress)):
+                gc_pass.target = None
+                yield Spawn(self._dropped_tables.resume(target.timestamp))
+        interval = self._retention.seconds / SAMPLES_PER_RETENTION
+        if not gc_pass.retained or gc_pass.retained[-1].time + interval <= self._wall_clock():
+            timestamp = yield from self._router.get_timestamps()
+            if timestamp is not None:
+                gc_pass.retained.append(GcSample(self._wall_clock(), timestamp))
+        if gc_pass.samples != gc_pass.stored:
+            yield from self._save_samples(gc_pass)
+
+    def _plan_pass(self) -> Coro[_GcPass]:
+        """Choose the next safe point, and the samples to keep."""
         samples = yield from read_samples(self._database)
-        now, seconds = self._wall_clock(), self._retention.seconds
+        now = self._wall_clock()
+        seconds = self._retention.seconds
         expired = [each for each in samples if each.time + seconds <= now]
+        # Samples from the future are dropped, because the clock has been set back.
+        recent = [each for each in samples if each.time <= now < each.time + seconds]
         limit = (yield from self._holds.limit()) if expired else 0
         held = [each for each in expired if each.timestamp > limit]
-        del held[1:-1]  # Keeping the oldest sample lets the safe point advance while holds overlap.
-        expired = [each for each in expired if each.timestamp <= limit]
-        expired = [each for each in expired if each.cluster == self._cluster] or [
-            GcSample(*each[:2]) for each in expired[-1:]
-        ]
-        # Samples from the future are dropped, because the clock has been set back.
-        retained = held + [each for each in samples if now < each.time + seconds <= now + seconds]
-        gc_pass = _GcPass(samples, expired, retained, self._router.now() + CHECKPOINT_SECONDS)
-        if expired and (
-            yield from self._worker.advance(expired[0].timestamp, expired[0][3:], partial(self._checkpoint, gc_pass))
-        ):
-            gc_pass.expired = []
-            yield Spawn(self._dropped_tables.resume(expired[0].timestamp))
-        if not retained or retained[-1].time + seconds / SAMPLES_PER_RETENTION <= now:
-            ts = yield from self._router.get_timestamps()
-            retained += [] if ts is None else [GcSample(self._wall_clock(), ts)]
-        if gc_pass.expired + retained != gc_pass.stored:
-            yield from self._save_samples(gc_pass.expired + retained)
+        if len(held) > 1:
+            oldest, *_, newest = held
+            held = [oldest, newest]  # Keeping the oldest sample lets the safe point advance while holds overlap.
+        target = self._choose_target([each for each in expired if each.timestamp <= limit])
+        if target is not None:
+            assert target.time + seconds <= now, "the safe point must be older than the retention period"
+            assert target.timestamp <= limit, "the safe point must not pass a hold"
+        return _GcPass(samples, target, held + recent, checkpoint_at=self._router.now() + CHECKPOINT_SECONDS)
+
+    def _choose_target(self, candidates: list[GcSample]) -> GcSample | None:
+        """Return the sample whose pass this cluster has begun, or else the newest one without any position."""
+        for sample in candidates:
+            if sample.cluster == self._cluster:
+                return sample
+        return candidates[-1]._replace(cluster=None, progress=GC_START) if candidates else None
 
     def _checkpoint(self, gc_pass: _GcPass, progress: GcProgress) -> Coro[None]:
         """Persist the position of the pass, at most once per CHECKPOINT_SECONDS."""
+        assert gc_pass.target is not None, "only a pass with a target makes progress"
         if self._router.now() >= gc_pass.checkpoint_at:
-            gc_pass.expired = [GcSample(*gc_pass.expired[0][:2], self._cluster, *progress)]
+            gc_pass.target = gc_pass.target._replace(cluster=self._cluster, progress=progress)
             with suppress(*OPERATION_ERRORS):  # The pass can continue, because the previous checkpoint is still valid.
-                yield from self._save_samples(gc_pass.expired + gc_pass.retained)
-                gc_pass.stored = gc_pass.expired + gc_pass.retained
+                yield from self._save_samples(gc_pass)
             gc_pass.checkpoint_at = self._router.now() + CHECKPOINT_SECONDS
 
-    def _save_samples(self, samples: list[GcSample]) -> Coro[int]:
-        rows = [each[: 2 if each.cluster is None else 5] for each in samples]
-        return self._database.put(SAMPLES_KEY, encode_plain(tuple(rows)))
+    def _save_samples(self, gc_pass: _GcPass) -> Coro[None]:
+        samples = gc_pass.samples
+        yield from self._database.put(SAMPLES_KEY, encode_plain(tuple(each.stored_fields() for each in samples)))
+        gc_pass.stored = samples

@@ -7,7 +7,7 @@ Two workers at once would be harmless, because `min_start_ts` and the safe point
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.errors import ClusterTooOld
@@ -28,8 +28,15 @@ RANGE_ATTEMPTS = 16  # attempts for one range that keeps changing
 # The pause between pages. It is about as long as a page takes, which leaves half of the node's time to other work.
 PAGE_PAUSE_SECONDS = 0.02
 
-GcProgress = tuple[int, bytes]  # the index of a step, and the key up to which it is complete
-GC_START = 0, MIN_KEY
+
+class GcProgress(NamedTuple):
+    """The position of a pass: the index of a step, and the key up to which that is complete."""
+
+    step: int
+    key: bytes
+
+
+GC_START = GcProgress(step=0, key=MIN_KEY)
 Throttle = Callable[[bytes], Coro[None]]  # called between pages, with the key up to which the step is complete
 Step = Callable[[bytes, int, Throttle], Coro[bool]]  # called with a key of the range and the safe point
 OnProgress = Callable[[GcProgress], Coro[None]]
@@ -44,7 +51,7 @@ def _throttle(seconds: float, on_progress: OnProgress, step_index: int, done_key
     # Local ranges answer within the current step, whose clock is frozen, so end the step before timing the pause.
     yield Sleep(0.0)
     yield Sleep(seconds)
-    yield from on_progress((step_index, done_key))
+    yield from on_progress(GcProgress(step_index, done_key))
 
 
 class GcWorker:

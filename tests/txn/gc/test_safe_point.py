@@ -5,7 +5,7 @@ import pytest
 from argosy.node.base.coroutine import Sleep
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.gc.safe_point import CHECKPOINT_SECONDS, SafePointTracker
-from argosy.txn.gc.worker import GC_START
+from argosy.txn.gc.worker import GC_START, GcProgress
 from argosy.txn.protocol.config import Retention
 from argosy.txn.protocol.errors import Unavailable
 from tests.txn.support.in_memory_cluster import InMemoryCluster
@@ -84,7 +84,7 @@ def test_pass_resumes_from_its_checkpoint_only_in_the_same_cluster(run_tracker):
     run_tracker(1_000.0)
     run_tracker(1_050.0)
     worker = run_tracker.worker
-    worker.position = 1, b"\x10k"
+    worker.position = GcProgress(1, b"\x10k")
     (first,), _ = run_tracker(1_100.0, finishes=False)
     assert worker.resumed_from == GC_START
     assert run_tracker(1_151.0, finishes=False)[0] == [first], (
@@ -98,7 +98,7 @@ def test_pass_resumes_from_its_checkpoint_only_in_the_same_cluster(run_tracker):
 def test_pass_continues_when_its_checkpoint_cannot_be_saved(run_tracker, monkeypatch):
     """Otherwise one election during a pass would delay the rest of it by ten minutes."""
     run_tracker(1_000.0)
-    run_tracker.worker.position = 1, b"\x10k"
+    run_tracker.worker.position = GcProgress(1, b"\x10k")
     put, errors = KvDatabase.put, [Unavailable("an election")]
 
     def failing(*args):

@@ -11,6 +11,15 @@ from typing import Final
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import KEY_BYTES_MAX, LEGACY_KEY_BYTES_MAX
+from argosy.ranges.base.sql_layout import (
+    CATALOG_END,
+    CATALOG_TABLE_ID,
+    INTEGER_ZERO,
+    CatalogPart,
+    encode_ids,
+    id_end,
+    part_key,
+)
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 
 SYSTEM_SPACE: Final = b"\x01"
@@ -19,17 +28,16 @@ SQL_SPACE: Final = b"\x20"
 COORDINATION_SPACE: Final = b"\x30"
 ETCD_SPACE: Final = b"\x40"
 LOCK_MARKS: Final = COORDINATION_SPACE + b"mark/"  # Only deletes are written here (txn/client/locks/user_keys.py).
-NOTIFICATIONS: Final = SQL_SPACE + b"\x20\x21\x32"  # Each delete under this prefix is part of a NOTIFY.
-POSTGRES_DEFAULTS: Final = SQL_SPACE + b"\x20\x21\x15"  # the setting `--postgres-defaults`
+NOTIFICATIONS: Final = SQL_SPACE + part_key(CatalogPart.NOTIFICATIONS)  # Each delete here is part of a NOTIFY.
+POSTGRES_DEFAULTS: Final = SQL_SPACE + part_key(CatalogPart.POSTGRES_DEFAULTS)  # the setting `--postgres-defaults`
 POSTGRES_DEFAULTS_ON: Final = b""  # the value of that key while the setting is on
 # The keys that can be pinned (rule R5) lie in SQL's catalog, and end like the version of each of its databases.
-PINNABLE_START: Final = SQL_SPACE + b"\x20"
-PINNABLE_END: Final = SQL_SPACE + b"\x21"
-_PINNABLE_SUFFIX: Final = b"\x20\x20"
+PINNABLE_START: Final = SQL_SPACE + encode_ids(CATALOG_TABLE_ID)
+PINNABLE_END: Final = SQL_SPACE + CATALOG_END
+_PINNABLE_SUFFIX: Final = part_key(CatalogPart.VERSION)
 # In a hash-sharded SQL index, this tag and the number of a bucket follow the ids of the storage and of the index.
 BUCKET_TAG: Final = b"\x60"
 BUCKET_BYTES: Final = 2
-_SQL_INTEGER_ZERO: Final = 0x20  # An id of n bytes starts with this value plus n.
 # The display names of the key spaces.
 SPACE_NAMES: Final = {
     SYSTEM_SPACE[0]: "system",
@@ -163,7 +171,7 @@ def bucket_start(key: bytes) -> bytes | None:
         return None
     position = len(SQL_SPACE)
     for _ in ("storage id", "index id"):
-        if position >= len(key) or key[position] <= _SQL_INTEGER_ZERO:
+        if position >= len(key) or key[position] <= INTEGER_ZERO:
             return None
-        position += 1 + key[position] - _SQL_INTEGER_ZERO
+        position = id_end(key, position)
     return key[: position + BUCKET_BYTES] if key.startswith(BUCKET_TAG, position) else None

@@ -14,6 +14,13 @@ from dataclasses import replace
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import DEFAULT_DATABASE_ID as DEFAULT_DATABASE_ID
+from argosy.ranges.base.sql_layout import (
+    PRIVATE_CLUSTER_PARTS,
+    PUBLIC_CLUSTER_PARTS,
+    CatalogPart,
+    part_key,
+)
 from argosy.sql.base.datatypes.keys import encode_integer
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.system.qualified import TEMPORARY_PREFIX
@@ -27,19 +34,15 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import Keyspace, RedirectingKeyspace
 from argosy.txn.client.transaction import KvTransaction, Row
 
-DEFAULT_DATABASE_ID = 0
 DEFAULT_NAMES = ("argosy", "postgres")  # These names always mean the default database.
 EMPTY_TEMPLATES = ("template0", "template1")
 RESERVED_NAMES = (*DEFAULT_NAMES, *EMPTY_TEMPLATES)
 DATABASES_MAX = 1_000
 
 _SEPARATOR = SEPARATOR.encode()
-_NAMES_PREFIX = keys.index_prefix(keys.CATALOG_TABLE_ID, 30)
-_DROPPED_NAMES_PREFIX = keys.index_prefix(keys.CATALOG_TABLE_ID, 31)
-_SHARED_PREFIXES = (
-    keys.NEXT_ID_KEY, keys.DROPPED_PREFIX, keys.LEASES_PREFIX, keys.COUNTERS_PREFIX, keys.POSTGRES_DEFAULTS_KEY,
-    _NAMES_PREFIX, _DROPPED_NAMES_PREFIX, keys.CATALOGS_PREFIX, keys.TEMPORARY_SCHEMAS_PREFIX,
-)  # fmt: skip
+_NAMES_PREFIX = part_key(CatalogPart.DATABASE_NAMES)
+_DROPPED_NAMES_PREFIX = part_key(CatalogPart.DROPPED_DATABASE_NAMES)
+_SHARED_PREFIXES = tuple(map(part_key, PUBLIC_CLUSTER_PARTS + PRIVATE_CLUSTER_PARTS))
 
 
 def catalog_prefix(database_id: int) -> bytes:

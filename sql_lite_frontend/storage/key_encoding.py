@@ -7,35 +7,7 @@ collide with keys of the key-value API.
     storage id, index id, bucket, value, …     the same in a hash-sharded index (buckets.py)
     storage id, 0                              the counter of a table's generated keys
     storage id, 0, 0                           the statistics of a table
-    0, 0                                       the catalog version, on which every statement depends
-    0, 0, NULL                                 the change log: the keys that the latest schema changes wrote
-    0, 1                                       the next table id
-    0, 2, name                                 a table descriptor
-    0, 3, prefix                               a dropped table or index whose data is not yet purged
-    0, 4, name                                 the name of the table that an index belongs to
-    0, 5, storage id, index id                 the progress of an index backfill
-    0, 6, name                                 a view descriptor
-    0, 7, name                                 a sequence descriptor
-    0, 8, parent name, child name              the name of a table with a foreign key that references the parent
-    0, 8, table id                             present once a descriptor has used the row type of the table
-    0, 8, 0                                    present once the body of a function has had bound names
-    0, 9, prefix                               the lease of a transaction on storage that it has not published yet
-    0, 10, counter id                          the counter of a sequence
-    0, 14, name                                the descriptor of an enum type
-    0, 15, name                                the name of an extension that was created
-    0, 20                                      the heartbeat of an older release's fence
-    0, 21                                      present and empty if the cluster has `--postgres-defaults`
-    0, 22                                      the settings of ALTER DATABASE ... SET
-    0, 30, name                                the id of a created database
-    0, 31, name                                the name of a dropped database
-    0, 32, database id, 0, …                   the catalog of a created database (databases.py)
-    0, 40, name                                the descriptor of a schema (namespaces.py)
-    0, 41, name                                the database of a temporary schema, in all databases' shared catalog
-    0, 45, name                                the descriptor of a composite type or a domain
-    0, 50, …                                   the tombstones that carry notifications (notifications.py)
-    0, 51                                      present and empty if the database was created with LC_CTYPE 'C'
-    0, 55, name                                the descriptor of the functions of that name (routines.py)
-    0, 60, database id, object id              the owner of an object, and its grants (privileges.py)
+    0, part, …                                 the catalog (ranges/base/sql_layout.py:CatalogPart)
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
 leading columns form one span.
@@ -46,7 +18,14 @@ from functools import lru_cache
 from itertools import repeat
 from operator import itemgetter
 
-from argosy.ranges.base.keys import BUCKET_BYTES, BUCKET_TAG, NOTIFICATIONS, POSTGRES_DEFAULTS
+from argosy.ranges.base.keys import BUCKET_BYTES, BUCKET_TAG
+from argosy.ranges.base.sql_layout import CATALOG_TABLE_ID as CATALOG_TABLE_ID
+from argosy.ranges.base.sql_layout import (
+    COUNTER_INDEX_ID,
+    CatalogPart,
+    part_key,
+)
+from argosy.ranges.base.sql_layout import PRIMARY_INDEX_ID as PRIMARY_INDEX_ID
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.datatypes.definition import Sender
@@ -70,9 +49,6 @@ from argosy.sql.base.system.named_oid import NamedOid
 from argosy.sql.base.types import Type
 
 MAX_BYTE = b"\xff"  # greater than the first byte of every encoded value
-
-CATALOG_TABLE_ID = 0
-PRIMARY_INDEX_ID = 1  # the index that holds a table's rows
 
 
 def _encode_array(array: Array) -> bytes:
@@ -158,20 +134,20 @@ def prefix_end(prefix: bytes) -> bytes:
     return prefix + MAX_BYTE
 
 
-VERSION_KEY = index_prefix(CATALOG_TABLE_ID, 0)
+VERSION_KEY = part_key(CatalogPart.VERSION)
 VERSION_BYTES = 8  # A longer catalog version is a fence (sql_lite_frontend/storage/unpublished/fence.py).
 CHANGE_LOG_KEY = VERSION_KEY + NULL
-FENCE_HEARTBEAT_KEY = index_prefix(CATALOG_TABLE_ID, 20)
-POSTGRES_DEFAULTS_KEY = POSTGRES_DEFAULTS[1:]
-DATABASE_SETTINGS_KEY = index_prefix(CATALOG_TABLE_ID, 22)
-NOTIFICATIONS_PREFIX = NOTIFICATIONS[1:]
+FENCE_HEARTBEAT_KEY = part_key(CatalogPart.FENCE_HEARTBEAT)
+POSTGRES_DEFAULTS_KEY = part_key(CatalogPart.POSTGRES_DEFAULTS)
+DATABASE_SETTINGS_KEY = part_key(CatalogPart.DATABASE_SETTINGS)
+NOTIFICATIONS_PREFIX = part_key(CatalogPart.NOTIFICATIONS)
 NOTIFICATIONS_END = NOTIFICATIONS_PREFIX + b"\xff" * 20  # These keys go on with 16 random bytes and a position.
-C_CTYPE_KEY = index_prefix(CATALOG_TABLE_ID, 51)
-NEXT_ID_KEY = index_prefix(CATALOG_TABLE_ID, 1)
-TABLES_PREFIX = index_prefix(CATALOG_TABLE_ID, 2)
+C_CTYPE_KEY = part_key(CatalogPart.C_CTYPE)
+NEXT_ID_KEY = part_key(CatalogPart.NEXT_ID)
+TABLES_PREFIX = part_key(CatalogPart.TABLES)
 
 
-CATALOGS_PREFIX = index_prefix(CATALOG_TABLE_ID, 32)
+CATALOGS_PREFIX = part_key(CatalogPart.CATALOGS)
 
 
 def is_version_key(key: bytes | None) -> bool:
@@ -195,7 +171,7 @@ def table_key(name: str) -> bytes:
     return TABLES_PREFIX + encode_value(name)
 
 
-DROPPED_PREFIX = index_prefix(CATALOG_TABLE_ID, 3)
+DROPPED_PREFIX = part_key(CatalogPart.DROP_MARKERS)
 
 
 def table_prefix(table_id: int) -> bytes:
@@ -205,7 +181,7 @@ def table_prefix(table_id: int) -> bytes:
 
 def statistics_key(storage_id: int) -> bytes:
     """Return the key of a table's statistics."""
-    return index_prefix(storage_id, 0) + encode_integer(0)
+    return index_prefix(storage_id, COUNTER_INDEX_ID) + encode_integer(0)
 
 
 def dropped_key(prefix: bytes) -> bytes:
@@ -213,7 +189,7 @@ def dropped_key(prefix: bytes) -> bytes:
     return DROPPED_PREFIX + encode_value(prefix)
 
 
-LEASES_PREFIX = index_prefix(CATALOG_TABLE_ID, 9)
+LEASES_PREFIX = part_key(CatalogPart.LEASES)
 
 
 def lease_key(prefix: bytes) -> bytes:
@@ -221,7 +197,7 @@ def lease_key(prefix: bytes) -> bytes:
     return LEASES_PREFIX + encode_value(prefix)
 
 
-INDEXES_PREFIX = index_prefix(CATALOG_TABLE_ID, 4)
+INDEXES_PREFIX = part_key(CatalogPart.INDEXES)
 
 
 def index_key(name: str) -> bytes:
@@ -231,11 +207,11 @@ def index_key(name: str) -> bytes:
 
 def backfill_key(table_id: int, index_id: int) -> bytes:
     """Return the key that stores the progress of an index backfill."""
-    return index_prefix(CATALOG_TABLE_ID, 5) + index_prefix(table_id, index_id)
+    return part_key(CatalogPart.BACKFILLS) + index_prefix(table_id, index_id)
 
 
-VIEWS_PREFIX = index_prefix(CATALOG_TABLE_ID, 6)
-SEQUENCES_PREFIX = index_prefix(CATALOG_TABLE_ID, 7)
+VIEWS_PREFIX = part_key(CatalogPart.VIEWS)
+SEQUENCES_PREFIX = part_key(CatalogPart.SEQUENCES)
 
 
 def view_key(name: str) -> bytes:
@@ -248,8 +224,8 @@ def sequence_key(name: str) -> bytes:
     return SEQUENCES_PREFIX + encode_value(name)
 
 
-ENUMS_PREFIX = index_prefix(CATALOG_TABLE_ID, 14)
-EXTENSIONS_PREFIX = index_prefix(CATALOG_TABLE_ID, 15)
+ENUMS_PREFIX = part_key(CatalogPart.ENUMS)
+EXTENSIONS_PREFIX = part_key(CatalogPart.EXTENSIONS)
 
 
 def enum_key(name: str) -> bytes:
@@ -257,8 +233,8 @@ def enum_key(name: str) -> bytes:
     return ENUMS_PREFIX + encode_value(name)
 
 
-ROUTINES_PREFIX = index_prefix(CATALOG_TABLE_ID, 55)  # The keys go on with the name that the functions share.
-USER_TYPES_PREFIX = index_prefix(CATALOG_TABLE_ID, 45)
+ROUTINES_PREFIX = part_key(CatalogPart.ROUTINES)  # The keys go on with the name that the functions share.
+USER_TYPES_PREFIX = part_key(CatalogPart.USER_TYPES)
 
 
 def user_type_key(name: str) -> bytes:
@@ -280,8 +256,8 @@ def extension_key(name: str) -> bytes:
     return EXTENSIONS_PREFIX + encode_value(name)
 
 
-TEMPORARY_SCHEMAS_PREFIX = index_prefix(CATALOG_TABLE_ID, 41)
-NAMESPACES_PREFIX = index_prefix(CATALOG_TABLE_ID, 40)
+TEMPORARY_SCHEMAS_PREFIX = part_key(CatalogPart.TEMPORARY_SCHEMAS)
+NAMESPACES_PREFIX = part_key(CatalogPart.NAMESPACES)
 
 
 def temporary_schema_key(name: str) -> bytes:
@@ -294,8 +270,8 @@ def namespace_key(name: str) -> bytes:
     return NAMESPACES_PREFIX + encode_value(name)
 
 
-PRIVILEGES_PREFIX = index_prefix(CATALOG_TABLE_ID, 60)
-COUNTERS_PREFIX = index_prefix(CATALOG_TABLE_ID, 10)
+PRIVILEGES_PREFIX = part_key(CatalogPart.PRIVILEGES)
+COUNTERS_PREFIX = part_key(CatalogPart.COUNTERS)
 
 
 def new_counter_id(rng: Callable[[], float]) -> int:
@@ -310,7 +286,7 @@ def sequence_counter_key(counter_id: int) -> bytes:
 
 def row_counter_key(storage_id: int) -> bytes:
     """Return the key of the counter for a table's generated keys. It is purged with the table's rows."""
-    return index_prefix(storage_id, 0)
+    return index_prefix(storage_id, COUNTER_INDEX_ID)
 
 
 def writers_key(rows_prefix: bytes) -> bytes:
@@ -323,7 +299,7 @@ def table_lock_key(storage_id: int) -> bytes:
     return row_counter_key(storage_id) + NULL
 
 
-REFERENCES_PREFIX = index_prefix(CATALOG_TABLE_ID, 8)
+REFERENCES_PREFIX = part_key(CatalogPart.REFERENCES)
 
 
 def references_prefix(parent: str) -> bytes:

@@ -10,10 +10,15 @@ from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import Coro, Gather, Signal, Sleep, Wait
 from argosy.node.base.errors import Malformed
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import (
+    CatalogPart,
+    database_prefix,
+    part_key,
+)
 from argosy.ranges.routing.router import Router
 from argosy.txn.access.follower import POLL_TIMEOUT_SECONDS, VALID_SECONDS
 from argosy.txn.access.grants import DatabaseGrants
-from argosy.txn.access.privileges import DATABASE, Record, catalog_key, decode_record, records_prefix, version_key
+from argosy.txn.access.privileges import DATABASE, Record, decode_record, records_prefix, version_key
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.catalog_log import LOG_SUFFIX, decode_log, keys_between
@@ -24,7 +29,7 @@ POLL_SECONDS: Final = 0.5
 PAUSE_SECONDS: Final = 0.01  # between two reads, however many requests are refused
 PAGE_RECORDS: Final = 1_000  # for each database in one poll
 LAG_SECONDS_MAX: Final = VALID_SECONDS / 2  # An older copy is left out, so that it does not expire the others.
-_DATABASE_NAMES: Final = catalog_key(0, 30)
+_DATABASE_NAMES: Final = part_key(CatalogPart.DATABASE_NAMES)
 
 
 class _Poll(NamedTuple):
@@ -86,7 +91,7 @@ class _Copy:
         log = decode_log((yield from snapshot.get(version_key(self._database_id) + LOG_SUFFIX)))
         if (logged := keys_between(log, version, self.version)) is None:
             return None
-        catalog = catalog_key(self._database_id).removesuffix(catalog_key(0))
+        catalog = database_prefix(self._database_id)
         return sorted({catalog + each for each in logged if (catalog + each).startswith(self._prefix)})
 
     def _read_page(self, scan: _Scan) -> Coro[None]:

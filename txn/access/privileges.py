@@ -1,13 +1,17 @@
 """The owners and grants of SQL objects, as both the nodes and the SQL engine read them.
 
 Each object of a managed database has one record in that database's catalog (docs/internals/privileges.md). A privilege
-is a letter, as in PostgreSQL's `aclitem`. sql_lite_frontend/storage/key_encoding.py defines the layout of the keys.
+is a letter, as in PostgreSQL's `aclitem`. ranges/base/sql_layout.py defines the layout of the keys.
 """
 
 from collections.abc import Container
 from typing import Final, NamedTuple
 
 from argosy.node.base.codec import typed_decoder
+from argosy.ranges.base.sql_layout import (
+    CatalogPart,
+    catalog_key,
+)
 from argosy.ranges.placement.protocol.access import AccessRules
 
 # The role ids that belong to no user.
@@ -145,20 +149,11 @@ def roles_of(
     return frozenset(found | {DATABASE_OWNER} if database_owner in found else found)
 
 
-def catalog_key(database_id: int, *numbers: int) -> bytes:
-    """Return the key or prefix `0, numbers…` of a database's catalog, within the SQL key space."""
-    key = b""
-    for number in (0, 32, database_id, 0, *numbers) if database_id else (0, *numbers):
-        length = (number.bit_length() + 7) // 8
-        key += bytes((0x20 + length,)) + number.to_bytes(length)
-    return key
-
-
 def records_prefix(database_id: int) -> bytes:
     """Return the prefix of a database's records. It repeats the id, so a plain copy of a catalog grants nothing."""
-    return catalog_key(database_id, 60, database_id)
+    return catalog_key(database_id, CatalogPart.PRIVILEGES, database_id)
 
 
 def version_key(database_id: int) -> bytes:
     """Return the key of a database's catalog version, which changes with each of its records."""
-    return catalog_key(database_id, 0)
+    return catalog_key(database_id, CatalogPart.VERSION)

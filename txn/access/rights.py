@@ -18,8 +18,11 @@ from argosy.ranges.base.keys import (
     format_range_key,
     is_pinnable,
 )
+from argosy.ranges.base.sql_layout import (
+    CatalogPart,
+    part_key,
+)
 from argosy.ranges.placement.protocol.access import Grant, User
-from argosy.txn.access.privileges import catalog_key
 from argosy.txn.leases.records import ATTACHMENTS_START, ID_BYTES, LEASE_OWNER_SHIFT, RECORDS_START, is_attachable
 from argosy.txn.recipes.names import ADVISORY_LOCKS, BACKUP_LOCK, KINDS, LOCK, NAME_END, kind_prefix, name_prefix
 
@@ -30,7 +33,7 @@ _ETCD_COMPACTION: Final = (ETCD_SPACE, ETCD_SPACE + b"\x00")  # Every read of an
 
 ADVISORY_LOCK_KEYS: Final = COORDINATION_SPACE + kind_prefix(LOCK) + ADVISORY_LOCKS.encode()
 _BACKUP_LOCK: Final = COORDINATION_SPACE + name_prefix(LOCK, BACKUP_LOCK)
-_NEXT_ID: Final = SQL_SPACE + catalog_key(0, 1)
+_NEXT_ID: Final = SQL_SPACE + part_key(CatalogPart.NEXT_ID)
 
 Span = tuple[bytes, bytes]
 # The function takes whether the access is a write, and a key. It returns a granted span around the key, or None.

@@ -8,15 +8,20 @@ from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import (
+    DEFAULT_DATABASE_ID,
+    PRIVATE_CLUSTER_PARTS,
+    PUBLIC_CLUSTER_PARTS,
+    CatalogPart,
+    catalog_key,
+    part_key,
+)
 from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.txn.access.grants import DatabaseGrants, Storage
-from argosy.txn.access.privileges import catalog_key
 from argosy.txn.access.rights import ADVISORY_LOCK_KEYS, Span, prefix_span, without_prefixes
 
-# Parts of the catalog, by their numbers in sql_lite_frontend/storage/key_encoding.py.
-_LOGIN_PARTS: Final = (1, 21, 30, 31)  # the next id, the defaults of the cluster, and the names of its databases
-_CLUSTER_PARTS: Final = (3, 9, 10, 32, 41)  # These lie in the default database's catalog, but concern all databases.
-_NOTIFICATIONS_PART: Final = 50
+_LOGIN_SPANS: Final = tuple(prefix_span(SQL_SPACE + part_key(part)) for part in PUBLIC_CLUSTER_PARTS)
+_HIDDEN_PREFIXES: Final = tuple(SQL_SPACE + part_key(part) for part in PRIVATE_CLUSTER_PARTS)
 
 
 class Place(NamedTuple):
@@ -93,10 +98,10 @@ class SqlSpans:
 
     def for_client(self, rules: AccessRules, role_id: int, is_write: bool, key: bytes) -> Span | None:
         """Return a permitted span around a key. A client that runs its own SQL can write no catalog."""
-        if not is_write and (login := _span_around(key, [_catalog_span(0, part) for part in _LOGIN_PARTS])):
+        if not is_write and (login := _span_around(key, _LOGIN_SPANS)):
             return login
         span, storage_database_id = self._storage.locate(key)
-        database_id = storage_database_id or self._created.locate(key).database_id or 0
+        database_id = storage_database_id or self._created.locate(key).database_id or DEFAULT_DATABASE_ID
         grants = self.databases.get(database_id)
         storage = None if grants is None else grants.for_client(rules, role_id)
         if storage is None:
@@ -105,10 +110,9 @@ class SqlSpans:
             return span if _has(storage, span, is_write) else None
         spans = []
         if not is_write:
-            hidden = [SQL_SPACE + catalog_key(0, part) for part in _CLUSTER_PARTS]
-            spans += without_prefixes([_catalog_span(database_id)], () if database_id else hidden)
+            spans += without_prefixes([_catalog_span(database_id)], () if database_id else _HIDDEN_PREFIXES)
         if storage.writable:
-            spans.append(_catalog_span(database_id, _NOTIFICATIONS_PART))
+            spans.append(_catalog_span(database_id, CatalogPart.NOTIFICATIONS))
         if storage.writable and database_id:  # The names of the default database's locks have no prefix of their own.
             spans.append(prefix_span(_advisory_locks(database_id)))
         return _span_around(key, spans)
@@ -122,7 +126,7 @@ def _span_around(key: bytes, spans: Iterable[Span]) -> Span | None:
     return next(((start, end) for start, end in spans if start <= key < end), None)
 
 
-def _catalog_span(database_id: int, *parts: int) -> Span:
+def _catalog_span(database_id: int, *parts: CatalogPart) -> Span:
     return prefix_span(SQL_SPACE + catalog_key(database_id, *parts))
 
 

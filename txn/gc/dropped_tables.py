@@ -19,6 +19,10 @@ from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import (
+    CatalogPart,
+    part_key,
+)
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
@@ -29,7 +33,7 @@ from argosy.txn.protocol.errors import OPERATION_ERRORS
 from argosy.txn.protocol.replies import GcResponse
 from argosy.txn.requests.clear import ClearSpan
 
-LEASE_PREFIX: Final = b"\x20\x21\x09"
+LEASE_PREFIX: Final = part_key(CatalogPart.LEASES)
 ROWS_PER_TRANSACTION: Final = 500
 MARKERS_PER_PAGE: Final = 128
 PAGE_PAUSE_SECONDS: Final = 0.005  # about as long as a range takes to clear a full page

@@ -4,9 +4,13 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import (
+    CATALOG_TABLE_ID,
+    encode_ids,
+)
 
 # The SQL catalog is table 0 of the SQL key space. DROP TABLE and DROP INDEX update it along with their deletes.
-SQL_CATALOG_PREFIX: Final = SQL_SPACE + b"\x20"
+SQL_CATALOG_PREFIX: Final = SQL_SPACE + encode_ids(CATALOG_TABLE_ID)
 
 
 def only_deletes(writes: Sequence[Sequence[Any]], complete: bool) -> bool:

@@ -13,7 +13,7 @@ from argosy.sql.base.interval import Interval
 
 def value_identity(value: object) -> Hashable:
     """Return a key that two values, or two rows, share only if no expression can tell them apart."""
-    kind = type(value)
+    kind: object = type(value)
     if kind is int or kind is str or value is None:
         return value
     if isinstance(value, tuple | list):

@@ -5,7 +5,7 @@ values that describe what Argosy does anyway are accepted.
 """
 
 import re
-from collections.abc import Hashable, Mapping
+from collections.abc import Mapping
 from datetime import UTC, tzinfo
 from functools import cached_property, lru_cache
 from math import inf
@@ -211,7 +211,3 @@ class Settings:
         """`search_path`, the user and the temporary schema, or None if bare names always mean `public`."""
         path = self.local.get("search_path")  # Only stored code sets it here.
         return None if path is None else (path, "", "")
-
-    def plan_key(self, key: tuple[str, Hashable]) -> tuple[str, Hashable]:
-        """Return the key of a cached plan, given the one for its statement and its parameters."""
-        return key if self.path_inputs is None else (key[0], (key[1], self.path_inputs))

@@ -159,7 +159,10 @@ class TransactionState:
         if self.session.temporary_schema:
             yield from self.session.confirm_temporary_schema(schema.version or self.transaction.start_ts)
         inputs = self.session.settings.path_inputs
-        return PUBLIC_PATH if inputs is None else (yield from read_path(schema, self.transaction, *inputs))
+        if inputs is None:
+            return PUBLIC_PATH
+        setting, user, temporary = inputs
+        return SearchPath((yield from schema.derived(self.transaction, read_path, setting, user)), temporary)
 
     def find_name(self, schema: Schema, group: Group, written: str) -> Coro[str]:
         """Return the stored name for a written one, as `namespaces.find_name` does along the present path."""

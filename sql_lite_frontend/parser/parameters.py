@@ -70,6 +70,7 @@ _UTILITIES = (
     ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck | ast.LockTables | Listen | Notify | Maintenance
 )
 _WRITES = ast.Write | ast.WithWrites
+_PLANNED = ast.Query | _WRITES
 _CONTROLS = ast.TransactionStmt | ast.SubtransactionStmt | ast.SettingStmt
 
 
@@ -93,7 +94,10 @@ def _kind_of(statement: object) -> Kind:
 class CachedStatement:
     """A parsed statement with its text and its parameter specification.
 
-    With `param_types`, it is planned for those types whatever the values are, and its plan is cached under `plan_key`.
+    With `param_types`, it is planned for those types whatever the values are.
+
+    `identity` stands for the fields other than the text in the key of a plan. It leaves out a tree that `is_verbatim`,
+    which means that the text alone has determined it. It is a frozenset because that computes its hash only once.
     """
 
     text: str
@@ -101,13 +105,17 @@ class CachedStatement:
     param_spec: ParameterSpec
     dialect: Dialect = Dialect.ARGOSY
     param_types: tuple[TypeInfo, ...] | None = None
-    plan_key: tuple[str, Hashable] | None = None
+    is_verbatim: bool = False
     only_version: bytes | None = None  # Under any other catalog version, execution raises `OtherVersion`.
     for_client: bool = True  # Otherwise stored code gets the rows, and they must not be converted for display.
     kind: Kind = field(init=False)
+    identity: Hashable = field(init=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "kind", _kind_of(self.statement))
+        tree = self.statement if not self.is_verbatim and isinstance(self.statement, _PLANNED) else None
+        inputs = self.dialect is Dialect.POSTGRES, self.param_types, self.only_version, self.for_client, tree
+        object.__setattr__(self, "identity", frozenset((inputs,)))
 
     def to_positional(self, params: Parameters) -> Sequence[Value]:
         """Return the values in parameter order. EXPLAIN without ANALYZE may omit them. Raises 22023."""

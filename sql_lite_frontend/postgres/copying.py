@@ -120,7 +120,7 @@ def start_copy_out(statement: Copy, text: str, style: TextStyle, transactions: S
     if statement.table is not None:
         read = partial(_read_table, statement, text, transactions.engine)
         result = yield from transactions.run(Work(read, text, params=()))
-    elif isinstance(query, ast.Query) or getattr(query, "returning", ()):
+    elif isinstance(query, ast.Query) or getattr(query, "returning", None):
         result = yield from transactions.execute_parsed(cached_statement(text, query), ())
     else:
         raise SqlError("0A000", "COPY query must have a RETURNING clause")

@@ -5,13 +5,10 @@ from dataclasses import dataclass, replace
 from weakref import ref
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.pg_types import pg_type_of, type_modifier
-from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
@@ -20,7 +17,7 @@ from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.statement import Planned, Statement
 from argosy.sql.parser.utility.postgres_ast import DeclareCursor
 from argosy.sql.postgres.errors import result_type_changed
-from argosy.sql.session.planned import PLANNED_STATEMENTS, build_plan
+from argosy.sql.session.planning import PLANNED_STATEMENTS, plan_ahead, with_inferred_types
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 
@@ -73,19 +70,15 @@ class Prepared:
         self.row_format = None
 
 
-def _without_labels(info: TypeInfo) -> TypeInfo:
-    enum = enum_of(info)
-    return TypeInfo(info.type, True, replace(enum, labels=None) if enum else info.declared)
-
-
 def _client_type(info: TypeInfo) -> tuple[int, int]:
     return pg_type_of(info).oid, type_modifier(info)
 
 
-def cached_statement(text: str, statement: Statement | None, types: Sequence[TypeInfo] = ()) -> CachedStatement:
-    """Return a statement whose plan is cached under `text` and `types`, apart from the plans of the other dialect."""
-    key = text, (Dialect.POSTGRES.value, *(each if composite_of(each) else pg_type_of(each).oid for each in types))
-    return CachedStatement(text, statement, ParameterSpec(len(types), {}), Dialect.POSTGRES, tuple(types), key)
+def cached_statement(
+    text: str, statement: Statement | None, types: Sequence[TypeInfo] = (), is_verbatim: bool = False
+) -> CachedStatement:
+    """Return a statement of PostgreSQL's dialect whose parameters have these types."""
+    return CachedStatement(text, statement, ParameterSpec(len(types), {}), Dialect.POSTGRES, tuple(types), is_verbatim)
 
 
 def undescribed(source: PostgresStatement | None, types: Sequence[TypeInfo] = ()) -> Prepared:
@@ -93,7 +86,7 @@ def undescribed(source: PostgresStatement | None, types: Sequence[TypeInfo] = ()
     if source is None:
         return Prepared(cached_statement("", None, types), "", None)
     types = (*types, *(UNKNOWN,) * (source.parameter_count - len(types)))
-    return Prepared(cached_statement(source.text, source.statement, types), source.tag, source.offset)
+    return Prepared(cached_statement(source.text, source.statement, types, is_verbatim=True), source.tag, source.offset)
 
 
 def planned_part(statement: Statement | None) -> Planned | None:
@@ -109,21 +102,9 @@ def describe_plan(prepared: Prepared, engine: EngineResources, state: Transactio
     """Plan the statement, and fill in its types. Raises SqlError."""
     parsed, schema = prepared.parsed, (yield from state.current_schema())
     statement = planned_part(parsed.statement)
-    assert parsed.plan_key is not None, "a PostgreSQL statement has a key for its plan"
-    plan_key = state.session.settings.plan_key(parsed.plan_key)
-    compiled: Executable | None = schema.plans.get(plan_key)
-    if compiled is None:
-        compiled = yield from build_plan(parsed, statement, prepared.parameter_types, schema, state)
-        schema.cache_plan(plan_key, compiled)
-    if any(each == UNKNOWN or enum_of(each) for each in prepared.parameter_types):
-        # The statement may outlive the present labels of an enum type.
-        inferred = [_without_labels(each) for each in compiled.prepared.param_types]
-        prepared.parsed = cached_statement(parsed.text, parsed.statement, inferred)
-        require_parameter_types(prepared)
-        if (key := prepared.parsed.plan_key) is not None and (
-            key := state.session.settings.plan_key(key)
-        ) not in schema.plans:
-            schema.cache_plan(key, compiled)
+    planned = parsed if statement is parsed.statement else replace(parsed, statement=statement)
+    compiled = yield from plan_ahead(planned, schema, state)
+    prepared.parsed = with_inferred_types(parsed, compiled)
     if statement is parsed.statement and (compiled.prepared.columns or isinstance(statement, ast.Query)):
         prepared.columns, prepared.column_types = compiled.prepared.columns, compiled.column_types
 

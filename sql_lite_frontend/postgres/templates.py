@@ -22,7 +22,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LONG_STATEMENT_CHARS, STATEMENT_CACHE_SIZE
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.system.origins import compile_with_origins
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.values import INT4_MAX
@@ -32,8 +31,8 @@ from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.utility.postgres_ast import Unparsed
 from argosy.sql.planner import plan
 from argosy.sql.planner.pg_rules.casts import modifier_affects_reading
-from argosy.sql.postgres.statements import Prepared, cached_statement, undescribed
-from argosy.sql.session.planned import prepare_statement
+from argosy.sql.postgres.statements import Prepared, undescribed
+from argosy.sql.session.planning import plan_ahead, with_inferred_types
 from argosy.sql.session.resources import EngineResources
 
 PATHS_MAX = 64  # the search paths for which one template keeps a plan
@@ -137,22 +136,21 @@ def plan_template(template: Template, engine: EngineResources, state: Transactio
         return known
     if not schema.caching or schema.version is None:
         return TemplatePlan(b"")  # No catalog has this version, so a later statement tries again.
+    parsed = replace(undescribed(source, template.types).parsed, only_version=schema.version)
     try:
-        spec = undescribed(source, template.types).parsed.param_spec
-        planned = yield from prepare_statement(source.statement, spec, schema, state, template.types)
+        compiled = yield from plan_ahead(parsed, schema, state)
     except SqlError:
         return TemplatePlan(schema.version)
+    planned = compiled.prepared
     roots = (planned.root, *(each.query for each in planned.init_plans))
     scans = (each for root in roots for each in plan.walk(root) if isinstance(each, plan.Scan))
     if any(index.predicate for each in scans for index in each.table.indexes):
         return TemplatePlan(schema.version)  # Only a constant can show that a partial index applies.
     if any(map(modifier_affects_reading, plan.operations_in(roots))):
         return TemplatePlan(schema.version)  # The type of a parameter has no modifier.
-    key, types = (source.text, (schema.version, template.types)), planned.param_types
-    schema.cache_plan(state.session.settings.plan_key(key), compile_with_origins(planned))
-    parsed = replace(cached_statement(source.text, source.statement, types), plan_key=key, only_version=schema.version)
+    types = planned.param_types
     quoted = tuple((i, types[i]) for i, each in enumerate(template.types) if each.type is Type.UNKNOWN)
-    return TemplatePlan(schema.version, Prepared(parsed, source.tag, None), quoted)
+    return TemplatePlan(schema.version, Prepared(with_inferred_types(parsed, compiled), source.tag, None), quoted)
 
 
 def _kind(literal: str) -> str:

@@ -4,7 +4,8 @@ session.py       `SqlEngine` and `Session`: the entry points for statements
 transactions/    the state machine of transactions, and the loop that runs a statement
 resources.py     the database, clocks and caches that the sessions of an engine share
 sources.py       the system's and the simulator's clock and randomness for SQL functions
-planned.py       queries, INSERT, UPDATE and DELETE, and their cached plans
+planning.py      the plans of queries, INSERT, UPDATE and DELETE, and their cache
+planned.py       the execution of those plans
 statement_runs.py  the snapshots and locks around one statement
 literal_insert.py  INSERTs of plain literals, which share one plan
 explain.py       EXPLAIN and EXPLAIN ANALYZE

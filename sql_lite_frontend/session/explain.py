@@ -21,7 +21,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.planner import plan
 from argosy.sql.planner.plan import PreparedPlan
-from argosy.sql.session.planned import parameter_types, prepare_statement
+from argosy.sql.session.planning import parameter_types, prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version

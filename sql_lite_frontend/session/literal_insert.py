@@ -36,6 +36,7 @@ from argosy.sql.planner.insert_rows import target_positions
 from argosy.sql.session.result import Result
 from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.txn.access.privileges import INSERT
+from argosy.txn.client.transaction import KvTransaction
 
 
 def _is_literal_insert(statement: Statement | None) -> TypeGuard[ast.Insert]:
@@ -91,14 +92,24 @@ def _bind(
         TypeInfo(column.type, not column.not_null or None in each, value_type(column).declared if is_declared else None)
         for column, each in zip(columns, values, strict=True)
     )
-    key = ("", (table.name, positions, statement.alternative, statement.overriding, types, is_declared))
-    compiled: Executable | None = schema.plans.get(key)
-    if compiled is None:
-        template = replace(statement, rows=(tuple(map(ast.Parameter, range(width))),))
-        compiled = schema.cache_plan(
-            key, compile_bulk_plan(prepare(template, {statement.table.name: table}, types, {}))
-        )
+    shape = ast.Insert(
+        ast.TableName(table.name, table.name),
+        tuple(ast.Column("", each.name) for each in columns),
+        rows=(),
+        alternative=statement.alternative,
+        overriding=statement.overriding,
+        dialect=statement.dialect,
+    )
+    compiled = yield from schema.compiled(state.transaction, _plan_shape, shape, types)
     return compiled, list(zip(*values, strict=True))
+
+
+def _plan_shape(
+    schema: Schema, transaction: KvTransaction, shape: ast.Insert, types: tuple[TypeInfo, ...]
+) -> Coro[Executable]:
+    table = yield from schema.table(transaction, shape.table.name)
+    insert = replace(shape, rows=(tuple(map(ast.Parameter, range(len(types)))),))
+    return compile_bulk_plan(prepare(insert, {shape.table.name: table}, types, {}))
 
 
 def _convert(cells: Sequence[ast.Constant], target: Type) -> list[Value]:

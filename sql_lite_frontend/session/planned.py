@@ -1,63 +1,35 @@
 """Execution of queries, INSERT, UPDATE and DELETE through cached plans."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.datatypes.builtin.enums import UnresolvedTypeError
-from argosy.sql.base.datatypes.registry import SQL_TYPES
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
-from argosy.sql.base.types import TypeInfo
-from argosy.sql.executor.builder import (
-    compile_bulk_plan,
-    compile_plan,
-    load_named_tables,
-    load_tables,
-    prepare,
-    table_names,
-)
 from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.locks import lock_and_read, reading_at
 from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan
-from argosy.sql.executor.privileges import check_statement, with_hidden_rows
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.events import EventQueue, TableEvents
-from argosy.sql.optimizer.estimates.knowledge import with_environment
 from argosy.sql.parser import ast
-from argosy.sql.parser.parameters import CachedStatement, OtherVersion, ParameterSpec
-from argosy.sql.parser.statement import Statement
+from argosy.sql.parser.parameters import CachedStatement, OtherVersion
 from argosy.sql.planner.binder import Binder
-from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.binding.site import UnboundCallError
-from argosy.sql.planner.context import Tables
 from argosy.sql.planner.plan import PreparedPlan
-from argosy.sql.planner.routines.calls import load_binder
-from argosy.sql.planner.stored.enums import resolve_types
-from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
-from argosy.sql.planner.stored.views import expand_views, load_views, parse_view_query
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.literal_insert import insert_literals
+from argosy.sql.session.planning import bulk_plan, is_outdated, new_plan, parameter_types, plan_key, plan_variant
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
-from argosy.sql.statements.schema.spelling import with_stored_names
-from argosy.sql.storage.catalog import Schema, View
+from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
-
-PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete | ast.WithWrites
-VARIANTS_MAX = 16  # plans of one statement
-VARIANT_CHARS_MAX = 16 << 10  # their number times the length of the statement
-LONG_PLANNING_CHARS = 8 << 10  # Planning takes a few microseconds for each character.
 
 
 def execute_planned(
@@ -72,7 +44,7 @@ def execute_planned(
     A query of code that is not volatile reads through the `reader` of its caller.
     """
     transaction = state.transaction
-    cache_key = state.session.settings.plan_key(parsed.plan_key or (parsed.text, tuple(map(type, params))))
+    cache_key = plan_key(parsed, params, state.session.settings)
     if not (transaction.loading or reader) and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
         if presumed is not None and presumed.prepared.measures:
@@ -83,7 +55,7 @@ def execute_planned(
                 return result
     schema = yield from state.current_schema()
     compiled: Executable | None = schema.plans.get(cache_key)
-    if compiled is None or (compiled.prepared.statistics and (yield from _is_outdated(compiled.prepared, state))):
+    if compiled is None or (compiled.prepared.statistics and (yield from is_outdated(compiled.prepared, state))):
         if parsed.only_version not in (None, schema.version):
             raise OtherVersion
         if (yield from _writes_sqlite_sequence(parsed.statement, schema, state)):
@@ -94,11 +66,9 @@ def execute_planned(
             return result
         if creates_non_finite(parsed):
             yield from require_postgres_version(engine)
-        compiled = schema.cache_plan(cache_key, (yield from _plan_for(params, parsed, schema, state)))
-        if compiled.prepared.measures:
-            compiled.variants[compiled.class_of(params, state)] = replace(compiled)  # The copy avoids a cycle.
+        compiled = yield from new_plan(parsed, params, schema, state)
     elif compiled.prepared.measures:
-        compiled = yield from _variant(compiled, params, parsed, schema, state)
+        compiled = yield from plan_variant(compiled, parsed, params, schema, state)
     if compiled.prepared.takes_locks:
         state.allow_row_locks()
     if reader is not None and transaction.loading and (yield from _were_redefined(compiled.prepared, reader, state)):
@@ -106,24 +76,6 @@ def execute_planned(
     return (
         yield from with_calls(partial(_run, compiled, params, schema, state, reader), compiled.prepared, schema, state)
     )
-
-
-def _plan_for(params: Row, parsed: CachedStatement, schema: Schema, state: TransactionState) -> Coro[Executable]:
-    return build_plan(parsed, parsed.statement, parsed.param_types or parameter_types(params), schema, state, params)
-
-
-def _variant(
-    cached: Executable, params: Row, parsed: CachedStatement, schema: Schema, state: TransactionState
-) -> Coro[Executable]:
-    """Return the plan for the class of an execution's values. The longer a statement is, the fewer plans it keeps."""
-    variants = cached.variants
-    key = cached.class_of(params, state)
-    if (variant := variants.get(key)) is None:
-        variant = yield from _plan_for(params, parsed, schema, state)
-        if variants and len(variants) >= min(VARIANTS_MAX, VARIANT_CHARS_MAX // len(parsed.text)):
-            del variants[next(iter(variants))]
-        variants[key] = variant
-    return variant
 
 
 def _were_redefined(prepared: PreparedPlan, reader: SqlTransaction, state: TransactionState) -> Coro[bool]:
@@ -147,7 +99,7 @@ def _run_presumed(
             state.allow_row_locks()
         if compiled.first_lock and state.is_read_committed and (key := compiled.first_key(params)) is not None:
             yield from lock_and_read(transaction, key, *compiled.first_lock)
-        if not (prepared.statistics and (yield from _is_outdated(prepared, state))):
+        if not (prepared.statistics and (yield from is_outdated(prepared, state))):
             result = yield from _run(compiled, params, schema, state)
         if not transaction.start_ts:
             yield from transaction.ensure_start_ts()
@@ -157,47 +109,6 @@ def _run_presumed(
     finally:
         transaction.state.on_snapshot = None
     return result
-
-
-def build_plan(
-    parsed: CachedStatement,
-    statement: Any,
-    param_types: Sequence[TypeInfo],
-    schema: Schema,
-    state: TransactionState,
-    params: Row | None = None,
-) -> Coro[Executable]:
-    """Plan and compile `statement`, which is or is inside `parsed`. Raises SqlError."""
-    is_long = len(parsed.text) > LONG_PLANNING_CHARS
-    try:
-        prepared = yield from prepare_statement(
-            statement, parsed.param_spec, schema, state, param_types, is_long, parsed.for_client, params
-        )
-    except SqlError as error:
-        if error.state == "42883" and parsed.dialect is Dialect.ARGOSY:
-            yield from _explain_stored_function(error, schema, state)
-        raise
-    return (yield from state.workspace.compute(partial(_compile, prepared, parsed.dialect), is_long))
-
-
-def _explain_stored_function(error: SqlError, schema: Schema, state: TransactionState) -> Coro[None]:
-    """Raise a more helpful error if the function that Argosy's dialect lacks is a stored one."""
-    from argosy.sql.planner.routines.functions import load_functions
-
-    name = error.message.removeprefix("function ").removesuffix(" does not exist")
-    if name in (yield from load_functions(schema, state.transaction)).bare_names:
-        message = f"{name} is a stored function, which only PostgreSQL's dialect can call"
-        raise SqlError(
-            "42883", message, error.offset, 'use --dialect postgres (dialect="postgres" in Python)'
-        ) from None
-
-
-def _compile(prepared: PreparedPlan, dialect: Dialect) -> Executable:
-    if not rules_of(dialect).reports_column_origins:
-        return compile_plan(prepared)
-    from argosy.sql.executor.system.origins import compile_with_origins
-
-    return compile_with_origins(prepared)
 
 
 def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionState) -> Coro[bool]:
@@ -273,17 +184,10 @@ def execute_batches(
     """
     schema = yield from state.current_schema()
     plans: list[Executable] = []
+    if creates_non_finite(parsed):
+        yield from require_postgres_version(engine)
     for batch in batches:
-        cache_key = state.session.settings.plan_key((parsed.text, batch.param_types))
-        compiled = schema.plans.get(cache_key)
-        if compiled is None or (yield from _is_outdated(compiled.prepared, state)):
-            if creates_non_finite(parsed):
-                yield from require_postgres_version(engine)
-            prepared = yield from prepare_statement(
-                parsed.statement, parsed.param_spec, schema, state, batch.param_types
-            )
-            compiled = schema.cache_plan(cache_key, compile_bulk_plan(prepared))
-        plans.append(compiled)
+        plans.append((yield from bulk_plan(parsed, batch.param_types, schema, state)))
     if not plans:
         return 0
     events: list[TableEvents] = []
@@ -322,84 +226,3 @@ def _statements(
         else:
             parts = each.bulk_batches(each.with_environment(batch.param_rows, state.environment))
             yield from ((each, (), InMemoryScan(iter((part,)))) for part in parts)
-
-
-def parameter_types(params: tuple[Any, ...]) -> tuple[TypeInfo, ...]:
-    """Return the types for which a statement with these parameter values is planned."""
-    return tuple(TypeInfo(SQL_TYPES[type(each)], each is None) for each in params)
-
-
-def prepare_statement(
-    statement: Any,
-    param_spec: ParameterSpec,
-    schema: Schema,
-    state: TransactionState,
-    param_types: Sequence[TypeInfo],
-    is_long: bool = False,
-    for_client: bool = True,
-    params: Row | None = None,
-) -> Coro[PreparedPlan]:
-    """Load the tables of a statement and plan it for `params`, if known. `is_long` is as in `Workspace.compute`."""
-    if not isinstance(statement, PLANNED_STATEMENTS):
-        raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
-    compute = state.workspace.compute
-    if not (path := (yield from state.search_path(schema))).is_public:
-        uses = yield from compute(partial(uses_in, statement), is_long)
-        found = yield from find_uses(uses, path, schema, state.transaction)
-        statement = yield from compute(partial(with_names, statement, found), is_long)
-    names = yield from compute(partial(table_names, statement), is_long)
-    for name in names:
-        path.require_accessible(name)
-    statement, tables = yield from _with_tables(statement, names, schema, state)
-    values = None if params is None else partial(with_environment, params, environment=state.environment)
-
-    def plan() -> PreparedPlan:
-        known = state.statistics.known(tables.values())
-        return prepare(statement, tables, param_types, param_spec.positions, known, routines, for_client, values)
-
-    prepared, routines, has_types = None, None, False
-    try:
-        while prepared is None:  # Few statements name a user's type or function, so those are loaded on demand.
-            try:
-                prepared = yield from compute(plan, is_long)
-            except UnresolvedTypeError:
-                if has_types:
-                    raise
-                statement, param_types = yield from resolve_types(statement, param_types, schema, state.transaction)
-                has_types = True
-            except UnboundCallError:
-                if routines or not (routines := (yield from load_binder(schema, state.transaction, path))):
-                    raise
-        if (yield from _is_outdated(prepared, state)):  # Only planning shows which statistics matter.
-            prepared = yield from compute(plan, is_long)
-    except RecursionError:
-        raise SqlError("54001", "statement has too many joins in nested queries", hint="split it up") from None
-    return replace(prepared, names_user_type=True) if has_types else prepared
-
-
-def _with_tables(
-    statement: Statement, names: list[str], schema: Schema, state: TransactionState
-) -> Coro[tuple[Statement, Tables]]:
-    """Check a statement's privileges. Returns it with subqueries in place of its views, and its tables."""
-    tables = yield from load_named_tables(names, schema, state.transaction)
-    if None not in tables.values():
-        access = yield from check_statement(statement, schema, state)
-        return statement if access is None else with_hidden_rows(statement, tables, access), tables
-    statement = yield from with_stored_names(statement, schema, state.transaction)
-    access = yield from check_statement(statement, schema, state)
-    views = yield from load_views(statement, schema, state.transaction)
-    expanded = expand_views(statement, views)
-    tables = yield from load_tables(expanded, schema, state.transaction)
-    if access is None:
-        return expanded, tables
-
-    def query_of(view: View) -> ast.Query:
-        record = access.record("view", view)  # The view of a generated key has the id of its table.
-        reader = access.of_role(record.owner) if record.kind == "view" else access
-        return with_hidden_rows(parse_view_query(view.text), tables, reader)
-
-    return expand_views(with_hidden_rows(statement, tables, access), views, query_of), tables
-
-
-def _is_outdated(prepared: PreparedPlan, state: TransactionState) -> Coro[bool]:
-    return state.statistics.have_changed(prepared.statistics, state.transaction)

@@ -65,6 +65,6 @@ class EngineResources:
         if cached is None:
             insert = parse_literal_insert(text, lambda head: self.parse(head).statement)
             parsed = parse(text) if insert is None else ParsedStatement(insert, ())
-            cached = CachedStatement(text, parsed.statement, parameter_spec(parsed.parameters))
+            cached = CachedStatement(text, parsed.statement, parameter_spec(parsed.parameters), is_verbatim=True)
             self._statement_cache.add(text, cached, text, STATEMENT_CACHE_SIZE)
         return cached

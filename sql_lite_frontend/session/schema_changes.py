@@ -18,7 +18,7 @@ from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces, 
 from argosy.sql.planner.binding.site import UnboundCallError
 from argosy.sql.planner.routines.functions import load_functions
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums
-from argosy.sql.session.planned import parameter_types, prepare_statement
+from argosy.sql.session.planning import parameter_types, prepare_statement
 from argosy.sql.session.routines.dependencies import keeping_bodies_valid
 from argosy.sql.statements.alter.constraints import add_unique
 from argosy.sql.statements.alter.statement import alter

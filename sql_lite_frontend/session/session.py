@@ -27,6 +27,7 @@ from argosy.sql.session.loading import (
     prepare_load,
 )
 from argosy.sql.session.planned import execute_batches, execute_planned
+from argosy.sql.session.planning import plan_key
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.routines.runner import Runner
@@ -230,8 +231,7 @@ class Session(Transactions):
         """Return how to read the row if this is a point query with a plan for the pinned catalog version."""
         engine = self._engine
         schema, pin = engine.schemas.latest, engine.catalog_version.current
-        plan_key = self.session_state.settings.plan_key(parsed.plan_key or (parsed.text, tuple(map(type, params))))
-        compiled: Executable | None = schema.plans.get(plan_key)
+        compiled: Executable | None = schema.plans.get(plan_key(parsed, params, self.session_state.settings))
         if compiled is None or compiled.point_plan is None or pin is None or pin.value != schema.version:
             return None
         key = compiled.first_key(params)

@@ -6,16 +6,16 @@ per version, so a `Schema` never needs invalidation.
 """
 
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, TypeVar
+from types import FunctionType
+from typing import TypeVar, TypeVarTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.datatypes.builtin.enums import EnumType
-from argosy.sql.base.datatypes.user_types import TypeDescriptor
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import PLAN_CACHE_SIZE
 from argosy.sql.base.system.qualified import bare_name
@@ -39,17 +39,32 @@ from argosy.sql.storage.key_encoding import (
 from argosy.sql.storage.mirror.refresh import CatalogMirror
 from argosy.sql.storage.privileges import Access
 from argosy.sql.storage.routines import Overloads, Routine
+from argosy.txn.client.context import Revalidation
 from argosy.txn.client.transaction import KvTransaction, Row, ScanPage
 
 __all__ = ["Check", "Column", "ForeignKey", "Index", "Sequence", "Table", "View", "decode_table", "encode_table"]
 
 T = TypeVar("T")
+Inputs = TypeVarTuple("Inputs")
+PlanKey = tuple[str, Hashable]  # the text by whose length the entry is counted, and all else that has gone into it
 SCHEMA_CACHE_SIZE = 4
+DERIVED_MAX = 8_192  # the results of `Schema.derived` that one catalog version keeps
+
+
+class VersionReader(Revalidation):
+    """A transaction's dependency on the catalog, which mostly knows the version of a snapshot without a request."""
+
+    def committed_version(self, transaction: KvTransaction) -> Coro[bytes | None]:
+        """Return the catalog version at the present snapshot of a transaction. This adds no dependency."""
+        raise NotImplementedError
 
 
 @dataclass(eq=False)
 class Schema:
     """The cached descriptors and plans of one catalog version. A None in a cache records a missing object.
+
+    Every entry is created by `fill`, which keeps it only if it was read at this version. A schema that `is_private`
+    belongs to one piece of work, and to no version.
 
     A schema change reads the catalog through `Schema(caching=False)`. It then sees its own writes, and cannot leave
     them in the cache of the version that it replaces.
@@ -57,23 +72,63 @@ class Schema:
 
     version: bytes | None = None
     caching: bool = True
+    is_private: bool = True
     tables: dict[str, Table | None] = field(default_factory=dict)
     views: dict[str, View | None] = field(default_factory=dict)
     sequences: dict[str, Sequence | None] = field(default_factory=dict)
-    references: dict[str, tuple[Reference, ...]] = field(default_factory=dict)
-    lookups: dict[tuple[object, ...], tuple[str, ...]] = field(default_factory=dict)  # for namespaces.py
-    spellings: dict[str, str] = field(default_factory=dict)
-    links: dict[str, Any] = field(default_factory=dict)  # the resolved foreign keys of each table
-    types: dict[int | str, EnumType | TypeDescriptor] = field(default_factory=dict)  # by id or by name
-    functions: object = None  # the `Functions` of the planner, once a statement has needed them
-    system_catalog: Any = None  # the cache of PostgreSQL's system tables, once a statement has read them
+    system_catalog: object = None  # the cache of PostgreSQL's system tables, once a statement has read them
     access: Access | None = None  # the rights under which `plans` were checked, if the engine's user has limited ones
     plans: StatementCache = field(default_factory=StatementCache)
+    sites: StatementCache = field(default_factory=StatementCache)  # the expressions and statements of stored code
+    _derived: dict[Hashable, object] = field(default_factory=dict)
 
-    def cache_plan(self, key: tuple[str, Any], plan: T) -> T:
-        """Cache `plan` under its statement's text and parameter types, and return it."""
-        self.plans.add(key, plan, key[0], PLAN_CACHE_SIZE)
+    def fill(self, transaction: KvTransaction, work: Coro[T], keep: Callable[[T], object]) -> Coro[T]:
+        """Return the result of `work`, and `keep` it if the transaction saw this version before and after the work.
+
+        A statement can outlast its version, because stored code takes new snapshots and can change the schema.
+        """
+        was_seen = yield from self._is_seen_by(transaction)
+        result = yield from work
+        if was_seen and (yield from self._is_seen_by(transaction)):
+            keep(result)
+        return result
+
+    def _is_seen_by(self, transaction: KvTransaction) -> Coro[bool]:
+        if self.is_private or not transaction.start_ts:  # Without a snapshot, nothing has been read.
+            return True
+        reader = transaction.state.revalidation
+        if not isinstance(reader, VersionReader):
+            return (yield from transaction.get(VERSION_KEY)) == self.version
+        own_version = transaction.state.writes.get(reader.key)
+        return (own_version or (yield from reader.committed_version(transaction))) == self.version
+
+    def derived(
+        self, transaction: KvTransaction, build: Callable[["Schema", KvTransaction, *Inputs], Coro[T]], *inputs: *Inputs
+    ) -> Coro[T]:
+        """Return the result of a function of the catalog and of `inputs`. The function and its inputs are the key."""
+        key = build, inputs
+        if self.caching and key in self._derived:
+            return self._derived[key]  # type: ignore[return-value]  # The key determines the type.
+        assert _has_no_hidden_inputs(build), "the key must hold all inputs"
+        if len(self._derived) >= DERIVED_MAX:
+            self._derived.clear()
+        keep = partial(self._derived.__setitem__, key)
+        return (yield from self.fill(transaction, build(self, transaction, *inputs), keep))
+
+    def compiled(
+        self, transaction: KvTransaction, build: Callable[["Schema", KvTransaction, *Inputs], Coro[T]], *inputs: *Inputs
+    ) -> Coro[T]:
+        """Like `derived`, for a plan that has no text. It is large, and so counts against the limits of `plans`."""
+        key = "", (build, inputs)
+        plan: T | None = self.plans.get(key)
+        if plan is None:
+            assert _has_no_hidden_inputs(build), "the key must hold all inputs"
+            plan = yield from self.fill(transaction, build(self, transaction, *inputs), partial(self.cache_plan, key))
         return plan
+
+    def cache_plan(self, key: PlanKey, plan: object) -> None:
+        """Keep a plan for `fill`."""
+        self.plans.add(key, plan, key[0], PLAN_CACHE_SIZE)
 
     def table(self, transaction: KvTransaction, name: str) -> Coro[Table | None]:
         """Return the table called `name`, or None if it does not exist."""
@@ -113,15 +168,20 @@ class Schema:
         key: Callable[[str], bytes],
         decode: Callable[[bytes], T],
     ) -> Coro[T | None]:
-        if name not in cache or not self.caching:
+        if self.caching and name in cache:
+            return cache[name]
+
+        def read() -> Coro[T | None]:
             (stored,) = yield from self.read(transaction, (key(name),))
-            cache[name] = None if stored is None else decode(stored)
-        return cache[name]
+            return None if stored is None else decode(stored)
+
+        return (yield from self.fill(transaction, read(), partial(cache.__setitem__, name)))
 
     def spelling(self, transaction: KvTransaction, name: str) -> Coro[str]:
         """Return `name`, unless nothing has it and exactly one table or view has it in another case."""
-        if self.caching and name in self.spellings:
-            return self.spellings[name]
+        return self.derived(transaction, Schema._find_spelling, name)
+
+    def _find_spelling(self, transaction: KvTransaction, name: str) -> Coro[str]:
         if (yield from self.table(transaction, name)) or (yield from self.kind_of(transaction, name)):
             return name
         tables = yield from transaction.scan(TABLES_PREFIX, prefix_end(TABLES_PREFIX))
@@ -129,8 +189,7 @@ class Schema:
         wanted = table_key(name).lower(), view_key(name).lower()
         found = [decode_table(value).name for key, value in tables if key.lower() in wanted]
         found += [decode_descriptor(View, value).name for key, value in views if key.lower() in wanted]
-        self.spellings[name] = found[0] if len(found) == 1 else name
-        return self.spellings[name]
+        return found[0] if len(found) == 1 else name
 
     def kind_of(self, transaction: KvTransaction, name: str) -> Coro[str]:
         """Return `table`, `view` or `sequence` if one has this name, or else the empty string."""
@@ -139,15 +198,15 @@ class Schema:
 
     def referencing(self, transaction: KvTransaction, name: str) -> Coro[tuple[Reference, ...]]:
         """Return the foreign keys that reference the table called `name`, including its own."""
-        if name not in self.references or not self.caching:
-            prefix = references_prefix(name)
-            found: list[Reference] = []
-            for _, child_name in (yield from self._scan(transaction, prefix)):
-                child = yield from self.table(transaction, child_name.decode())
-                if child is not None:
-                    found += [Reference(child, each) for each in child.foreign_keys if each.parent == name]
-            self.references[name] = tuple(found)
-        return self.references[name]
+        return self.derived(transaction, Schema._find_references, name)
+
+    def _find_references(self, transaction: KvTransaction, name: str) -> Coro[tuple[Reference, ...]]:
+        found: list[Reference] = []
+        for _, child_name in (yield from self._scan(transaction, references_prefix(name))):
+            child = yield from self.table(transaction, child_name.decode())
+            if child is not None:
+                found += [Reference(child, each) for each in child.foreign_keys if each.parent == name]
+        return tuple(found)
 
     def index(self, transaction: KvTransaction, name: str) -> Coro[tuple[Table, Index] | None]:
         """Return the table and the descriptor of the index called `name`, or None if it does not exist."""
@@ -157,6 +216,11 @@ class Schema:
         table = yield from self.table(transaction, stored.decode())
         assert table is not None, f"index {name} belongs to a table that does not exist"
         return table, next(each for each in table.indexes if each.name == bare_name(name))
+
+
+def _has_no_hidden_inputs(build: object) -> bool:
+    """Return whether `build` is a plain function. A closure, a partial or a bound method carries further values."""
+    return isinstance(build, FunctionType) and build.__closure__ is None
 
 
 class SchemaCache:
@@ -205,7 +269,7 @@ class SchemaCache:
         if schema is None:
             if version is None and self._can_be_dropped:
                 raise SqlError("57P01", "terminating connection because its database was dropped")
-            schema = self._versions[version] = Schema(version)
+            schema = self._versions[version] = Schema(version, is_private=False)
             if len(self._versions) > SCHEMA_CACHE_SIZE:
                 self._versions.popitem(last=False)
         self.latest = schema

@@ -13,7 +13,7 @@ from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
-from argosy.sql.storage.catalog import Schema, SchemaCache, Table, decode_table
+from argosy.sql.storage.catalog import Schema, SchemaCache, Table, VersionReader, decode_table
 from argosy.sql.storage.compatibility import as_enforced, keeps_reads_valid, keeps_writes_valid
 from argosy.sql.storage.key_encoding import (
     CHANGE_LOG_KEY,
@@ -30,7 +30,6 @@ from argosy.sql.storage.mirror.sections import Kind, Section, Terms
 from argosy.sql.storage.privileges import Access
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.committer import conflict_error
-from argosy.txn.client.context import Revalidation
 from argosy.txn.client.reads.pinned import PinnedKey
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.client.txn_state import TxnState
@@ -77,7 +76,7 @@ class TableChanged(Aborted):
         self.position = position
 
 
-class CatalogDependency(Revalidation):
+class CatalogDependency(VersionReader):
     """The dependency of one attempt on the catalog.
 
     1. `_version` is the committed catalog version at the snapshot `version_ts`. The attempt has used no descriptor that
@@ -213,12 +212,17 @@ class CatalogDependency(Revalidation):
             yield from self._schemas.mirror.log_up_to(self._version, transaction.database)
         yield from self._schemas.mirror.follow(self._version, transaction.database.read_at(self.version_ts))
 
+    def committed_version(self, transaction: KvTransaction) -> Coro[bytes | None]:
+        """Return the catalog version at the present snapshot of a transaction. This adds no dependency."""
+        if transaction.start_ts == self.version_ts:
+            return self._version
+        return (yield from self._pinned.read(transaction.database.read_at(transaction.start_ts).state))
+
     def section(self, transaction: KvTransaction, kind: Kind[T]) -> Coro[Section[T]]:
         """Return all descriptors of a kind as the attempt or a snapshot sees them. This adds no dependency."""
         yield from transaction.ensure_start_ts()
         snapshot = transaction.database.read_at(transaction.start_ts)
-        is_known = transaction.start_ts == self.version_ts
-        version = self._version if is_known else (yield from self._pinned.read(snapshot.state))
+        version = yield from self.committed_version(transaction)
         committed = yield from self._schemas.mirror.section(kind, version, snapshot)
         writes = own_writes(transaction, kind.prefix)
         if not writes:

@@ -42,7 +42,6 @@ RELATIONS: Group = (TABLES_PREFIX, VIEWS_PREFIX, SEQUENCES_PREFIX)
 INDEXES: Group = (INDEXES_PREFIX,)
 TYPES: Group = (ENUMS_PREFIX, USER_TYPES_PREFIX, TABLES_PREFIX)
 ROUTINES: Group = (ROUTINES_PREFIX,)
-LOOKUPS_MAX = 4_096  # the results that one catalog version keeps
 
 
 def all_namespaces(transaction: KvTransaction) -> Coro[list[Namespace]]:
@@ -57,17 +56,15 @@ def read_namespace(transaction: KvTransaction, name: str) -> Coro[Namespace | No
     return None if stored is None else decode_descriptor(Namespace, stored)
 
 
-def read_path(schema: Schema, transaction: KvTransaction, setting: str, user: str, temporary: str) -> Coro[SearchPath]:
-    """Return the path that a value of `search_path` stands for."""
-    if (schemas := schema.lookups.get((setting, user))) is None:
-        names = dict.fromkeys(user if each == "$user" else each for each in path_items(setting))
-        existing = {PUBLIC, TEMPORARY, *SYSTEM_SCHEMAS}
-        for name in (each for each in names if each not in existing and not each.startswith(TEMPORARY_PREFIX)):
-            key = namespace_key(name)  # The transaction depends on the catalog version, which covers this key.
-            if (yield from transaction.peek_page(key, prefix_end(key), 1, False)).rows:
-                existing.add(name)
-        schemas = _remember(schema, (setting, user), tuple(each for each in names if each in existing))
-    return SearchPath(schemas, temporary)
+def read_path(schema: Schema, transaction: KvTransaction, setting: str, user: str) -> Coro[tuple[str, ...]]:
+    """Return the schemas that a value of `search_path` stands for."""
+    names = dict.fromkeys(user if each == "$user" else each for each in path_items(setting))
+    existing = {PUBLIC, TEMPORARY, *SYSTEM_SCHEMAS}
+    for name in (each for each in names if each not in existing and not each.startswith(TEMPORARY_PREFIX)):
+        key = namespace_key(name)  # The transaction depends on the catalog version, which covers this key.
+        if (yield from transaction.peek_page(key, prefix_end(key), 1, False)).rows:
+            existing.add(name)
+    return tuple(each for each in names if each in existing)
 
 
 def find_name(schema: Schema, transaction: KvTransaction, path: SearchPath, group: Group, written: str) -> Coro[str]:
@@ -80,8 +77,7 @@ def find_name(schema: Schema, transaction: KvTransaction, path: SearchPath, grou
     candidates = path.candidates(written, with_temporary=group != ROUTINES)
     if candidates == [written] or SEPARATOR in written:
         return candidates[0]
-    if (found := schema.lookups.get((group, *candidates))) is None:
-        found = _remember(schema, (group, *candidates), (yield from _existing(schema, transaction, group, candidates)))
+    found = yield from schema.derived(transaction, _existing, group, tuple(candidates))
     return found[0] if found else written if written in candidates else SEPARATOR + written
 
 
@@ -89,14 +85,6 @@ def _existing(schema: Schema, transaction: KvTransaction, group: Group, names: S
     keys = {prefix + encode_value(name): name for name in names for prefix in group}
     stored = (yield from schema.read(transaction, tuple(keys))) if keys else []
     return tuple(name for name, each in zip(keys.values(), stored, strict=True) if each is not None)
-
-
-def _remember(schema: Schema, key: tuple[object, ...], names: tuple[str, ...]) -> tuple[str, ...]:
-    if len(schema.lookups) >= LOOKUPS_MAX:
-        schema.lookups.clear()
-    if schema.caching:
-        schema.lookups[key] = names
-    return names
 
 
 def require_no_type(transaction: KvTransaction, name: str, location: int) -> Coro[None]:

@@ -6,10 +6,10 @@ draws more each time, so it starts again only a few times. A statement that call
 which it can wait instead (sql_lite_frontend/base/stacks.py).
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, NoReturn, TypeVar
+from typing import TYPE_CHECKING, NoReturn, TypeVar, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SEPARATOR, SqlError
@@ -17,7 +17,6 @@ from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
-from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.privileges import is_limited, limited_access
 from argosy.sql.executor.stored_code import require_commit
@@ -28,6 +27,7 @@ from argosy.sql.planner.stored.defaults import object_name
 from argosy.sql.storage.catalog import Schema, Sequence
 from argosy.sql.storage.counters import sequence_counter
 from argosy.txn.access.privileges import SELECT, UPDATE, USAGE
+from argosy.txn.client.transaction import KvTransaction
 
 if TYPE_CHECKING:
     from argosy.sql.executor.system.context import StatementContext
@@ -78,6 +78,7 @@ class SessionCalls:
         self._state = state
         self._path = PUBLIC_PATH
         self._names: dict[str, str] = {}  # the stored names of the sequences, by the texts that name them
+        self._descriptors: dict[tuple[object, str], object] = {}
         self._drawn: dict[str, _Drawn] = {}
         self._moves: list[tuple[Sequence, int, bool]] = []  # this attempt's calls of setval
         self._moves_done = 0
@@ -138,12 +139,24 @@ class SessionCalls:
         del drawn.values[drawn.used :]
         drawn.last_range = range(0)
 
+    def _find(self, read: Callable[[Schema, KvTransaction, str], Coro[T]], cache: Mapping[str, T], name: str) -> T:
+        """Return a descriptor from a cache of the schema, or wait for `read`, whose result that cache may refuse."""
+        if self._schema.caching and name in cache:
+            return cache[name]
+
+        def load() -> Coro[None]:
+            self._descriptors[read, name] = yield from read(self._schema, self._state.transaction, name)
+
+        if (read, name) not in self._descriptors:
+            raise _Wait(load)
+        return cast(T, self._descriptors[read, name])
+
     def _sequence(self, text: str, privileges: str) -> _Drawn:
         name = self._names.get(text) or self._names.setdefault(text, self._sequence_name(object_name(text)))
         if name not in self._drawn:
-            sequence = self._schema.sequences.get(name)
+            sequence = self._find(Schema.sequence, self._schema.sequences, name)
             if sequence is None:
-                raise _Wait(partial(require_sequence, name, self._schema, self._state.transaction))
+                raise SqlError("42P01", f"sequence {name[:80]} does not exist")
             self._drawn[name] = _Drawn(sequence)
         if (name, privileges) not in self._permitted and is_limited(self._state):
             if (access := self._schema.access) is None:
@@ -159,9 +172,7 @@ class SessionCalls:
         """Return the stored name of the first such sequence along the search path, or else one that none has."""
         names = self._path.candidates(written)
         for name in names if len(names) > 1 else ():
-            if name not in self._schema.sequences:
-                raise _Wait(partial(self._schema.sequence, self._state.transaction, name))
-            if self._schema.sequences[name] is not None:
+            if self._find(Schema.sequence, self._schema.sequences, name) is not None:
                 return name
         return names[-1] if names else SEPARATOR + written
 
@@ -269,9 +280,7 @@ class SessionCalls:
     def pg_get_serial_sequence(self, table_name: str, column_name: str) -> str | None:
         """Return the name of the sequence that a column owns, in the form that `nextval` takes."""
         name = PUBLIC_PATH.candidates(object_name(table_name))[0]
-        if name not in self._schema.tables:
-            raise _Wait(partial(self._schema.table, self._state.transaction, name))
-        table = self._schema.tables[name]
+        table = self._find(Schema.table, self._schema.tables, name)
         if table is None:
             raise SqlError("42P01", f"table {name[:80]} does not exist")
         column = next((each for each in table.visible_columns if each.name == column_name), None)

@@ -371,13 +371,18 @@ NO_LINKS = TableLinks((), ())
 
 def table_links(table: Table, schema: Schema, transaction: KvTransaction) -> Coro[TableLinks]:
     """Return the links of a table, which are cached with the schema."""
-    links: TableLinks | None = schema.links.get(table.name) if schema.caching else None
-    if links is None:
-        table = (yield from schema.table(transaction, table.name)) or table  # It may come from an older schema.
-        to_parents = []
-        for key in table.foreign_keys:
-            to_parents.append(Link(table, key, (yield from schema.table(transaction, key.parent))))
-        to_children = [Link(*each, table) for each in (yield from schema.referencing(transaction, table.name))]
-        links = TableLinks(tuple(to_parents), tuple(each for each in to_children if each.problem is None))
-        schema.links[table.name] = links
-    return links
+    links = yield from schema.derived(transaction, _links_by_name, table.name)
+    return links or (yield from _read_links(schema, transaction, table))  # The table may come from an older schema.
+
+
+def _links_by_name(schema: Schema, transaction: KvTransaction, name: str) -> Coro[TableLinks | None]:
+    table = yield from schema.table(transaction, name)
+    return None if table is None else (yield from _read_links(schema, transaction, table))
+
+
+def _read_links(schema: Schema, transaction: KvTransaction, table: Table) -> Coro[TableLinks]:
+    to_parents = []
+    for key in table.foreign_keys:
+        to_parents.append(Link(table, key, (yield from schema.table(transaction, key.parent))))
+    to_children = [Link(*each, table) for each in (yield from schema.referencing(transaction, table.name))]
+    return TableLinks(tuple(to_parents), tuple(each for each in to_children if each.problem is None))

@@ -49,6 +49,7 @@ class StatementContext(SystemContext):
         self._schema = schema
         self._state = state
         self._wait = wait
+        self._catalog = schema.system_catalog
         self._sizes: dict[int, Size] = {}
         self._statistics: dict[int, TableStatistics | None] = {}
         self._last_values: dict[int, int | None] = {}
@@ -71,9 +72,9 @@ class StatementContext(SystemContext):
 
     def cache(self) -> CatalogCache:
         """Return the cache of the statement's catalog version."""
-        cache: CatalogCache | None = self._schema.system_catalog
-        if cache is None:
-            self._wait(self._read_catalog)
+        cache = self._catalog
+        if not isinstance(cache, CatalogCache):
+            self._wait(self._load_catalog)
         return cache.for_dumps() if self.is_dump else cache
 
     def size(self, relation: Relation) -> Size:
@@ -151,7 +152,11 @@ class StatementContext(SystemContext):
         record = self.roles.of_relation(relation)
         return access.allows(record, SELECT + USAGE) and not access.hides_rows(record)
 
-    def _read_catalog(self) -> Coro[None]:
+    def _load_catalog(self) -> Coro[None]:
+        keep = partial(setattr, self._schema, "system_catalog")
+        self._catalog = yield from self._schema.fill(self._state.transaction, self._read_catalog(), keep)
+
+    def _read_catalog(self) -> Coro[CatalogCache]:
         found = Sections(
             tables=(yield from self._read_section(sections.TABLES)),
             views=(yield from self._read_section(sections.VIEWS)),
@@ -162,7 +167,7 @@ class StatementContext(SystemContext):
             schemas=(yield from self._read_section(sections.SCHEMAS)),
             extensions=(yield from self._read_section(sections.EXTENSION_NAMES)),
         )
-        self._schema.system_catalog = CatalogCache(CatalogObjects(found), (yield from read_records(self._state)))
+        return CatalogCache(CatalogObjects(found), (yield from read_records(self._state)))
 
     def _read_section(self, kind: sections.Kind[D]) -> Coro[sections.Section[D]]:
         return self._state.catalog.indexed_section(self._state.transaction, kind, system_terms)

@@ -116,9 +116,7 @@ def run_action(
     link = finder.link
     if link.child.triggers or link.action(is_delete) == "set default":  # Code needs the schema of the present snapshot.
         schema = yield from state.current_schema()
-    action: _Action | None = schema.plans.get(key := ("", (link, is_delete)))
-    if action is None:
-        action = schema.cache_plan(key, (yield from _compile(link, is_delete, schema, state)))
+    action = yield from schema.compiled(state.transaction, _compile, link, is_delete)
     run = partial(action.run, finder, removed, queue, schema, state)
     state.trigger_depth += 1  # In PostgreSQL, an action is a trigger itself.
     try:
@@ -127,11 +125,11 @@ def run_action(
         state.trigger_depth -= 1
 
 
-def _compile(link: Link, is_delete: bool, schema: Schema, state: TransactionState) -> Coro[_Action]:
+def _compile(schema: Schema, transaction: KvTransaction, link: Link, is_delete: bool) -> Coro[_Action]:
     child = link.child
     assert link.parent is not None, "only an existing table can lose rows"
     action = link.action(is_delete)
-    routines = (yield from load_binder(schema, state.transaction, PUBLIC_PATH)) if action == "set default" else None
+    routines = (yield from load_binder(schema, transaction, PUBLIC_PATH)) if action == "set default" else None
     context = PlanContext({}, (), {}, plan_query, routines)
     fields = plan.table_fields(child)
     new_key = [Field("", link.parent.columns[each].type, True) for each in link.parent_positions]

@@ -84,8 +84,10 @@ class Functions:
 
 def load_functions(schema: Schema, transaction: KvTransaction) -> Coro[Functions]:
     """Return the functions of a catalog version."""
-    if isinstance(schema.functions, Functions) and schema.caching:
-        return schema.functions
+    return schema.derived(transaction, _read_functions)
+
+
+def _read_functions(schema: Schema, transaction: KvTransaction) -> Coro[Functions]:
     entries = (yield from dependency_of(transaction).section(transaction, OVERLOADS)).entries()
     routines = [each for entry in sorted(entries, key=lambda entry: entry.key) for each in entry.descriptor.routines]
     oids = {oid for each in routines for oid in (each.result_oid, *(own.type_oid for own in each.parameters))}
@@ -106,8 +108,7 @@ def load_functions(schema: Schema, transaction: KvTransaction) -> Coro[Functions
             names = (each.parameters[at].name or f"column{number}" for number, at in enumerate(outputs, 1))
             result = record_type(zip(names, (types[at] for at in outputs), strict=True)).info
         functions.append(Function(each, types, defaults, result))
-    schema.functions = loaded = Functions(functions)
-    return loaded
+    return Functions(functions)
 
 
 def find_type(text: str, path: SearchPath, schema: Schema, transaction: KvTransaction) -> Coro[TypeInfo]:

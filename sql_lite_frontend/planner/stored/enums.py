@@ -29,14 +29,12 @@ def load_types(references: Iterable[Enumeration], schema: Schema, transaction: K
     """Return the enum types, composite types, domains and row types that the references stand for."""
     types: list[NamedType] = []
     for wanted in dict.fromkeys(each.id or each.name for each in references):
-        found = schema.types.get(wanted) if schema.caching else None
-        if found := found or (yield from _load_type(wanted, schema, transaction)):
-            schema.types[wanted] = found
+        if found := (yield from schema.derived(transaction, _load_type, wanted)):
             types.append(found)
     return sorted(types, key=lambda each: isinstance(each, TypeDescriptor))  # An enum type hides a table of its name.
 
 
-def _load_type(wanted: int | str, schema: Schema, transaction: KvTransaction) -> Coro[NamedType | None]:
+def _load_type(schema: Schema, transaction: KvTransaction, wanted: int | str) -> Coro[NamedType | None]:
     """Return the type with an id or a stored name, or None."""
     kinds: tuple[Kind[NamedType], ...] = (ENUMS, USER_TYPES)
     for kind in kinds:

@@ -307,7 +307,9 @@ class Commands:
         types = [pg_type_of(each).info for each in statement.types]
         types += [UNKNOWN] * (statement.parameter_count - len(types))
         prepared = Prepared(
-            cached_statement(portal.prepared.parsed.text, statement.statement, types), statement.tag, None
+            cached_statement(portal.prepared.parsed.text, statement.statement, types, is_verbatim=True),
+            statement.tag,
+            None,
         )
         prepared.from_sql = True
         yield from self.describe(prepared)
@@ -326,8 +328,7 @@ class Commands:
                 ast.SelectItem(ast.Cast(each, kind.type, declared=kind.declared, dialect=Dialect.POSTGRES), "value")
                 for each, kind in zip(statement.arguments, types, strict=True)
             ]
-            # The types are part of the text, because the same name can later stand for another statement.
-            text = f"{portal.prepared.parsed.text} -- {prepared.parameter_oids}"
+            text = portal.prepared.parsed.text
             query = cached_statement(
                 text, ast.Select(tuple(casts), None, dialect=Dialect.POSTGRES), portal.prepared.parameter_types
             )

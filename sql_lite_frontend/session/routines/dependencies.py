@@ -17,7 +17,7 @@ from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.routines.functions import Function, load_functions
 from argosy.sql.planner.stored.paths import uses_in
-from argosy.sql.session.planned import PLANNED_STATEMENTS, prepare_statement
+from argosy.sql.session.planning import PLANNED_STATEMENTS, prepare_statement
 from argosy.sql.statements.routines.bound_bodies import BOUND_BODIES_KEY, BOUND_MARK, statements_of
 from argosy.sql.statements.routines.functions import drop_function
 from argosy.sql.statements.schema.context import CASCADE_HINT, SchemaContext

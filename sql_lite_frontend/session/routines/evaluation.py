@@ -4,10 +4,10 @@ A variable reaches a statement as a parameter. An expression that reads no table
 needs neither a plan's operators nor a snapshot.
 """
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import partial
-from typing import NamedTuple, cast
+from functools import lru_cache, partial
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.fractions import value_type
@@ -16,6 +16,7 @@ from argosy.sql.base.datatypes.user_types import base_type, composite_of, domain
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.system.qualified import SearchPath
 from argosy.sql.base.types import Type, Typed, TypeInfo
 from argosy.sql.executor.generation.session_functions import SessionCalls
 from argosy.sql.executor.system.origins import TypesWithOrigins
@@ -35,13 +36,14 @@ from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.routines.functions import find_type
 from argosy.sql.planner.routines.variables import assigned, with_parameters
 from argosy.sql.planner.select import plan_query
-from argosy.sql.session.planned import prepare_statement
+from argosy.sql.session.planning import prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.routines.nesting import Output, execute_inside
 from argosy.sql.storage.catalog import Schema
+from argosy.txn.client.transaction import KvTransaction
 
 TEXT, UNASSIGNED = TypeInfo(Type.TEXT, True), TypeInfo(Type.NULL, True)
-ENTRIES_MAX = 4_096  # for one program, whose records may take ever new types
+SITES_MAX = 8_192  # for one catalog version
 
 
 class Scalar(NamedTuple):
@@ -68,11 +70,24 @@ def info_of(typed: Typed) -> TypeInfo:
     return value_type(base_type(typed))._replace(nullable=True)
 
 
-def _parsed(text: str, statement: Statement, types: Sequence[TypeInfo], key: Hashable) -> CachedStatement:
+def _parsed(text: str, statement: Statement, types: Sequence[TypeInfo], is_verbatim: bool = False) -> CachedStatement:
     types = tuple(map(info_of, types))
-    return CachedStatement(
-        text, statement, ParameterSpec(len(types), {}), Dialect.POSTGRES, types, (text, (key, types)), for_client=False
-    )
+    spec = ParameterSpec(len(types), {})
+    return CachedStatement(text, statement, spec, Dialect.POSTGRES, types, is_verbatim, for_client=False)
+
+
+def _declared_type(schema: Schema, transaction: KvTransaction, text: str, path: SearchPath) -> Coro[TypeInfo]:
+    return find_type(text, path, schema, transaction)
+
+
+@lru_cache(1_024)
+def _conversion(kind: TypeInfo, target: TypeInfo) -> Scalar:
+    """Compile the conversion of an assignment."""
+    given = info_of(kind)
+    context = PlanContext({}, (given,), {}, plan_query)
+    result = assigned(Parameter(0, given.type, True, declared=given.declared), target, context.site("assignment", -1))
+    prepared = plan.PreparedPlan(plan.NO_ROWS, (), (), context.extra_params, uses_session=context.uses_session)
+    return Scalar(compile_scalar(result), target, not context.extra_params, prepared)
 
 
 def _with_limit(statement: Statement, limit: int | None) -> Statement:
@@ -102,10 +117,7 @@ def _only_expression(prepared: plan.PreparedPlan) -> Expression | None:
 
 
 class Evaluator:
-    """The variables of a run. A slot in `records` takes the type of each value that it gets.
-
-    `_cache` holds what was compiled for the program under the present catalog version and search path.
-    """
+    """The variables of a run. A slot in `records` takes the type of each value that it gets."""
 
     def __init__(
         self,
@@ -122,29 +134,25 @@ class Evaluator:
         self.types = [UNASSIGNED] * program.slots
         self.records, self.required = set[int](), dict[int, str]()
         self._has_seen_changes = False
-        self._use(schema)
-
-    def _use(self, schema: Schema) -> None:
-        key = self.state.session.settings.plan_key(("", self.program))
-        cache: dict[Hashable, object] | None = schema.plans.get(key)
-        if cache is None or len(cache) > ENTRIES_MAX:
-            cache = schema.cache_plan(key, {})
-        self.schema, self._cache = schema, cache
+        self.schema = schema
 
     def find_type(self, text: str) -> Coro[TypeInfo]:
         """Return the type that a declaration names."""
-        if text not in self._cache:
-            path = yield from self.state.search_path(self.schema)
-            self._cache[text] = yield from find_type(text, path, self.schema, self.state.transaction)
-        return cast(TypeInfo, self._cache[text])
+        path = yield from self.state.search_path(self.schema)
+        return (yield from self.schema.derived(self.state.transaction, _declared_type, text, path))
 
     # -- Expressions -------------------------------------------------------------------------------------------------
 
     def _site(self, sql: Sql, limit: int | None) -> Coro[Site]:
+        key = sql, self.state.session.settings.path_inputs
+        keep = partial(self.schema.sites.add, key, text=sql.text, capacity=SITES_MAX)
+        return self.schema.fill(self.state.transaction, self._compile_site(sql, limit), keep)
+
+    def _compile_site(self, sql: Sql, limit: int | None) -> Coro[Site]:
         statement, slots = with_parameters(sql, self.types, self.program.conflict)
         statement = _with_limit(statement, limit)
         types, scalar = [self.types[each] for each in slots], None
-        parsed = _parsed(sql.text, statement, types, sql)
+        parsed = _parsed(sql.text, statement, types)
         if isinstance(statement, ast.Select) and statement.source is None and not find_nodes(statement, ast.Subquery):
             prepared = yield from self._prepare(parsed)
             if (value := _only_expression(prepared)) is not None and not prepared.calls_stable_reader:
@@ -158,8 +166,7 @@ class Evaluator:
         ):
             prepared = yield from self._prepare(parsed)
             is_blind = not (prepared.init_plans or prepared.calls_routines)
-        self._cache[sql] = site = Site(slots, types, parsed, scalar, is_blind)
-        return site
+        return Site(slots, types, parsed, scalar, is_blind)
 
     def _prepare(self, parsed: CachedStatement) -> Coro[plan.PreparedPlan]:
         """Plan a statement. It needs the schema of the snapshot at which descriptors are now read."""
@@ -171,7 +178,7 @@ class Evaluator:
         )
 
     def _cached(self, sql: Sql) -> Site | None:
-        site = cast(Site | None, self._cache.get(sql))
+        site: Site | None = self.schema.sites.get((sql, self.state.session.settings.path_inputs))
         return site if site is not None and site.types == [self.types[each] for each in site.slots] else None
 
     def _compute(self, scalar: Scalar, params: list[Value]) -> Coro[Value]:
@@ -210,15 +217,7 @@ class Evaluator:
         """Convert a value as an assignment does."""
         if kind == target:
             return value
-        if (scalar := cast(Scalar | None, self._cache.get((kind, target)))) is None:
-            context = PlanContext({}, (given := info_of(kind),), {}, plan_query)
-            result = assigned(
-                Parameter(0, given.type, True, declared=given.declared), target, context.site("assignment", -1)
-            )
-            prepared = plan.PreparedPlan(plan.NO_ROWS, (), (), context.extra_params, uses_session=context.uses_session)
-            scalar = self._cache[kind, target] = Scalar(
-                compile_scalar(result), target, not context.extra_params, prepared
-            )
+        scalar = _conversion(kind, target)
         return scalar.compute((value,)) if scalar.is_pure else (yield from self._compute(scalar, [value]))
 
     # -- Statements --------------------------------------------------------------------------------------------------
@@ -266,19 +265,19 @@ class Evaluator:
             if one.parameter_count > len(arguments):
                 raise SqlError("42P02", f"there is no parameter ${one.parameter_count}")
             yield from self.state.workspace.pace(len(one.text))
-            parsed = _parsed(one.text, one.statement, [kind for _, kind in arguments], Dynamic)
+            parsed = _parsed(one.text, one.statement, [kind for _, kind in arguments], is_verbatim=True)
             output = yield from self._execute(
                 parsed, tuple(value for value, _ in arguments), limit if one is script[-1] else 0
             )
         return output
 
     def reload(self) -> Coro[None]:
-        """Follow any change of the schema or of the search path. Call this after each statement and each rollback."""
+        """Follow any change of the schema. Call this after each statement and each rollback."""
         state, schema = self.state, self.schema
         if state.catalog.newest is not schema or state.catalog.is_changed(state.transaction):
             # A statement may have seen a later version than the snapshot at which descriptors are now read.
             self._has_seen_changes, schema = True, (yield from state.current_schema())
-        self._use(schema)
+        self.schema = schema
 
     # -- Assignments -------------------------------------------------------------------------------------------------
 

@@ -20,7 +20,8 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.statement import Definition
 from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify, Refused
-from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_planned
+from argosy.sql.session.planned import execute_planned
+from argosy.sql.session.planning import PLANNED_STATEMENTS
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, sql_error
 from argosy.sql.session.statement_runs import run_statement

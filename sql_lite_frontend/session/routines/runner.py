@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.pg_types import named_type
+from argosy.sql.base.datatypes.user_types import Composite
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
@@ -25,6 +26,7 @@ from argosy.sql.session.result import Result
 from argosy.sql.session.routines.nesting import new_spool
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.routines import INPUT_MODES, Routine, Trigger
+from argosy.txn.client.transaction import KvTransaction
 
 if TYPE_CHECKING:
     from argosy.sql.session.routines.interpreter import Interpreter
@@ -44,6 +46,25 @@ class _Prepared(NamedTuple):
     values: list[Value]
     types: list[TypeInfo]
     observes_rows: bool
+
+
+def _prepare_trigger(
+    schema: Schema, transaction: KvTransaction, row_type: Composite, trigger: Trigger, event: str
+) -> Coro[_Prepared]:
+    """Prepare a trigger of the table with this row type, which has the table's name and id."""
+    functions = yield from load_functions(schema, transaction)
+    function = functions.by_id[trigger.routine_id]
+    name = bare_name(row_type.name)
+    condition = condition_of(trigger) if trigger.condition else None
+    timing = "BEFORE" if trigger.is_before else "AFTER"
+    level = "ROW" if trigger.for_each_row else "STATEMENT"
+    arguments = Array(trigger.arguments, ((0, len(trigger.arguments)),)) if trigger.arguments else None
+    about = event, trigger.name, timing, level, FIRST_OBJECT_OID + row_type.id, name, name, schema_of(row_type.name)
+    values = [*about, len(trigger.arguments), arguments]
+    types = [row_type.info, row_type.info, *_TRIGGER_TYPES]
+    between_rows = (function.program, condition) if trigger.is_before else (condition,)
+    observes_rows = any(map(functions.needs_order, filter(None, between_rows)))
+    return _Prepared(function, condition, values, types, observes_rows)
 
 
 def _deeper(work: Coro[Value], state: TransactionState, place: object) -> Coro[Value]:
@@ -139,18 +160,7 @@ class Runner:
         self, table: Table, trigger: Trigger, event: str, schema: Schema, state: TransactionState
     ) -> Coro[Firing]:
         """Return the functions that fire a trigger. The rows of one write share their interpreters."""
-        prepared: _Prepared | None = schema.plans.get(key := ("", (trigger.id, event)))
-        if prepared is None:
-            functions = yield from load_functions(schema, state.transaction)
-            function, row, name = functions.by_id[trigger.routine_id], table.row_type.info, bare_name(table.name)
-            condition = condition_of(trigger) if trigger.condition else None
-            timing, level = "BEFORE" if trigger.is_before else "AFTER", "ROW" if trigger.for_each_row else "STATEMENT"
-            arguments = Array(trigger.arguments, ((0, len(trigger.arguments)),)) if trigger.arguments else None
-            about = event, trigger.name, timing, level, FIRST_OBJECT_OID + table.id, name, name, schema_of(table.name)
-            values, types = [*about, len(trigger.arguments), arguments], [row, row, *_TRIGGER_TYPES]
-            between_rows = (function.program, condition) if trigger.is_before else (condition,)
-            observes_rows = any(map(functions.needs_order, filter(None, between_rows)))
-            prepared = schema.cache_plan(key, _Prepared(function, condition, values, types, observes_rows))
+        prepared = yield from schema.compiled(state.transaction, _prepare_trigger, table.row_type, trigger, event)
         function, condition = prepared.function, prepared.condition
         run = self._interpreter(function.program, schema, state, function.routine.volatility == "volatile")
         test = None if condition is None else self._interpreter(condition, schema, state, is_volatile=False)

@@ -7,7 +7,7 @@ import pytest
 from argosy.sql.executor.scan import ScanDecoder
 from argosy.sql.optimizer.search import paths
 from argosy.sql.optimizer.search.join_methods import JoinStep
-from argosy.sql.session import planned
+from argosy.sql.session import planning
 
 ROWS = 4_000
 SCHEMA = (
@@ -87,7 +87,7 @@ def test_cached_plans_follow_the_values_of_parameters(tables, monkeypatch):
 
 
 def test_plans_of_one_statement_are_limited(tables, monkeypatch):
-    monkeypatch.setattr(planned, "VARIANTS_MAX", 2)
+    monkeypatch.setattr(planning, "VARIANTS_MAX", 2)
     text = "SELECT count(title) FROM post WHERE day < ?"
     assert [tables(text, (each,)) for each in (2, 30, 300, 3_000)] == [[(5,)], [(86,)], [(896,)], [(ROWS - 3,)]]
     (cached,) = [each for (key, _), each in tables.engine.schemas.latest.plans.items() if key == text]

@@ -227,7 +227,8 @@ class CommitLargeTxn(AtPrimary, ResolutionCommand, Message, frozen=True, tag=Tag
         if machine.safe_point >= self.start_ts:
             return Answer(StartTsTooOld(0))
         leader_state, key = machine.active_leader_state, push_key(self.txn_id)
-        if leader_state.max_read_ts(key) >= self.commit_ts:
+        # No push has `commit_ts` itself. The owner's refresh has, and an eviction makes that apply to every key.
+        if leader_state.max_read_ts(key) > self.commit_ts:
             if (liveness := leader_state.live_txns.get(self.txn_id)) is not None:
                 liveness.sealed_until = 0.0
             return Answer(TimestampPushed())

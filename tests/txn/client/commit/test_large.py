@@ -7,6 +7,7 @@ import pytest
 import argosy
 from argosy.bench.harness.cluster import wait_for
 from argosy.node.base.coroutine import Send, Spawn
+from argosy.ranges.base.config import TS_CACHE_SPANS_MAX
 from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.txn.client.commit import large
@@ -148,3 +149,12 @@ def test_watch_fails_at_a_batch_that_is_too_large(monkeypatch):
         db.run(lambda tx: [tx.put(key, bytes(300_000)) for key in KEYS])
         with pytest.raises(argosy.HistoryCollected, match="one batch"):
             next(iter(watch))
+
+
+def test_refresh_that_overflows_the_timestamp_cache_does_not_push_its_own_commit(db):
+    with db.transaction() as transaction:
+        for number in range(TS_CACHE_SPANS_MAX // 2 + 1):
+            assert not list(transaction.scan(prefix=b"span/%d/" % number))
+        for key in KEYS:
+            transaction.put(key, b"new")
+    assert db.get_many(KEYS) == [b"new"] * len(KEYS)

@@ -41,6 +41,7 @@ from argosy.sql.optimizer.estimates.rows import Estimator
 from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.optimizer.search.operators import alternatives
 from argosy.sql.optimizer.search.paths import Search
+from argosy.sql.optimizer.verification.fields import verify_statement
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Planned
 from argosy.sql.planner import plan
@@ -65,7 +66,7 @@ def prepare(
     for_client: bool = True,
     values: Callable[[int | None], Row] | None = None,
 ) -> plan.PreparedPlan:
-    """Plan and optimize a query, INSERT, UPDATE or DELETE for the known statistics of tables. Raises SqlError.
+    """Plan, optimize and verify a query or a write for the known statistics of tables. Raises SqlError.
 
     `values` returns the parameters for which the plan should be best, with the environment at the given position.
     """
@@ -81,8 +82,8 @@ def prepare(
     knowledge = Knowledge(statistics or {}, values(position) if values else None, position)
     search = Search(Estimator(knowledge), context.new_parameter, alternatives)
     root, init_plans = optimize(query_plan.root, context.init_plans, search)
-    parts = (*(each.query for each in init_plans), root)
-    targets = tuple(each.table for each in parts if isinstance(each, plan.Write))
+    verify_statement(root, query_plan.columns, init_plans)
+    targets = _written_tables(root, init_plans)
     if runs_code := context.calls_routines or any(each.triggers for each in targets):
         context.environment(session=True)
     environment = None if context.environment_parameter is None else context.environment_parameter.position
@@ -105,6 +106,11 @@ def prepare(
         calls_stable_reader=context.calls_stable_reader,
         measures=tuple(knowledge.measures.values()) if search.has_chosen else (),
     )
+
+
+def _written_tables(root: plan.Root, init_plans: Sequence[plan.InitPlan]) -> tuple[Table, ...]:
+    parts = (*(each.query for each in init_plans), root)
+    return tuple(each.table for each in parts if isinstance(each, plan.Write))
 
 
 def _plan_statement(statement: Planned, context: PlanContext, for_client: bool) -> StatementPlan:

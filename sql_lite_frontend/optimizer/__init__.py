@@ -17,6 +17,7 @@
     limits.py                 passes limits down
     materialization.py        caches scans inside correlated subqueries
     system_keys.py            passes the values of keys to the scans of system tables
+    verification/             checks the fields, types and orders of every plan
 
 docs/internals/optimizer.md explains the design.
 """

@@ -1,11 +1,10 @@
 """The rule that removes unused columns, subqueries and left joins. Volatile ones stay, for their effects."""
 
-from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.expression.nodes import Field
 from argosy.sql.optimizer.outer_joins import keeps_each_row_once
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
@@ -26,7 +25,7 @@ def _prune(node: plan.Node, needed: dict[Field, None]) -> plan.Node:
             node = _prune_outputs(node, needed)
             return replace(node, source=_prune(node.source, nodes.referenced_fields(*node.expressions)))
         case plan.GroupBy():
-            used = nodes.referenced_fields(*node.keys, *(each.argument for each in node.aggregates))
+            used = nodes.referenced_fields(*plan.row_expressions(node))
             return replace(node, source=_prune(node.source, used))
         case plan.Join():
             return _prune_join(node, needed)
@@ -39,30 +38,9 @@ def _prune(node: plan.Node, needed: dict[Field, None]) -> plan.Node:
                 return _prune(node.source, needed)
             source = _prune(node.source, needed | nodes.referenced_fields(*node.arguments))
             return replace(node, source=source, query=prune_columns(node.query))
-    inputs = _own_inputs(node)
-    if inputs is None:
+    if isinstance(node, plan.Leaf | plan.Binary | plan.Distinct):  # Any input of these is used as a whole.
         return map_children(node, prune_columns)
-    return map_children(node, partial(_prune, needed=needed | nodes.referenced_fields(*inputs)))
-
-
-def _own_inputs(node: plan.Node) -> Iterable[Expression | None] | None:
-    """Return the expressions that a node evaluates on the rows that it passes on, or None if it needs whole rows."""
-    match node:
-        case plan.Filter():
-            return (node.condition,)
-        case plan.Limit():
-            return ()
-        case plan.Lock():
-            return (field for each in node.targets for field in each.key)
-        case plan.Sort():
-            return (key.field for key in node.keys)
-        case plan.Materialize() | plan.DistinctOn():
-            return node.keys
-        case plan.ProjectSet() | plan.Lateral():
-            return node.arguments
-        case plan.Window():
-            return _window_inputs(node)
-    return None
+    return map_children(node, partial(_prune, needed=needed | nodes.referenced_fields(*plan.row_expressions(node))))
 
 
 def _prune_join(node: plan.Join, needed: dict[Field, None]) -> plan.Node:
@@ -78,12 +56,3 @@ def _prune_outputs(node: plan.Project, needed: dict[Field, None]) -> plan.Projec
     if len(kept) == len(node.fields):
         return node
     return replace(node, expressions=tuple(each for each, _ in kept), fields=tuple(each for _, each in kept))
-
-
-def _window_inputs(node: plan.Window) -> list[Expression | None]:
-    inputs: list[Expression | None] = [*node.partition, *(each.field for each in node.order)]
-    for call in node.calls:
-        start, end = call.frame.start, call.frame.end
-        inputs += (*call.arguments, start.offset, start.key, end.offset, end.key)
-        inputs.append(None if call.aggregate is None else call.aggregate.argument)
-    return inputs

@@ -15,6 +15,7 @@ from argosy.sql.optimizer.projection_merge import merge_projections
 from argosy.sql.optimizer.search.paths import Search
 from argosy.sql.optimizer.subqueries import join_subqueries
 from argosy.sql.optimizer.system_keys import add_system_keys
+from argosy.sql.optimizer.verification.orders import verify_promises
 from argosy.sql.optimizer.visitor import Rule
 from argosy.sql.planner import plan
 
@@ -39,7 +40,10 @@ def rules(search: Search) -> tuple[Rule, ...]:
 
 def choose_methods(root: plan.Node, search: Search) -> plan.Node:
     """Return the cheapest form of a plan."""
-    return search.unordered(root).node
+    cheapest = search.unordered(root).node
+    if search.promises:  # Later rules may prune the fields of these orders.
+        verify_promises(cheapest, search.promises)
+    return cheapest
 
 
 def optimize(

@@ -35,6 +35,8 @@ def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node]) -> p
     """
     if isinstance(node, plan.Correlated):
         return replace(node, source=join_subqueries(node.source, uncorrelated), query=join_subqueries(node.query, {}))
+    if isinstance(node, plan.Project):
+        return _project_from(node, join_subqueries(node.source, uncorrelated))
     node = map_children(
         node, lambda each: join_subqueries(each, {} if isinstance(node, plan.Recursive) else uncorrelated)
     )
@@ -49,6 +51,15 @@ def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node]) -> p
             source = joined
             kept.remove(conjunct)
     return node if source is node.source else plan.with_filter(source, conjoin(*kept))
+
+
+def _project_from(node: plan.Project, source: plan.Node) -> plan.Project:
+    """Return a projection of its rewritten source. It stops passing on the results of subqueries that are now joins."""
+    if source is node.source:
+        return node
+    joined = set(node.source.fields).difference(source.fields)
+    kept = [(value, field) for value, field in zip(node.expressions, node.fields, strict=True) if field not in joined]
+    return plan.Project(source, tuple(value for value, _ in kept), tuple(field for _, field in kept))
 
 
 def _is_sorted(node: plan.Node) -> bool:

@@ -613,17 +613,23 @@ class ProjectSet:
         return tuple(each for call in self.calls for each in call.arguments)
 
     @property
-    def fields(self) -> tuple[Field, ...]:
-        """The output fields: those of the source, those of the calls, then the ordinality."""
+    def results(self) -> tuple[Field, ...]:
+        """The fields of the calls, then the ordinality."""
         results = (each for call in self.calls for each in call.fields)
-        return (*self.source.fields, *results, *(() if self.ordinality is None else (self.ordinality,)))
+        return (*results, *(() if self.ordinality is None else (self.ordinality,)))
+
+    @property
+    def fields(self) -> tuple[Field, ...]:
+        """The output fields: those of the source, then the results."""
+        return (*self.source.fields, *self.results)
 
 
 @dataclass(frozen=True, slots=True)
 class Lateral:
     """A join of each source row with the rows that `query` has for it. With `outer`, NULLs stand in if it has none.
 
-    `query` receives `arguments`, which are evaluated on the source row, as the parameters at `positions`.
+    `query` receives `arguments`, which are evaluated on the source row, as the parameters at `positions`. If the node
+    stands for a join, `equal_fields` has the equalities of its condition, which has moved into `query`.
     """
 
     source: "Node"
@@ -631,6 +637,7 @@ class Lateral:
     arguments: tuple[Expression, ...]
     positions: tuple[int, ...]
     outer: bool
+    equal_fields: tuple[tuple[Field, Field], ...] = ()
 
     @property
     def fields(self) -> tuple[Field, ...]:
@@ -770,6 +777,39 @@ def children(node: Root) -> list[Node]:
     if isinstance(node, Binary):
         return [node.left, node.right]
     return [node.source, node.query] if isinstance(node, Correlated) else [node.source]
+
+
+def row_expressions(node: Unary | Correlated) -> Iterable[Expression | None]:
+    """Return the expressions that a node evaluates on the rows of its source."""
+    match node:
+        case Project():
+            return node.expressions
+        case Filter():
+            return (node.condition,)
+        case Limit() | AdaptiveScan():
+            return ()
+        case Sort():
+            return (key.field for key in node.keys)
+        case GroupBy():
+            return (*node.keys, *(each.argument for each in node.aggregates))
+        case Distinct():
+            return (key.field for key in node.order)
+        case Lock():
+            return (field for each in node.targets for field in each.key)
+        case Materialize() | DistinctOn():
+            return node.keys
+        case Window():
+            return _window_inputs(node)
+    return node.arguments
+
+
+def _window_inputs(node: Window) -> list[Expression | None]:
+    inputs: list[Expression | None] = [*node.partition, *(each.field for each in node.order)]
+    for call in node.calls:
+        start, end = call.frame.start, call.frame.end
+        inputs += (*call.arguments, start.offset, start.key, end.offset, end.key)
+        inputs.append(None if call.aggregate is None else call.aggregate.argument)
+    return inputs
 
 
 def walk(node: Root) -> Iterator[Root]:

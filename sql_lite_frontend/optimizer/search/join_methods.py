@@ -10,6 +10,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
 from argosy.sql.optimizer.conditions import KeyPair, equality, fixed_values, negation, split_join_keys
+from argosy.sql.optimizer.constant_propagation import equated_fields
 from argosy.sql.optimizer.estimates import cost
 from argosy.sql.optimizer.estimates.cost import Cost
 from argosy.sql.optimizer.estimates.selectivity import Selectivity
@@ -185,7 +186,10 @@ class JoinStep:
     def _correlated_join(self, query: plan.Node, parameters: dict[Expression, Parameter], left: plan.Node) -> plan.Node:
         positions = tuple(each.position for each in parameters.values())
         if self._kind in ("inner", "left"):
-            return plan.Lateral(left, query, tuple(parameters), positions, outer=self._kind == "left")
+            equal = tuple(filter(None, map(equated_fields, self._conjuncts)))
+            return plan.Lateral(
+                left, query, tuple(parameters), positions, outer=self._kind == "left", equal_fields=equal
+            )
         result = Field("match", Type.BOOLEAN, False)
         exists = Operation("answer", (result,), Type.BOOLEAN, False)
         source = plan.Apply(left, "exists", query, tuple(parameters), positions, result)

@@ -31,7 +31,7 @@ def min_max_path(search: Search, group: plan.GroupBy) -> Path | None:
         not_null = negation(is_null(value)) if value.nullable and not is_max else None  # NULL is first in an index.
         rows = replace(scan.producing(nodes.referenced_fields(value)), condition=conjoin(scan.condition, not_null))
         share = 1 / search.estimator.rows(rows)
-        path = search.best(rows, Goal((OrderKey(value, descending=is_max, nulls_first=not is_max),), share))
+        path = search.without_sort(rows, Goal((OrderKey(value, descending=is_max, nulls_first=not is_max),), share))
         if path is None:
             return None
         cells = tuple(value if each is fields[position] else Constant(None, each.type) for each in fields)

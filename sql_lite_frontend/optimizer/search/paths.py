@@ -60,6 +60,13 @@ class Path(NamedTuple):
     cost: Cost
 
 
+class Promise(NamedTuple):
+    """The claim that the rows of a node have an order without a sort."""
+
+    node: plan.Node
+    order: Order
+
+
 class Search:
     """The search for the plans of one statement. `alternatives` yields the candidates for a node and a goal.
 
@@ -76,6 +83,7 @@ class Search:
         self.new_parameter = new_parameter
         self._alternatives = alternatives
         self._best: dict[tuple[int, Goal], tuple[plan.Node, Path | None]] = {}
+        self.promises: dict[int, list[Promise]] = {}  # by the identity of their node
         self.effort = 0
         self.has_chosen = False
 
@@ -104,6 +112,13 @@ class Search:
         assert path is not None, "every node has a path without an order"
         return path
 
+    def without_sort(self, node: plan.Node, goal: Goal) -> Path | None:
+        """Like `best`, for an order that no node of the plan will state. It is recorded for the verification."""
+        path = self.best(node, goal)
+        if path is not None:
+            self.promises.setdefault(id(path.node), []).append(Promise(path.node, goal.order))
+        return path
+
     def sorted_early(self, node: plan.Node, goal: Goal) -> Path | None:
         """Like `best`, but also try a sort if a limit can then spare the nodes above most of their work."""
         if goal.order and goal.share < 1 and (keys := sort_keys(goal.order)):
@@ -113,7 +128,7 @@ class Search:
     def sorts(self, node: plan.Node, keys: tuple[plan.SortKey, ...], share: float) -> Iterator[Path]:
         """Yield the ways to put a node's rows in order: without a sort, with a full one, or with an incremental one."""
         order = order_of(keys)
-        if path := self.best(node, Goal(order, share)):
+        if path := self.without_sort(node, Goal(order, share)):
             yield path
             if not path.cost.rest:  # It reads one row by its key.
                 return

@@ -4,6 +4,10 @@ values.py       the types, their sample values, and statements with those as lit
 expressions.py  typed expressions
 queries.py      queries
 scenario.py     one seed's schema, writes, transactions and schema changes
+grammar.py      patterns of statements from a grammar
+plan_choices.py narrow and large tables, correlated subqueries and guards
+equal_values.py equal but distinguishable values, and types with modifiers
+nodes.py        the limits, prices and shortcuts of each seed's node
 idioms.py       the smaller features that applications rely on
 user_types.py   composite types and domains
 text_search.py  full-text search

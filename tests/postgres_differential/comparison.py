@@ -36,11 +36,13 @@ class Answer:
         return f"{self.tag} ({self.status}) [{columns}] {list(self.rows[:_ROWS_SHOWN])}"
 
 
-def ask(connection: Connection, statement: Statement, values=()) -> Answer:
-    """Send a statement: as a simple Query, unless it has parameters or binary results."""
+def ask(connection: Connection, statement: Statement, values=(), is_parsed=False) -> Answer:
+    """Send a statement: as a simple Query, unless it is prepared or has parameters or binary results."""
     link, text, parameters = connection.pgconn, statement.text.encode(), statement.parameters
-    if parameters or statement.binary:
-        oids, formats = [each.oid for each in parameters], [int(each.binary) for each in parameters]
+    oids, formats = [each.oid for each in parameters], [int(each.binary) for each in parameters]
+    if is_parsed:
+        result = link.exec_prepared(b"", values, formats, int(statement.binary))
+    elif parameters or statement.binary or statement.prepared:
         result = link.exec_params(text, values, oids, formats, int(statement.binary))
     else:
         result = link.exec_(text)
@@ -125,6 +127,7 @@ class Pair:
 
     def __init__(self, ours: Connection, theirs: Connection, encoder: Connection):
         self.ours, self.theirs, self.encoder = ours, theirs, encoder
+        self._parsed = None  # the text and the types of the unnamed statement, if both servers have one
 
     def encode(self, parameter):
         """Return the bytes of a parameter. PostgreSQL supplies the binary format, on a connection of its own."""
@@ -135,7 +138,13 @@ class Pair:
 
     def answers(self, statement: Statement) -> tuple[Answer, Answer]:
         values = list(map(self.encode, statement.parameters))
-        return tuple(normalize(ask(each, statement, values), statement) for each in (self.ours, self.theirs))
+        signature = statement.text, [each.oid for each in statement.parameters]
+        is_parsed = statement.prepared and signature == self._parsed
+        ours, theirs = (
+            normalize(ask(each, statement, values, is_parsed), statement) for each in (self.ours, self.theirs)
+        )
+        self._parsed = signature if statement.prepared and not (ours.state or theirs.state) else None
+        return ours, theirs
 
     def explain(self, statement: Statement, ours: Answer, theirs: Answer) -> str | None:
         """Return the documented difference that explains two different answers, if there is one."""

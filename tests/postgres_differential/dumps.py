@@ -12,7 +12,8 @@ import psycopg
 from psycopg.conninfo import make_conninfo
 
 from tests.compat import table_features
-from tests.postgres_differential.__main__ import running_server, start_postgres
+from tests.live.postgres.server import running_server
+from tests.postgres_differential.__main__ import start_postgres
 
 
 def transfer(source: str, target: str) -> None:

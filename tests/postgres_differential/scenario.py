@@ -4,17 +4,20 @@ from collections.abc import Callable
 from itertools import count
 from random import Random
 
+from tests.postgres_differential.equal_values import use_equal_values
 from tests.postgres_differential.expressions import NUMBERS, PARTIAL, UNCHECKED, ZONES, Expressions
 from tests.postgres_differential.idioms import Idioms
+from tests.postgres_differential.plan_choices import use_plan_choices
 from tests.postgres_differential.queries import Queries
 from tests.postgres_differential.routines import use_routines
 from tests.postgres_differential.schemas import use_schemas
 from tests.postgres_differential.text_search import use_text_search
 from tests.postgres_differential.user_types import use_types
-from tests.postgres_differential.values import KINDS, ORDERED, Statement, fill, quote
+from tests.postgres_differential.values import KINDS, ORDERED, Sender, Statement, quote
 
 TABLES = ("t1", "t2", "t3")
 STEPS = 100
+REPEATS = 3  # The second statement of a shape makes a template, and the third finds it in the cache.
 _STYLES = ("literal", "literal", "literal", "inferred", "text", "binary")
 _INDEXED = [each for each in ORDERED if each != "jsonb"]
 _ACTIONS = ("", " ON DELETE CASCADE", " ON DELETE SET NULL", " ON UPDATE CASCADE", " DEFERRABLE INITIALLY DEFERRED")
@@ -23,8 +26,11 @@ _ACTIONS = ("", " ON DELETE CASCADE", " ON DELETE SET NULL", " ON UPDATE CASCADE
 class Scenario:
     """A generator that passes each statement to `execute`, which returns whether it succeeded."""
 
-    def __init__(self, seed: int, execute: Callable[[Statement], bool]):
+    def __init__(self, seed: int, execute: Callable[[Statement], bool], repeats: int = REPEATS):
         self.rng, self.execute = Random(seed), execute
+        self.sender = Sender(self.rng, execute, repeats)
+        self.send = self.sender.send
+        self.vary = self.sender.vary
         self.tables: dict[str, dict[str, str]] = {}
         self.queries, self.numbers = Queries(self.rng, self.tables), count(1)
         # PostgreSQL checks uniqueness row by row, so an UPDATE of several rows must leave these columns alone.
@@ -43,20 +49,13 @@ class Scenario:
             action()
         for name in TABLES:
             self.send(f"SELECT * FROM {name}")
+        use_plan_choices(self.sender, steps * 3 // 4)
+        use_equal_values(self.sender, steps // 6)
         Idioms(self.rng, self.execute).run()
         use_types(self.rng, self.execute)
         use_routines(self.rng, self.execute)
         use_schemas(self.rng, self.execute)
         use_text_search(self.rng, self.execute)
-
-    def send(self, pattern, style="literal", **options):
-        return self.execute(fill(self.rng, pattern, style, **options))
-
-    def vary(self, pattern, **options):
-        """Send a pattern in any style. Some go several times with other values, so that a cached plan is used."""
-        style = self.rng.choice(_STYLES)
-        for _ in range(self.rng.choice([1, 1, 1, 1, 1, 4])):
-            self.send(pattern, style, **options)
 
     def values(self, table, prefix=""):
         return Expressions(self.rng, [(prefix + name, kind) for name, kind in self.tables[table].items()])

@@ -1,11 +1,13 @@
 """The types, their sample values, and statements that have such values as literals or as parameters.
 
 The generators write a *slot* for each value: `${int4}` has that type, `${int4?}` takes it from its context, and
-`${int4!}` can also be an extreme value. One pattern can thus be sent several times, which exercises cached plans.
+`${int4!}` can also be an extreme value. `${int4:1|2}` lists its own values. One pattern can thus be sent several times,
+which exercises cached plans.
 """
 
 import re
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 from random import Random
 
 
@@ -93,7 +95,7 @@ KINDS = {
 }
 # json has no order, and inet has another one than in PostgreSQL.
 ORDERED = [name for name in KINDS if name not in ("json", "inet")]
-_SLOT = re.compile(r"\$\{([\w\[\]]+)([?!]?)\}")
+_SLOT = re.compile(r"\$\{([\w\[\]]+)([?!]?)(?::([^}]*))?\}")
 _NUMBER = re.compile(r"-?\d+(\.\d+)?")
 
 
@@ -117,6 +119,7 @@ class Statement:
     text: str
     parameters: tuple[Parameter, ...] = ()
     binary: bool = False
+    prepared: bool = False
     ordered: bool = False
     merges: bool = False
     several_faults: bool = False
@@ -139,8 +142,8 @@ def fill(rng: Random, pattern, style, **options):
     parameters = []
 
     def value(slot):
-        name, mark = slot.groups()
-        kind = KINDS[name]
+        name, mark, listed = slot.groups()
+        kind = replace(KINDS[name], common=listed.split("|")) if listed else KINDS[name]
         is_extreme = mark == "!" and rng.random() < 0.35
         text = None if rng.random() < 0.07 else rng.choice(kind.extreme if is_extreme else kind.common)
         cast = "" if mark == "?" else "::char(6)" if name == "bpchar" else f"::{name}"
@@ -155,4 +158,23 @@ def fill(rng: Random, pattern, style, **options):
         return f"${len(parameters)}" + ("" if is_typed and name != "bpchar" else cast)
 
     text = _SLOT.sub(value, pattern)
-    return Statement(text, tuple(parameters), style != "literal" and rng.random() < 0.5, **options)
+    prepared = style != "literal"
+    return Statement(text, tuple(parameters), binary=prepared and rng.random() < 0.5, prepared=prepared, **options)
+
+
+@dataclass(frozen=True)
+class Sender:
+    """A sender of patterns. `execute` returns whether a statement succeeded."""
+
+    rng: Random
+    execute: Callable[[Statement], bool]
+    repeats: int
+
+    def send(self, pattern, style="literal", **options):
+        return self.execute(fill(self.rng, pattern, style, **options))
+
+    def vary(self, pattern, **options):
+        """Send a pattern repeatedly with literals, and then as a prepared statement, each time with new values."""
+        for style in ("literal", self.rng.choice(("inferred", "text", "binary"))):
+            for _ in range(self.repeats):
+                self.send(pattern, style, **options)

@@ -3,8 +3,8 @@
 import pytest
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.optimizer import optimizer
 from argosy.sql.optimizer.verification.fields import verify
+from tests.shortcuts.patching import wrap
 
 
 def rule_name(rule) -> str:
@@ -13,9 +13,8 @@ def rule_name(rule) -> str:
 
 def verify_after_every_rule(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make a rule fail if it leaves an invalid plan, or changes the columns of the result."""
-    apply_rule = optimizer.apply_rule
 
-    def apply_checked(root, rule):
+    def apply_checked(apply_rule, root, rule):
         rewritten = apply_rule(root, rule)
         try:
             columns = verify(rewritten)
@@ -24,4 +23,4 @@ def verify_after_every_rule(monkeypatch: pytest.MonkeyPatch) -> None:
         assert columns == getattr(root, "fields", columns), f"{rule_name(rule)} has changed the result's columns"
         return rewritten
 
-    monkeypatch.setattr(optimizer, "apply_rule", apply_checked)
+    wrap(monkeypatch, "sql.optimizer.optimizer:apply_rule", apply_checked)

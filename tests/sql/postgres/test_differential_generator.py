@@ -33,7 +33,7 @@ def test_the_statements_are_valid(pg, batch_size):
         states.append("")
         return True
 
-    Scenario(1, execute).run(40)
+    Scenario(1, execute, repeats=1).run(40)
     assert states.count("") > len(states) / 2
 
 

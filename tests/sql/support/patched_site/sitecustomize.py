@@ -1,4 +1,4 @@
-"""Patches every Python process that has this folder on its path, as SHRINK_ROWS, PLANS and SHORTCUTS say."""
+"""Patches every Python process that has this folder on its path, as its environment variables say."""
 
 import os
 import traceback
@@ -7,6 +7,7 @@ try:
     import pytest
 
     from tests.shortcuts.selection import install_in_child
+    from tests.sql.optimizer.coverage import watch_plans
     from tests.sql.support.distortion import distort_plans
     from tests.sql.support.shrinking import shrink_process
 
@@ -16,6 +17,8 @@ try:
         distort_plans(pytest.MonkeyPatch(), plans)
     if selection := os.environ.get("SHORTCUTS"):
         install_in_child(pytest.MonkeyPatch(), selection)
+    if plan_log := os.environ.get("PLAN_LOG"):
+        watch_plans(pytest.MonkeyPatch(), plan_log)
 except Exception:  # Python would only print a line, and the test would pass without the patches.
     traceback.print_exc()
     os._exit(1)

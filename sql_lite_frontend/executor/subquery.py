@@ -6,17 +6,16 @@ A subquery runs before the expression that contains it. Its error is therefore s
 the result is used, because a CASE may never use it.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from itertools import takewhile
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.arrays import ELEMENTS_MAX, Array, accumulate
+from argosy.sql.base.arrays import ELEMENTS_MAX, accumulate
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.interval import Interval
+from argosy.sql.base.identity import value_identity
 from argosy.sql.base.limits import BATCH_ROWS, SUBQUERY_RUNS
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
-from argosy.sql.base.types import INEXACT_TYPES
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
 from argosy.sql.expression.compiler import BatchFunction, InSet, compile_projection
@@ -113,7 +112,7 @@ class ApplyOperator:
         node: plan.Apply,
         keys: BatchFunction,
         query: OperatorFactory,
-        cache_key: Callable[[Row], Row] | None,
+        cache_key: Callable[[Row], Hashable] | None,
         width: int,
     ) -> None:
         self._execution = execution
@@ -122,7 +121,7 @@ class ApplyOperator:
         self._keys = keys
         self._query = query
         self._cache_key = cache_key
-        self._results: dict[Row, Value] = {}
+        self._results: dict[Hashable, Value] = {}
         self._memory = execution.workspace.reserve()
         self._pending: Rows = []
         self._width = max(1, width // execution.runs)
@@ -151,13 +150,13 @@ class ApplyOperator:
         self.exhausted = self._source.exhausted and not self._pending
         return output
 
-    def _evaluate(self, queue: Iterator[tuple[Row, Row]], runs: int) -> Coro[None]:
+    def _evaluate(self, queue: Iterator[tuple[Hashable, Row]], runs: int) -> Coro[None]:
         """Run the subquery for outer values from a queue that `runs` callers share, until the cache is full."""
         is_volatile = self._cache_key is None
         for key, values in queue:
             execution = self._execution.for_outer_row(self._positions, values, runs)
             result = self._results[key] = yield from evaluate_subquery(self._kind, self._query, execution, is_volatile)
-            self._memory.add_bytes(_estimate_result_bytes(key, result))
+            self._memory.add_bytes(_estimate_result_bytes(values, result))
             yield from execution.workspace.pace(0, execution.transaction)
             if self._memory.is_full:
                 return
@@ -175,21 +174,9 @@ def _estimate_result_bytes(key: Row, result: Value) -> int:
     return estimate_row_bytes(key) + len(values) * estimate_row_bytes((next(iter(values), None),))
 
 
-def exact_key(values: Row) -> Row:
-    """Return a key that differs for equal values which an expression can tell apart."""
-    return tuple(map(_exact_value, values))
-
-
-def _exact_value(value: object) -> object:
-    if isinstance(value, Array):
-        return value.shape, exact_key(tuple(value.items))
-    return value.parts if isinstance(value, Interval) else repr(value)
-
-
 def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactory) -> OperatorFactory:
     """Return the operator factory for an Apply node."""
     keys = compile_projection(node.arguments, node.source.fields)
-    is_inexact = any((each.type.element or each.type) in INEXACT_TYPES for each in node.arguments)
-    cache_key = None if plan.is_volatile(node.query) else exact_key if is_inexact else tuple
+    cache_key = None if plan.is_volatile(node.query) else value_identity
     width = simultaneous_runs(node.query)
     return lambda execution: ApplyOperator(execution, source(execution), node, keys, query, cache_key, width)

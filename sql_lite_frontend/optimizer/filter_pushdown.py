@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 
+from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.text_search.queries import TsQuery
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import INEXACT_TYPES, Type
@@ -179,7 +180,7 @@ def _tells_equal_values_apart(conjunct: Expression) -> bool:
     """Return whether a conjunct passes a field to a function that may treat 1.0 and 1.00 differently."""
     calls = (each for each in plan.operations_in(conjunct) if each.function and each.name not in ("in", "= any"))
     types = (each.type.element or each.type for each in nodes.referenced_fields(*calls))
-    return any(each in INEXACT_TYPES or each is Type.JSONB for each in types)
+    return any(each in INEXACT_TYPES or each in (Type.JSONB, RECORD) for each in types)
 
 
 def _push_to_source(node: plan.Apply | plan.ProjectSet | plan.Lateral, conjuncts: Conjuncts) -> plan.Node:

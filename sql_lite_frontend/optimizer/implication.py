@@ -55,7 +55,7 @@ def _implies_comparison(known: Expression, wanted: Expression) -> bool:
     if have_name == "=":
         return holds_at_bound
     same_side = have_name[0] == want_name[0] and "<>" not in (have_name, want_name)
-    return same_side and (holds_at_bound or (have_value == want_value and "=" not in have_name))
+    return same_side and (holds_at_bound or (have_value.value == want_value.value and "=" not in have_name))
 
 
 def _constant_comparison(term: Expression) -> tuple[Expression, str, Constant] | None:

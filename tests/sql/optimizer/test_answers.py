@@ -1,4 +1,4 @@
-"""Statements that depend on one detail of their plan, with the answers of PostgreSQL."""
+"""Statements that depend on one detail of their plan, with their right answers."""
 
 from pathlib import Path
 

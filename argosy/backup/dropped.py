@@ -3,25 +3,64 @@
 Such rows vanish without tombstones, so only a drop marker shows that those in an earlier backup are gone.
 """
 
+import logging
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 from argosy.node.base.spans import SpanSet
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.txn.evaluation.export import Version
+from argosy.txn.gc.owners import Owners
 from argosy.txn.protocol.drop_markers import DROP_MARKERS, is_storage, prefix_span
+from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
 from argosy.txn.requests.export import ExportResponse
+
+CATALOGS: Final = (SQL_CATALOG_PREFIX, SQL_SPACE + CATALOG_END)
+_MARKERS_START, _MARKERS_END = DROP_MARKERS
+
+_log = logging.getLogger("argosy.markers")
 
 
 class DroppedSpans:
-    """The range keys that drop markers cover."""
+    """The range keys that were dropped by `read_ts`. They follow from the catalogs, which sort before all rows.
 
-    def __init__(self) -> None:
+    After `finish`, `false_markers` holds the keys of the markers whose data has an owner at that time (rule DR6).
+    """
+
+    def __init__(self, read_ts: int) -> None:
+        self.read_ts = read_ts
         self.keys = SpanSet()
+        self.false_markers: set[bytes] = set()
+        self._markers: dict[bytes, bytes] = {}
+        self._owners = Owners()
+        self._last_key = b""
 
-    def add_marker(self, prefix: bytes | None) -> None:
-        """Add the span that a version of a marker names. Its deletion changes nothing, as no prefix is used again."""
-        if prefix is not None and is_storage(prefix):
-            self.keys.add(*prefix_span(prefix))
+    def add(self, version: Version) -> None:
+        """Add a version of a key in `CATALOGS`. Keys must ascend, and the newest version of each comes first."""
+        key, commit_ts, value = version
+        if commit_ts > self.read_ts:
+            return
+        assert key >= self._last_key, "the catalogs are read in key order"
+        is_newest = key != self._last_key
+        self._last_key = key
+        if value is None:  # The deletion of a marker changes nothing, as no prefix is used again.
+            return
+        if _MARKERS_START <= key < _MARKERS_END:
+            self._markers[key] = value
+        elif is_newest:
+            self._owners.add_row(key.removeprefix(SQL_SPACE), value)
+
+    def finish(self) -> None:
+        """Judge the markers, once all of the catalogs has been added."""
+        for key, prefix in self._markers.items():
+            if owner := self._owners.owner_of(prefix):
+                _log.warning("%s was marked as dropped but is in use, so it is kept; check that it has its rows", owner)
+                self.false_markers.add(key)
+            elif is_storage(prefix) and self._owners.is_unowned(prefix):
+                self.keys.add(*prefix_span(prefix))
+        self._markers.clear()
 
     def filter_page(self, page: ExportResponse) -> ExportResponse:
         """Return a page without its dropped rows, and with a resume key that skips the rest of a dropped span."""
@@ -33,14 +72,15 @@ class DroppedSpans:
         span = self.keys.containing(page.resume_key)
         return page if span is None else page.replace(resume_key=span[1], resume_ts=0)
 
-
-def without_dropped(versions: Iterable[Version], read_ts: int) -> Iterator[Version]:
-    """Yield those of the ascending versions that were not dropped by `read_ts`. A marker sorts before its rows."""
-    dropped = DroppedSpans()
-    markers_start, markers_end = DROP_MARKERS
-    for version in versions:
-        key, commit_ts, value = version
-        if markers_start <= key < markers_end and commit_ts <= read_ts:
-            dropped.add_marker(value)
-        if key < markers_end or dropped.keys.containing(key) is None:
-            yield version
+    def filter_versions(self, versions: Iterable[Version]) -> Iterator[Version]:
+        """Yield those of all ascending versions that were not dropped. This calls `add` and `finish`."""
+        catalogs_start, catalogs_end = CATALOGS
+        for version in versions:
+            key, _, _ = version
+            if catalogs_start <= key < catalogs_end:
+                self.add(version)
+            elif self._markers:
+                self.finish()
+            if key < catalogs_end or self.keys.containing(key) is None:
+                yield version
+        self.finish()

@@ -7,7 +7,7 @@ from itertools import pairwise
 from math import inf
 from typing import Any, Final
 
-from argosy.backup.dropped import DroppedSpans
+from argosy.backup.dropped import CATALOGS, DroppedSpans
 from argosy.backup.manifest import BackupError, Period
 from argosy.backup.scope import LEASE_RECORDS, NOT_BACKED_UP, spans_without
 from argosy.node.base.coroutine import Coro, Gather, Sleep
@@ -23,7 +23,6 @@ from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.evaluation.export import Version
 from argosy.txn.gc.holds import HOLDS_START, Hold
 from argosy.txn.gc.safe_point import read_samples
-from argosy.txn.protocol.drop_markers import DROP_MARKERS
 from argosy.txn.protocol.errors import (
     QUORUM_HINT,
     Aborted,
@@ -176,8 +175,8 @@ class Exporter:
         records.extend([LEASE_RECORDS], after, read_ts)
         self._readers.append(records)
         # An incremental backup keeps dropped rows, because it can be restored to a time before the drop.
-        self._markers = SpanReader(database, [] if after else [DROP_MARKERS], 0, read_ts)
-        self._dropped = DroppedSpans()
+        self._catalogs = SpanReader(database, [] if after else [CATALOGS], 0, read_ts)
+        self._dropped = DroppedSpans(read_ts)
         self._sampled_ts = read_ts + 1
         self._sampled_at = self._resumed_at = database.context.clock()
         self._is_busy = False
@@ -193,9 +192,11 @@ class Exporter:
         yield from self._hold.renew_if_due()
         if self._throttle:
             yield from self._pause()
-        while not self._markers.done:
-            for _, _, prefix in (yield from self._markers.next_page()).versions:
-                self._dropped.add_marker(prefix)
+        while not self._catalogs.done:
+            for version in (yield from self._catalogs.next_page()).versions:
+                self._dropped.add(version)
+            yield from self._hold.renew_if_due()
+        self._dropped.finish()
         indexes = [index for index, reader in enumerate(self._readers) if not reader.done]
         indexes = indexes[:1] if self._is_busy else indexes
         pages = yield from Gather(tuple([self._readers[index].next_page(self._dropped) for index in indexes]))

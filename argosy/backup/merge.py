@@ -12,7 +12,7 @@ from operator import itemgetter
 from typing import Final
 
 from argosy.backup.blocks import BlockWriter, read_blocks
-from argosy.backup.dropped import without_dropped
+from argosy.backup.dropped import DroppedSpans
 from argosy.txn.evaluation.export import Version
 
 FAN_IN: Final = 16  # The streams that are read at once. Each holds one block in memory.
@@ -94,10 +94,11 @@ class Sorter:
         yield from merge_streams([*self._runs, iter(sorted(self._buffer, key=_KEY))], self._resources)
 
 
-def visible_versions(versions: Iterable[Version], read_ts: int) -> Iterator[Version]:
-    """Yield the version of each key that exists at `read_ts`. The input is sorted by key and then newest first."""
+def visible_versions(versions: Iterable[Version], dropped: DroppedSpans) -> Iterator[Version]:
+    """Yield the version of each key at `dropped.read_ts`. The input is sorted by key and then newest first."""
     decided = b""
-    for version in without_dropped(versions, read_ts):
+    read_ts = dropped.read_ts
+    for version in dropped.filter_versions(versions):
         if version[0] != decided and version[1] <= read_ts:
             decided = version[0]
             if version[2] is not None:

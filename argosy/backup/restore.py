@@ -13,6 +13,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
+from argosy.backup.dropped import DroppedSpans
 from argosy.backup.export import SpanReader, call_pd, closed_timestamp
 from argosy.backup.jobs import Job, Progress
 from argosy.backup.leases import LeaseLoader, live_ttls, under_lease
@@ -237,7 +238,8 @@ class Restore:
         """Yield the permanent rows. The SQL catalog and system keys come last, so that no table appears half filled."""
         merged = merge_streams([self._versions(each) for each in reversed(self._target.chain)], self._resources)
         catalog, system = Spool(self._resources), Spool(self._resources)
-        visible = visible_versions(merged, self._target.timestamp)
+        dropped = DroppedSpans(self._target.timestamp)
+        visible = visible_versions(merged, dropped)
         for version, attachment in with_attachments(visible, self._attachments.by_key()):
             key = version[0]
             if key[0] in _SPACES_WITH_EXCLUSIONS and any(start <= key < end for start, end in NOT_RESTORED):
@@ -255,7 +257,8 @@ class Restore:
                     yield key, version[1], restored_row(version[2] or b"", version[1])
             else:
                 yield version
-        yield from catalog.read()
+        # Garbage collection could meet a false marker before the descriptor that refutes it has been restored.
+        yield from (version for version in catalog.read() if version[0] not in dropped.false_markers)
         yield from system.read()
 
 

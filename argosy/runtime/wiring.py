@@ -142,7 +142,7 @@ def build_store(
     services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}
     services |= HoldService(router, retention, wall_clock).services()
     collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds)
-    sources = MetricSources(log_store, router, gc_worker, collector, lease_keeper, busy_seconds)
+    sources = MetricSources(log_store, router, gc_worker, collector, tracker.dropped_tables, lease_keeper, busy_seconds)
     services[PollWatches] = WatchEndpoint(lambda: store, resolver.resolve, watch_limits or limits_for(retention, scale))
     hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)

@@ -6,6 +6,7 @@ check.py       the entry point, and the passes over a table
 rows.py        the constraints that each row must satisfy, including foreign keys
 indexes.py     the comparison of an index with its table
 duplicates.py  the search for equal keys
+storage.py     storage with two owners, or with a drop marker
 values.py      values that are equal in SQL but stored differently
 reader.py      the reads of one table
 report.py      the findings, and the advice for each kind

@@ -13,6 +13,7 @@ from argosy.sql.integrity.indexes import IndexComparison
 from argosy.sql.integrity.reader import Progress, TableReader
 from argosy.sql.integrity.report import Damage, Report, TableFindings, Unchecked
 from argosy.sql.integrity.rows import find_orphans, row_rules
+from argosy.sql.integrity.storage import StorageCheck
 from argosy.sql.storage.catalog import Table, all_tables
 from argosy.sql.storage.databases import DEFAULT_NAMES, created_databases, keyspace_of
 from argosy.sql.storage.index_entries import tuple_getter
@@ -48,6 +49,7 @@ class SqlCheck:
         self.report = Report()
         self._workspace = workspace
         self._progress = progress
+        self._storage = StorageCheck()
 
     def check_database(self, snapshot: KvTransaction, database: str = DEFAULT_NAMES[0]) -> Coro[None]:
         """Check the tables in the keyspace of a snapshot."""
@@ -56,8 +58,10 @@ class SqlCheck:
             name = quote_unless_plain(table.name)
             label = f"database {database}, table {name} ({number} of {len(tables)})"
             reader = TableReader(table, snapshot, self._labelled_progress(label))
+            findings = TableFindings(self.report, database, table)
+            yield from self._storage.check_table(database, table, snapshot, findings)
             try:
-                yield from self._check_table(table, tables, reader, TableFindings(self.report, database, table))
+                yield from self._check_table(table, tables, reader, findings)
             except SqlError as error:
                 problem = "; ".join(filter(None, (error.message, error.hint)))
                 self.report.unchecked.append(Unchecked(database, name, problem))

@@ -39,6 +39,16 @@ class Damage(Enum):
         "rows violate foreign key {name}",
         "Repair the referenced table if it is damaged. Then insert the missing rows there, or change these.",
     )
+    MARKED_STORAGE = (
+        "storage that is in use is marked as dropped",
+        "Upgrade all nodes now: release 0.4.0 would remove the data, and later releases withdraw the marker. "
+        "Then take a backup with --full.",
+    )
+    SHARED_INDEX = "index {name} shares its storage with another", "Run REINDEX TABLE {table}."
+    SHARED_ROWS = (
+        "the table shares its storage with another",
+        "Copy the rows of each to a new table with INSERT ... SELECT, and drop both.",
+    )
 
     def __init__(self, problem: str, advice: str) -> None:
         self.problem = problem

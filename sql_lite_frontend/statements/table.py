@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import INDEXES_MAX
 from argosy.sql.base.system.qualified import sibling_name
@@ -16,7 +17,9 @@ from argosy.sql.parser import ast
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.key_encoding import (
     CATALOG_TABLE_ID,
+    COUNTERS_PREFIX,
     DROPPED_PREFIX,
+    VERSION_KEY,
     dropped_key,
     index_key,
     prefix_end,
@@ -25,8 +28,10 @@ from argosy.sql.storage.key_encoding import (
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.dropped_spans import push_writers
-from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.client.transaction import KvTransaction, Row
+from argosy.txn.gc.owners import read_owners
 from argosy.txn.protocol.config import CLEAR_SPAN_VERSION
+from argosy.txn.protocol.drop_markers import is_storage
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
 # Most rows per batch. A batch is one scan page, which is also bounded by bytes and by keys visited.
@@ -101,7 +106,7 @@ def purge_dropped(database: KvDatabase, progress: ProgressCallback, storage: Seq
         end = dropped_key(table_prefix(CATALOG_TABLE_ID + 1)) if clears_spans else prefix_end(DROPPED_PREFIX)
         markers = yield from database.scan(DROPPED_PREFIX, end)
         rows_done = 0
-        for marker_key, prefix in markers:
+        for marker_key, prefix in (yield from _without_owner(database.with_keyspace(SQL_SPACE), markers)):
             start: bytes | None = prefix
             while start is not None:
                 count, start = yield from database.run(_purge_batch(start, prefix, marker_key))
@@ -110,6 +115,22 @@ def purge_dropped(database: KvDatabase, progress: ProgressCallback, storage: Seq
                     progress(rows_done, None)
     except (Aborted, OutcomeUnknown, Unavailable):
         pass
+
+
+def _without_owner(database: KvDatabase, markers: list[Row]) -> Coro[list[Row]]:
+    """Return the markers whose keys are not in use (rule DR6). Garbage collection withdraws and reports the others.
+
+    A search of all catalogs is too slow for each dropped sequence or database. A database is in use while it has a
+    catalog version, and only the transaction that retires a counter ever marks it.
+    """
+    if any(is_storage(prefix) for _, prefix in markers):
+        owners = yield from database.run(read_owners)
+        return [(key, prefix) for key, prefix in markers if owners.is_unowned(prefix)]
+    unused = []
+    for key, prefix in markers:
+        if prefix.startswith(COUNTERS_PREFIX) or (yield from database.get(prefix + VERSION_KEY)) is None:
+            unused.append((key, prefix))
+    return unused
 
 
 def _purge_batch(

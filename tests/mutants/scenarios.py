@@ -12,13 +12,14 @@ from tests.simulator import (
     zone_scenarios,
 )
 from tests.simulator.faults import test_grants, test_relays
-from tests.simulator.storage import test_collection, test_many_spans, test_sampling, test_slow_reads
+from tests.simulator.storage import test_collection, test_many_spans, test_ownership, test_sampling, test_slow_reads
 from tests.txn.gc import test_survey
 from tests.txn.watch.test_structures import test_buffer_delivers_each_change_once_whatever_the_replies as run_replies
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
 SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS
+SCENARIOS |= test_ownership.SCENARIOS
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
 SCENARIOS["many-spans"] = test_many_spans.run_spans
 SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans

@@ -1,7 +1,8 @@
 """Background removal of the rows of dropped SQL tables and indexes.
 
 DROP commits a marker that names a key prefix. Once the GC safe point has reached it, this module clears the span
-and deletes the marker (rules DR1 to DR3 in docs/internals/schema-changes.md).
+and deletes the marker (rules DR1 to DR3 in docs/internals/schema-changes.md). A marker whose keys have an owner
+is withdrawn instead (rule DR6).
 
 The session itself deletes a dropped part of the catalog, and below cluster version 10 all rows. Each delete writes a
 tombstone, so on a full disk it stops when the reserve is used up. This module then continues after each collection.
@@ -11,6 +12,7 @@ It also drops the storage that a SQL transaction was loading when its process di
 transaction holds the safe point at its first snapshot, which precedes its leases.
 """
 
+import logging
 from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
@@ -27,6 +29,7 @@ from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClu
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.gc.owners import read_owners
 from argosy.txn.protocol.config import CLEAR_SPAN_VERSION, GC_BATCH_ROWS
 from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, counter_key, is_storage, prefix_span
 from argosy.txn.protocol.errors import OPERATION_ERRORS
@@ -37,6 +40,8 @@ LEASE_PREFIX: Final = part_key(CatalogPart.LEASES)
 ROWS_PER_TRANSACTION: Final = 500
 MARKERS_PER_PAGE: Final = 128
 PAGE_PAUSE_SECONDS: Final = 0.005  # about as long as a range takes to clear a full page
+
+_log = logging.getLogger("argosy.markers")
 
 
 class DropMarker(NamedTuple):
@@ -58,6 +63,7 @@ class DroppedTableCleaner:
         self._page_rows = page_rows
         self._seen: set[DropMarker] = set()  # the markers that the previous call has left to their sessions
         self._running = False
+        self.refused_deletions = 0
 
     def resume(self, safe_point: int = 0) -> Coro[None]:
         """Clear what was dropped up to `safe_point`, and continue the deletes that sessions have left unfinished."""
@@ -78,11 +84,23 @@ class DroppedTableCleaner:
         others: set[DropMarker] = set()
         start = DROP_MARKER_PREFIX
         end = DROP_MARKER_PREFIX + PREFIX_END
+        catalog = database.begin()
+        if not (yield from catalog.scan(start, end, 1)):
+            return others
+        owners = yield from read_owners(catalog)
+        catalog.rollback()
+        if owners.unreadable is not None:
+            self._refuse(f"all dropped rows, because it cannot read the SQL catalog's row {owners.unreadable!r}")
+            return others
         while rows := (yield from database.begin().scan_versioned(start, end, MARKERS_PER_PAGE)):
             can_clear = yield from has_cluster_version(database, CLEAR_SPAN_VERSION)
             expired = []
             for marker in map(DropMarker._make, rows):
-                if not (can_clear and is_storage(marker.prefix)):
+                if marker.timestamp >= catalog.start_ts:
+                    continue  # The owners may be from before this drop. The next call checks it.
+                if owner := owners.owner_of(marker.prefix):
+                    yield from self._withdraw(marker, owner)
+                elif not (can_clear and is_storage(marker.prefix)):
                     others.add(marker)
                 elif marker.timestamp <= safe_point:
                     expired.append(marker)
@@ -91,6 +109,16 @@ class DroppedTableCleaner:
             yield Sleep(0.0)  # Local ranges answer within the current step.
             start = rows[-1][0] + b"\x00"
         return others
+
+    def _withdraw(self, marker: DropMarker, owner: str) -> Coro[None]:
+        """Delete the marker of keys that are in use, unless a real drop has written it again since."""
+        self._refuse(f"the data of {owner}, which was marked as dropped but is in use")
+        with suppress(*OPERATION_ERRORS):  # The next call refuses it again.
+            yield from self._database.put_if(marker.key, None, marker.timestamp)
+
+    def _refuse(self, kept: str) -> None:
+        self.refused_deletions += 1
+        _log.error("garbage collection has kept %s; run `argosy check --sql`, and take a backup with --full", kept)
 
     def _clear_all(self, markers: list[DropMarker]) -> Coro[None]:
         """Clear the spans of markers, and delete the markers of those that are empty then."""

@@ -105,7 +105,7 @@ class SafePointTracker:
         self._cluster = cluster
         self._database = KvDatabase(router, SYSTEM_SPACE)
         self._holds = HoldMonitor(self._database, wall_clock)
-        self._dropped_tables = DroppedTableCleaner(self._database.with_keyspace(SQL_SPACE))
+        self.dropped_tables = DroppedTableCleaner(self._database.with_keyspace(SQL_SPACE))
 
     def run(self, is_leader: Callable[[], bool]) -> Coro[None]:
         """Run a pass at every GC interval for as long as `is_leader()` is true."""
@@ -121,7 +121,7 @@ class SafePointTracker:
             on_progress = partial(self._checkpoint, gc_pass)
             if (yield from self._worker.advance(target.timestamp, target.progress, on_progress)):
                 gc_pass.target = None
-                yield Spawn(self._dropped_tables.resume(target.timestamp))
+                yield Spawn(self.dropped_tables.resume(target.timestamp))
         interval = self._retention.seconds / SAMPLES_PER_RETENTION
         if not gc_pass.retained or gc_pass.retained[-1].time + interval <= self._wall_clock():
             timestamp = yield from self._router.get_timestamps()

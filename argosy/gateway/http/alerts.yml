@@ -45,6 +45,13 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "{{ $value | humanizePercentage }} of the commits abort."}
+      - alert: ArgosyDeletionRefused
+        # A node can refuse before its first scrape, which `increase` would miss.
+        expr: >-
+          argosy_gc_refused_deletions_total > 0
+          unless argosy_gc_refused_deletions_total == argosy_gc_refused_deletions_total offset 1d
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} has kept SQL data that was marked as dropped."}
       - alert: ArgosyGarbageCollectionFailing
         expr: >-
           sum by (job) (increase(argosy_gc_failed_passes_total[1h])) > 0

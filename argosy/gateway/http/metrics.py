@@ -45,6 +45,7 @@ COUNTERS: Final = {
     "gc_passes": "Garbage collection passes that this node has completed.",
     "gc_failed_passes": "Garbage collection passes that this node could not complete.",
     "gc_removed_rows": "Rows that this node's garbage collection has removed.",
+    "gc_refused_deletions": "Removals of dropped SQL data that this node has refused, because it may be in use.",
     "gc_surveys": "Scans of a range for garbage that this node has begun.",
     "watch_changes": "Changes that this node has sent to watches.",
     "watch_rejections": "Requests of watches that this node has refused at a limit.",

@@ -115,6 +115,7 @@ class Collector:
             "gc_passes": worker.completed_passes,
             "gc_failed_passes": worker.failed_passes,
             "gc_removed_rows": worker.removed_rows + collector.removed_rows,
+            "gc_refused_deletions": self._sources.gc_cleaner.refused_deletions,
             "gc_surveys": collector.surveys,
             "gc_lag_seconds": collector.lag_seconds(),
             "gc_safe_point": collector.safe_point,

@@ -18,6 +18,7 @@ from argosy.runtime.monitoring.messages import (
     RangeSummaries,
 )
 from argosy.txn.gc.collector import NodeCollector, led_ranges
+from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.leases.reaper import LeaseKeeper
 
@@ -34,6 +35,7 @@ class MetricSources(NamedTuple):
     router: Router
     gc_worker: GcWorker
     gc_collector: NodeCollector
+    gc_cleaner: DroppedTableCleaner
     lease_keeper: LeaseKeeper
     busy_seconds: Callable[[], float]
 

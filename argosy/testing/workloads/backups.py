@@ -9,6 +9,7 @@ from contextlib import ExitStack
 from random import Random
 from typing import NamedTuple
 
+from argosy.backup.dropped import DroppedSpans
 from argosy.backup.export import Exporter, GcHold, closed_timestamp, plan_streams
 from argosy.backup.merge import merge_streams, visible_versions
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
@@ -163,4 +164,5 @@ class BackupWorkload(Workload):
 
 def _restore(chain: list[_Backup], timestamp: int) -> set[Version]:
     with ExitStack() as resources:
-        return set(visible_versions(merge_streams([iter(each.versions) for each in chain[::-1]], resources), timestamp))
+        merged = merge_streams([iter(each.versions) for each in chain[::-1]], resources)
+        return set(visible_versions(merged, DroppedSpans(timestamp)))

@@ -4,12 +4,16 @@ The clients follow SQL's protocol with plain keys, which gives many more drops i
 model checks that no row is cleared too early (rules DR1 and DR2).
 """
 
+import logging
 from collections.abc import Callable
 from functools import partial
 from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.sql.storage.descriptor_encoding import decode_table, encode_table
+from argosy.sql.storage.descriptors import Table
+from argosy.sql.storage.key_encoding import table_key, table_prefix
 from argosy.testing.invariants.convergence import run_full_gc
 from argosy.testing.sim.mvcc_model import Versions
 from argosy.testing.workloads.backups import BackupWorkload
@@ -20,17 +24,28 @@ from argosy.txn.evaluation.export import Version
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner, delete_page
 from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END
 
-DESCRIPTOR = b"\x20\x21\x02table"  # Its value is the prefix of the table.
+DESCRIPTOR = table_key("table")
 TABLES_START = b"\x22"
 TABLES_END = b"\x23"
+FIRST_STORAGE_ID = 256
 PREFIX_BYTES = 3
 COUNTER = b"\x20"
 ROWS = [b"\x21\x01%d" % number for number in range(6)]
 FINAL_PASSES = 5
+_NULL_HANDLER = logging.NullHandler()
 
 
-def _table_prefix(number: int) -> bytes:
-    return TABLES_START + number.to_bytes(2)
+def expect_false_markers() -> None:
+    """Keep the reports of false markers off the terminal. A configured log still gets them."""
+    logging.getLogger("argosy.markers").addHandler(_NULL_HANDLER)
+
+
+def _storage_id(descriptor: bytes | None) -> int:
+    return FIRST_STORAGE_ID if descriptor is None else decode_table(descriptor).storage_id
+
+
+def _prefix_of(descriptor: bytes | None) -> bytes:
+    return table_prefix(_storage_id(descriptor))
 
 
 class DropWorkload(BackupWorkload):
@@ -42,7 +57,8 @@ class DropWorkload(BackupWorkload):
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
-        self.keys = [_table_prefix(number) + rng.choice(ROWS) for number in range(12)]
+        expect_false_markers()
+        self.keys = [table_prefix(FIRST_STORAGE_ID + number) + rng.choice(ROWS) for number in range(12)]
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Take a backup, or run one transaction."""
@@ -53,8 +69,8 @@ class DropWorkload(BackupWorkload):
         if self.rng.random() < 0.13:
             yield from self.run_operation(client, self._drop(database))
             return
-        bodies = (self._write, self._read, self._reserve_late, self._purge, partial(self._clean, database))
-        (body,) = self.rng.choices(bodies, (12, 3, 2, 2, 2))
+        bodies = (self._write, self._read, self._reserve_late, self._purge, self._mark, partial(self._clean, database))
+        (body,) = self.rng.choices(bodies, (12, 3, 2, 2, 1, 2))
         yield from self.run_operation(client, self.run_txn_once(database, body))
 
     def finish(self, database: KvDatabase) -> Coro[None]:
@@ -65,7 +81,7 @@ class DropWorkload(BackupWorkload):
         for _ in range(FINAL_PASSES):
             yield from cleaner.resume((yield from run_full_gc(database.router)))
             _, rows = yield from self.retry_until_ok(database.scan)
-            current = dict(rows).get(DESCRIPTOR, _table_prefix(0))
+            current = _prefix_of(dict(rows).get(DESCRIPTOR))
             left = [key for key, _ in rows if not key.startswith((DESCRIPTOR, current))]
             if not left:
                 return
@@ -74,11 +90,11 @@ class DropWorkload(BackupWorkload):
     def _state_at(self, history: Versions, timestamp: int) -> set[Version]:
         """Return only the rows of the table that was current at a timestamp (rule DR4)."""
         state = super()._state_at(history, timestamp)
-        current = {key: value for key, _, value in state}.get(SQL_SPACE + DESCRIPTOR) or _table_prefix(0)
+        current = _prefix_of({key: value for key, _, value in state}.get(SQL_SPACE + DESCRIPTOR))
         return {each for each in state if each[0].startswith(SQL_SPACE + current)}
 
     def _current_prefix(self, transaction: KvTransaction) -> Coro[bytes]:
-        return (yield from transaction.get(DESCRIPTOR)) or _table_prefix(0)
+        return _prefix_of((yield from transaction.get(DESCRIPTOR)))
 
     def _write(self, transaction: KvTransaction) -> Coro[None]:
         prefix = yield from self._current_prefix(transaction)
@@ -96,13 +112,20 @@ class DropWorkload(BackupWorkload):
         written_prefix = yield from self._current_prefix(writer)
         writer.put(written_prefix + self.rng.choice(ROWS) + b"late", self._value())
         transaction = database.begin()
-        prefix = yield from self._current_prefix(transaction)
+        storage_id = _storage_id((yield from transaction.get(DESCRIPTOR)))
+        prefix = table_prefix(storage_id)
         transaction.put(DROP_MARKER_PREFIX + prefix, prefix)
-        transaction.put(DESCRIPTOR, _table_prefix(int.from_bytes(prefix[1:]) + 1))
+        transaction.put(DESCRIPTOR, encode_table(Table(storage_id + 1, "table", columns=(), primary_key=())))
         yield from transaction.commit()
         yield from push_writers(database, [written_prefix])
         yield from writer.commit()
         self._problem = f"a write to {written_prefix!r} was committed after its drop (rule DR5)"
+
+    def _mark(self, transaction: KvTransaction) -> Coro[None]:
+        """Mark the current table as dropped, which must have no effect (rule DR6)."""
+        if descriptor := (yield from transaction.get(DESCRIPTOR)):
+            prefix = _prefix_of(descriptor)
+            transaction.put(DROP_MARKER_PREFIX + prefix, prefix)
 
     def _reserve_late(self, transaction: KvTransaction) -> Coro[None]:
         """Advance the counter of the oldest table, which may be dropped, without reading the catalog."""

@@ -87,7 +87,7 @@ def test_new_index_avoids_an_id_that_was_not_reserved(pg, before):
 )
 def test_indexes_with_shared_storage_can_be_separated(pg, repair, names):
     share_storage(pg)
-    assert damage(pg)
+    assert "shared_index" in damage(pg)
     pg(repair)
     assert list(index_ids(pg)) == names
     assert not damage(pg)

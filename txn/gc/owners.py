@@ -1,0 +1,128 @@
+"""The published objects that own SQL keys, against which drop markers are checked (rule DR6).
+
+Nodes do not load the SQL engine for this. They read only the ids and names in a descriptor, whose stored form is
+defined in sql_lite_frontend/storage/descriptor_encoding.py.
+"""
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from argosy.node.base.codec import decode_plain
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.errors import Malformed
+from argosy.ranges.base.sql_layout import (
+    DEFAULT_DATABASE_ID,
+    PRIMARY_INDEX_ID,
+    CatalogPart,
+    catalog_key,
+    database_prefix,
+    encode_ids,
+    id_end,
+    part_key,
+)
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.drop_markers import PREFIX_END
+
+PAGE_ROWS: Final = 256
+_TUPLE_FORMAT: Final = 3
+_TUPLE_FIELDS: Final = ("id", "name", "columns", "primary_key", "indexes")
+_TABLES: Final = part_key(CatalogPart.TABLES)
+_SEQUENCES: Final = part_key(CatalogPart.SEQUENCES)
+_DATABASE_NAMES: Final = part_key(CatalogPart.DATABASE_NAMES)
+_CATALOGS: Final = part_key(CatalogPart.CATALOGS)
+
+
+class Claim(NamedTuple):
+    """A key prefix that a marker could name, and a phrase for the object that owns it."""
+
+    prefix: bytes
+    owner: str
+
+
+class Owners:
+    """The owners of key prefixes in one snapshot of all catalogs.
+
+    `databases` maps the prefix of each catalog to a phrase for its database. A dropped one owns nothing, although its
+    descriptors stay until they are purged. While a row is `unreadable`, no prefix is known to be without an owner.
+    """
+
+    def __init__(self) -> None:
+        self.databases = {database_prefix(DEFAULT_DATABASE_ID): "the default database"}
+        self.unreadable: bytes | None = None
+        self._owners: dict[bytes, str] = {}
+
+    def owner_of(self, prefix: bytes) -> str | None:
+        """Return a phrase for the table, index, sequence or database that has this prefix, if there is one."""
+        return self._owners.get(prefix) or self.databases.get(prefix)
+
+    def is_unowned(self, prefix: bytes) -> bool:
+        """Return whether it is certain that a prefix has no owner."""
+        return self.unreadable is None and self.owner_of(prefix) is None
+
+    def add_row(self, key: bytes, value: bytes) -> None:
+        """Add any row of the catalogs. A database's name must precede its descriptors, as it does in key order."""
+        try:
+            self._add_row(key, value)
+        except (Malformed, AttributeError, LookupError, OverflowError, TypeError, ValueError):
+            self.unreadable = key
+
+    def _add_row(self, key: bytes, value: bytes) -> None:
+        if key.startswith(_DATABASE_NAMES):
+            name, database_id = decode_plain(value)
+            self.databases[database_prefix(database_id)] = f"database {name!r}"
+        catalog = key[: id_end(key, len(_CATALOGS))] if key.startswith(_CATALOGS) else b""
+        if catalog in self.databases:
+            for claim in _claims(key.removeprefix(catalog), value):
+                self._owners[claim.prefix] = f"{claim.owner} of {self.databases[catalog]}"
+
+
+def _claims(key: bytes, value: bytes) -> Iterator[Claim]:
+    if key.startswith(_TABLES):
+        yield from _table_claims(value)
+    elif key.startswith(_SEQUENCES):
+        _, fields = decode_plain(value)
+        sequence = dict(fields)
+        counter = catalog_key(DEFAULT_DATABASE_ID, CatalogPart.COUNTERS, sequence.get("counter_id", 0))
+        yield Claim(counter, f"sequence {_shown(sequence['name'])}")
+
+
+def _table_claims(descriptor: bytes) -> Iterator[Claim]:
+    stored_format, *parts = decode_plain(descriptor)
+    if stored_format == _TUPLE_FORMAT:
+        table = dict(zip(_TUPLE_FIELDS, parts, strict=False))
+        indexes = [{"id": index_id, "name": name} for index_id, name, *_ in table["indexes"]]
+    else:
+        (fields,) = parts
+        table = dict(fields)
+        indexes = [dict(each) for each in table.get("indexes", ())]
+    storage_id = table.get("storage_id", table["id"])
+    owner = f"table {_shown(table['name'])}"
+    yield Claim(encode_ids(storage_id), owner)
+    yield Claim(encode_ids(storage_id, PRIMARY_INDEX_ID), owner)
+    for index in indexes:
+        yield Claim(encode_ids(storage_id, index["id"]), f"index {_shown(index['name'])} of {owner}")
+
+
+def _shown(stored_name: str) -> str:
+    """Quote a name. An unprintable character separates it from its schema."""
+    return repr("".join(each if each.isprintable() else "." for each in stored_name))
+
+
+def read_owners(snapshot: KvTransaction) -> Coro[Owners]:
+    """Return the owners in all databases. `snapshot` must be on the plain SQL key space."""
+    owners = Owners()
+    yield from _add_rows(owners, snapshot, _DATABASE_NAMES)
+    for catalog in owners.databases:
+        yield from _add_rows(owners, snapshot, catalog + _TABLES)
+        yield from _add_rows(owners, snapshot, catalog + _SEQUENCES)
+    return owners
+
+
+def _add_rows(owners: Owners, snapshot: KvTransaction, prefix: bytes) -> Coro[None]:
+    start: bytes | None = prefix
+    while start is not None:
+        page = yield from snapshot.scan_page(start, prefix + PREFIX_END, PAGE_ROWS)
+        for key, value in page.rows:
+            owners.add_row(key, value)
+        start = page.resume_key
+        yield Sleep(0.0)  # Local ranges answer within the current step.

@@ -3,6 +3,7 @@
 Apart from a backup's id, which has only hexadecimal digits, no path comes from the content of a file.
 """
 
+import logging
 import os
 import re
 from collections.abc import Iterator
@@ -33,6 +34,8 @@ _URL_START: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://")
 _S3_URL: Final = re.compile(r"s3://([A-Za-z0-9._-]{1,255})(?:/([^?#@\x00-\x1f]{0,900}))?")
 
 Secret = str | bytes | None
+
+_log = logging.getLogger("argosy")
 
 
 def bucket_of(place: StrPath) -> tuple[str, str] | None:
@@ -154,6 +157,12 @@ class Repository:
                         raise damaged(path, f"it has {size} bytes instead of {file.size}")
         return chain[::-1]
 
+    def is_whole_full_backup(self, number: int) -> bool:
+        """Return whether a backup needs no other, and has all of its files in the right sizes."""
+        with skipping_damage():
+            return len(self.chain(number)) == 1
+        return False
+
     def blocks(self, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
         """Yield the versions and the stored size of each block of a backup's data files, in key order."""
         return self._read_files(manifest, self._data_files(manifest))
@@ -229,6 +238,9 @@ class Staging:
         kept -= {each.number for each in own}
         # A forged time must not expire anything. Chains under an earlier passphrase go if they are below the boundary.
         boundary = oldest_needed(list(repository.authenticated(own)), retain, gap_max)
+        if boundary and not repository.is_whole_full_backup(boundary):
+            _log.warning("backup %d in %s is incomplete, so older backups are kept", boundary, repository.name)
+            return
         with file_errors("remove expired backups from", repository.storage.path()):
             repository.storage.remove_below(boundary, kept)
 

@@ -4,6 +4,7 @@ A replica id is never reused. A removed replica leaves a tombstone, so that a la
 empty log and no memory of its votes.
 """
 
+import logging
 from collections.abc import Callable
 from dataclasses import replace
 from math import inf
@@ -39,6 +40,8 @@ from argosy.node.storage.disk.space import DiskSpaceMonitor, disk_monitor_of
 INITIAL_ENTRY_ID = EntryId(1, 1)  # The start of a new group's log. Its initial data is not in the log.
 SPLIT_CAMPAIGN_HEARTBEATS = 1.5
 PD_ELECTION_SPREAD_SECONDS = 0.1  # The placement driver is elected sooner, because all other groups need it.
+
+_log = logging.getLogger("argosy")
 
 
 class ReplicaManager:
@@ -300,6 +303,9 @@ class ReplicaManager:
         if 0 < self.quarantined.get(group_id, 0) <= replica_id:
             self._end_quarantine(group_id, replica_id)
         elif replica is not None and replica.replica_id <= replica_id:
+            if _is_only_copy(replica):
+                _log.error("range %d is kept here, because this is its only voter; check `argosy ranges`", group_id)
+                return
             self._destroy(replica, replica_id, None if replica.machine is None else replica.machine.span())
             self._store.observer.on_removed(replica)
 
@@ -398,6 +404,7 @@ class ReplicaManager:
                 lagging[group_id] = None
         if compact_index > raft.log.offset:
             raft.step(Compact(compact_index))
+            assert raft.log.offset <= replica.flushed_index, "a log must keep the entries whose rows are not durable"
             self._log_store.compact(group_id, raft.log.offset)
 
     def _has_room_for_logs(self) -> bool:
@@ -407,6 +414,13 @@ class ReplicaManager:
     def _clear_lagging(self, group_id: int) -> None:
         for groups in self._lagging.values():
             groups.pop(group_id, None)
+
+
+def _is_only_copy(replica: Replica) -> bool:
+    """Return whether a replica is its group's only voter. Nothing can remove it without an entry in its own log."""
+    configuration = replica.raft.configuration
+    voter_ids = {each.replica_id for each in (*configuration.voters, *configuration.outgoing)}
+    return voter_ids == {replica.replica_id} and replica.machine is not None and not replica.machine.frozen_merge_id
 
 
 def reconcile_log(group_id: int, applied: int, start: EntryId, log: RecoveredLog) -> tuple[EntryId, list[Entry], bool]:

@@ -30,7 +30,7 @@ from argosy.node.storage.disk.lmdb_environment import (
     map_size,
     open_environment,
 )
-from argosy.node.storage.integrity.inspection import inspect_state
+from argosy.node.storage.integrity.inspection import Inspection, inspect_state
 from argosy.node.storage.integrity.repair import writer_lock
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.log.wal import WAL_FILE, WriteAheadLog
@@ -64,7 +64,7 @@ def compact_files(path: Path, progress: Progress) -> None:
             for store in (directory.state_path, directory.log_path):
                 Ballast(store).release()
             _compact_log(directory.log_path, decode_replica_states(inspection.records.items(), directory.state_path))
-            _compact_state(directory.state_path, inspection.rows, progress)
+            _compact_state(directory.state_path, inspection, progress)
     except (lmdb.Error, OSError) as error:
         raise DiskError(
             f"{path} could not be compacted: {describe_error(error)}; the data is intact, and compaction needs free "
@@ -90,8 +90,9 @@ def _install(file: Path, store: Path) -> None:
     sync_directory(store)
 
 
-def _compact_state(path: Path, rows: int, progress: Progress) -> None:
+def _compact_state(path: Path, original: Inspection, progress: Progress) -> None:
     """Copy the trees in key order. Appending fills every page, whereas LMDB's own compaction keeps half-empty ones."""
+    rows = original.rows
     size = map_size(path, STATE_MAP_DIVISOR)
     with _work_directory(path) as work:
         with (
@@ -102,6 +103,9 @@ def _compact_state(path: Path, rows: int, progress: Progress) -> None:
                 for copied in _copy_tree(source, target, name):
                     if name == ROWS_TREE:
                         progress("copying", min(copied, rows), rows)  # A long key has several entries.
+        copy = inspect_state(work, partial(progress, "checking"))
+        if copy.problem or copy.rows != rows or copy.records != original.records:
+            raise OSError(f"the copy of the rows differs from the original {copy.problem}".rstrip())
         _install(work / DATA_FILE, path)
 
 

@@ -8,6 +8,7 @@ A session that has lost its lock ends, because its names could now stand for per
 loss yet. But the drop changes the catalog version, so it asks the cluster before it resolves names under a new one.
 """
 
+import logging
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -48,6 +49,8 @@ from argosy.txn.recipes.lock import Contender
 from argosy.txn.recipes.names import ADVISORY_LOCKS, LOCK
 
 DELETED_KEYS_MAX = 1_000  # ON COMMIT DELETE ROWS replaces the storage of a larger table, which is a schema change.
+
+_log = logging.getLogger("argosy")
 
 
 def _change(engine: PostgresEngine, body: Callable[[SchemaContext], Coro[None]]) -> Coro[None]:
@@ -174,6 +177,11 @@ def _lock_of(engine: PostgresEngine, name: str) -> Contender:
 
 
 def _remove(engine: PostgresEngine, name: str) -> Coro[None]:
+    if not name.startswith(TEMPORARY_PREFIX):  # CREATE SCHEMA refuses such names.
+        _log.error("schema %r was listed as temporary but is not, so it is kept", name)
+        yield from engine.database.delete(temporary_schema_key(name))
+        return
+
     def remove(context: SchemaContext) -> Coro[None]:
         yield from drop_namespace(context, name)
         context.transaction.delete(temporary_schema_key(name))

@@ -66,6 +66,16 @@ def test_a_chain_with_a_missing_file_is_replaced(site):
     assert site.backups() == [(1, True), (2, True)]
 
 
+def test_an_incomplete_backup_does_not_replace_older_ones(site):
+    site.db.backup(site.path)
+    site.db.backup(site.path, full=True)
+    (site.path / "000002" / "data-1").unlink()
+    for expected in ([1, 2, 3], [3, 4]):
+        site.now += 2 * HOUR
+        site.db.backup(site.path, full=True, retain=HOUR)
+        assert [number for number, _ in site.backups()] == expected
+
+
 def test_the_backups_of_another_cluster_are_neither_buried_nor_removed(site):
     with argosy.open(":memory:") as lost:
         lost.backup(site.path)

@@ -7,8 +7,10 @@ from random import Random
 import pytest
 
 import argosy
+from argosy.node.storage import compaction
 from argosy.node.storage.compaction import compact_files
 from argosy.node.storage.integrity.inspection import inspect_state
+from argosy.node.storage.state.format import ROWS_TREE
 
 ROW_BYTES = 416
 
@@ -73,3 +75,22 @@ def test_a_damaged_directory_is_left_alone(tmp_path):
     with pytest.raises(argosy.CorruptionError):
         compact_files(tmp_path, lambda *_: None)
     assert file.read_bytes() == damaged
+
+
+def test_an_incomplete_copy_does_not_replace_the_rows(tmp_path, monkeypatch):
+    copy_tree = compaction._copy_tree
+
+    def lose_a_row(source, target, name):
+        yield from copy_tree(source, target, name)
+        if name == ROWS_TREE:
+            with target.begin(write=True, db=target.open_db(name)) as writer:
+                cursor = writer.cursor()
+                assert cursor.last() and cursor.delete()
+
+    with argosy.open(tmp_path) as db:
+        db["key"] = b"value"
+    monkeypatch.setattr(compaction, "_copy_tree", lose_a_row)
+    with pytest.raises(argosy.DiskError, match="differs from the original"):
+        compact_files(tmp_path, lambda *_: None)
+    with argosy.open(tmp_path) as db:
+        assert db["key"] == b"value"

@@ -73,6 +73,7 @@ def test_export_is_not_retried_after_replica_is_removed():
     node = LeaderNode()
     export_id = node.start_export()
     node.step(SnapshotExported(export_id, 0, b"", ()))
+    node.replica.raft.configuration = TWO_VOTERS  # An only voter cannot be removed.
     node.store.replicas.remove(GROUP, 2)
     node.store.step(EXPORT_RETRY_SECONDS + 0.1, ())
     assert node.reports == []

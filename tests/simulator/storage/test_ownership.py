@@ -20,6 +20,7 @@ from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.convergence import run_full_gc
 from argosy.testing.runner.simulation import Simulation
+from argosy.testing.workloads.drops import expect_false_markers
 from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, GatewayWorkload, query
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 
@@ -39,6 +40,7 @@ class LoadWorkload(GatewayWorkload):
 
     def __init__(self, rng, clock):
         super().__init__(rng, clock)
+        expect_false_markers()
         self.keys = [table_prefix(FIRST_TABLE_ID + each) for each in range(0, 40, 5)]
         self._errors = []
 
@@ -128,3 +130,12 @@ SCENARIOS = {"loads": lambda seed: Simulation(seed, LoadWorkload).run(), "moved-
 @pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.long) for each in range(2, 6))])
 def test_published_storage_stays_intact(scenario, seed):
     SCENARIOS[scenario](seed)
+
+
+def test_only_voter_of_a_range_is_not_removed(caplog):
+    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+        cluster.database.put("key", "value")
+        (node,) = cluster._ready_cluster.cluster.nodes
+        node.store.replicas.remove(group_id=1, replica_id=1)
+        assert cluster.database.get("key") == b"value"
+    assert "its only voter" in caplog.text

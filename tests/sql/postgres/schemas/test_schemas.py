@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 
 import argosy
-from argosy.node.base.codec import decode_plain
+from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.temporary import remove_abandoned
 from argosy.sql.storage.descriptor_encoding import QUALIFIED_FORMAT
-from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.key_encoding import prefix_end, temporary_schema_key
 from argosy.sql.storage.namespaces import RELATIONS, TYPES
 from argosy.txn.client import cluster_version
 from argosy.txn.recipes.lock import Contender
@@ -47,6 +47,15 @@ def test_sessions_with_different_paths_share_no_plan(pg):
             client(f"INSERT INTO t VALUES ({key}, '{name}')")
             assert client(f"SELECT s FROM t WHERE id = {key}") == [(name,)]
             assert client("SELECT s FROM t WHERE id = $1", key) == [(name,)]
+
+
+def test_sweep_keeps_a_permanent_schema_that_is_listed_as_temporary(pg, caplog):
+    pg("CREATE SCHEMA a; CREATE TABLE a.t AS SELECT 1 AS n")
+    pg.wait(pg.engine.database.put(temporary_schema_key("a"), encode_plain(("a", 0))))
+    sweep(pg)
+    sweep(pg)
+    assert pg("TABLE a.t") == [(1,)]
+    assert caplog.text.count("listed as temporary") == 1
 
 
 def test_copy_follows_the_path(pg):

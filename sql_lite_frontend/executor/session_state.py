@@ -28,20 +28,17 @@ DrawnValues = tuple[Mapping[int, int], int | None, int]
 class ConnectionCalls(Protocol):
     """The SQL functions that only a PostgreSQL connection can execute."""
 
-    def start_attempt(self) -> None:
-        """Note that the statement starts, or starts again."""
+    def rewinder(self) -> Callable[[], None]:
+        """Return the function that replays the calls from the present one on."""
+        ...
 
     def call(
         self, name: str, arguments: tuple[Any, ...], state: "TransactionState", wait: Callable[..., NoReturn]
     ) -> Any:
         """Return the result of a function, or NotImplemented. `wait` restarts the statement after a request."""
 
-    def finish(self) -> Coro[None]:
-        """Do what the calls of a successful attempt have left for its end."""
-        ...
-
-    def nested(self) -> "ConnectionCalls":
-        """Return the calls of a statement that stored code runs inside the present one."""
+    def sleep(self) -> Coro[None]:
+        """Sleep for the time that the calls so far have asked for."""
         ...
 
 
@@ -53,6 +50,10 @@ class Participant:
 
     def start_attempt(self) -> None:
         """Note that the statement starts again."""
+
+    def finish_statement(self) -> Coro[None]:
+        """Undo what only an earlier attempt of the statement has done."""
+        yield from ()
 
     def before_commit(self, transaction: KvTransaction) -> Coro[None]:
         """Prepare for the commit of a transaction that has writes."""
@@ -132,6 +133,18 @@ class SessionState:
     def drawn_values(self) -> DrawnValues:
         """Return what `currval`, `lastval` and `last_insert_rowid` now report."""
         return self.current_values, self.last_value, self.last_row_id
+
+    def rewinder(self) -> Callable[[], None]:
+        """Return the function that work must call before it starts again from here. It undoes what a rollback keeps."""
+        drawn = self.current_values, self.last_value, self.last_row_id
+        rewind_calls = None if self.calls is None else self.calls.rewinder()
+
+        def rewind() -> None:
+            self.restore_drawn(drawn)
+            if rewind_calls is not None:
+                rewind_calls()
+
+        return rewind
 
     def restore_drawn(self, drawn: DrawnValues) -> None:
         """Forget the values of an attempt that is retried without the client's knowledge."""

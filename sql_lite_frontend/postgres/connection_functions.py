@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 VOID = ""
 SLEEP_SECONDS_MAX = 1e9
 _SESSION_LOCKS = ("pg_advisory_lock", "pg_try_advisory_lock", "pg_advisory_lock_shared", "pg_try_advisory_lock_shared")
-Position = tuple[dict[tuple[str, Key], int], float, int]
 
 
 class PostgresCalls(Participant):
@@ -52,26 +51,22 @@ class PostgresCalls(Participant):
 
     def start_attempt(self) -> None:
         """Begin to replay the calls."""
-        self.rewind(({}, 0.0, self._notice_count))
+        self._rewind({}, 0.0, self._notice_count)
 
-    def position(self) -> Position:
-        """Return how far the attempt has got."""
-        return dict(self._replayed), self._owed, len(self._session.notices)
+    def rewinder(self) -> Callable[[], None]:
+        """Return the function that replays the calls from the present one on."""
+        return partial(self._rewind, dict(self._replayed), self._owed, len(self._session.notices))
 
-    def rewind(self, position: Position) -> None:
-        """Replay the calls from a position on, and take back what RAISE has reported since then."""
-        self._replayed, self._owed = dict(position[0]), position[1]
-        notices, count = self._session.notices, position[2]
+    def _rewind(self, replayed: dict[tuple[str, Key], int], owed: float, count: int) -> None:
+        """Return to an earlier call, and take back what RAISE has reported after the first `count` notices."""
+        self._replayed = dict(replayed)
+        self._owed = owed
+        notices = self._session.notices
         if len(notices) > count:
             notices[count:] = [each for each in notices[count:] if not each.is_raised]
 
-    def nested(self) -> "_NestedCalls":
-        """Return the calls of a statement that stored code runs inside this one."""
-        return _NestedCalls(self)
-
-    def finish(self) -> Coro[None]:
-        """Sleep for the time that is owed, and undo the session's locks that only an earlier attempt has taken."""
-        yield from self.sleep()
+    def finish_statement(self) -> Coro[None]:
+        """Undo the session's locks that only an earlier attempt has taken."""
         for (name, key), results in self._results.items():
             while name in _SESSION_LOCKS and len(results) > self._replayed.get((name, key), 0):
                 if results.pop():
@@ -130,11 +125,3 @@ class PostgresCalls(Participant):
             depth = len(state.savepoints) if "xact" in name else None
             result = yield from locks.acquire(key, is_shared, depth, "try" not in name, timeout)
         self._results.setdefault((name, key), []).append(result)
-
-
-class _NestedCalls:
-    """The calls of a statement in stored code. They are replayed with those of the client's statement."""
-
-    def __init__(self, calls: PostgresCalls) -> None:
-        self.call, self.nested, self.finish = calls.call, calls.nested, calls.sleep
-        self.start_attempt = partial(calls.rewind, calls.position())

@@ -13,7 +13,7 @@ from argosy.txn.client.revalidation import next_snapshot
 T = TypeVar("T")
 
 
-def run_statement(body: Body[T], state: TransactionState, is_outermost: bool = False) -> Coro[T]:
+def run_statement(body: Body[T], state: TransactionState) -> Coro[T]:
     """Run `body` until its snapshot is as new as its locks. A body that raises must have changed nothing.
 
     The locks of an earlier run stay held meanwhile, so each run needs fewer. The caller releases those that are left
@@ -25,6 +25,7 @@ def run_statement(body: Body[T], state: TransactionState, is_outermost: bool = F
     first_position = position = 0 if attempt.locks is None else attempt.locks.position
     search_count = len(state.catalog.searches)
     table_count = len(state.catalog.handles)
+    rewind = state.session.rewinder()
     locked_storage: dict[int, int] = {}  # by table id
     while True:
         if attempt.is_read_committed:
@@ -61,8 +62,7 @@ def run_statement(body: Body[T], state: TransactionState, is_outermost: bool = F
             position = yield from _lock_table(state, table, mode, locked_storage, first_position)
         if not attempt.is_read_committed:
             yield from transaction.refresh()
-        if is_outermost:
-            state.session.start_attempt()
+        rewind()
 
 
 def _lock_table(

@@ -72,8 +72,6 @@ class SessionCalls:
         self._calls_routines = prepared is not None and prepared.calls_routines
         self._targets = () if prepared is None else prepared.targets
         self._calls = state.session.calls
-        if self._calls is not None and (state.session_functions is not None or state.commands):
-            self._calls = self._calls.nested()
         self._schema = schema
         self._state = state
         self._path = PUBLIC_PATH
@@ -105,19 +103,19 @@ class SessionCalls:
                 self._put_back(each)
 
     def _run_attempts(self, attempt: Callable[[], Coro[T]]) -> Coro[T]:
+        rewind = self._state.session.rewinder()
         for _ in range(RESTARTS_MAX):
             self._moves, self._current_values, self._last_value = [], {}, None
             for each in self._drawn.values():
                 each.used = 0
-            if self._calls is not None:
-                self._calls.start_attempt()
             try:
                 result = yield from self._state.atomically(attempt())
             except _Wait as wait:
                 yield from wait.request()
+                rewind()
                 continue
             if self._calls is not None:
-                yield from self._calls.finish()
+                yield from self._calls.sleep()
             yield from self._publish()
             return result
         raise SqlError("54000", "the statement uses too many sequences", hint="split it into several statements")

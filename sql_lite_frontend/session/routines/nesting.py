@@ -110,8 +110,10 @@ def execute_inside(
         return (yield from _read(result, limit, state))
 
     if is_blind and state.is_read_committed:
+        rewind = state.session.rewinder()
         with suppress(StaleSnapshot):
             return (yield from state.atomically(body(state)))
+        rewind()
     return (yield from inside(body, state, is_new_command))
 
 

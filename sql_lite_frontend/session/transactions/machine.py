@@ -113,7 +113,9 @@ class Transactions:
                 try:
                     if work.writes:
                         state.require_writable()
-                    result = yield from run_statement(body, state, is_outermost=True)
+                    result = yield from run_statement(body, state)
+                    for each in session.participants:
+                        yield from each.finish_statement()
                     if work.check is not None:
                         work.check(result)
                     if is_alone:

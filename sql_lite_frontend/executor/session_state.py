@@ -42,6 +42,18 @@ class ConnectionCalls(Protocol):
         ...
 
 
+class OpenResults(Protocol):
+    """The results of earlier statements that the client has not read to their end."""
+
+    def has_attached(self) -> bool:
+        """Return whether any of them still reads from the transaction."""
+        ...
+
+    def detach_portals(self) -> Coro[None]:
+        """Compute their remaining rows."""
+        ...
+
+
 class Participant:
     """A feature that follows the statements and transactions of a session. It enlists at its first use."""
 
@@ -99,6 +111,7 @@ class SessionState:
         self.last_value: int | None = None
         self.last_row_id = 0
         self.calls: ConnectionCalls | None = None
+        self.results: OpenResults | None = None
         self.backend: Any = None  # the `Backend` of a PostgreSQL session, for its system tables and functions
         self.rules = AccessRules()  # the newest that its own statements have read or written
         self.temporary_schema = ""  # It has a name from the session's first temporary object on.

@@ -156,6 +156,10 @@ class NamedObjects:
 
     # -- Portals and their transaction -------------------------------------------------------------------------------
 
+    def has_attached(self) -> bool:
+        """Return whether a portal still reads from the transaction."""
+        return any(each.cursor is not None and each.cursor.is_attached for _, each in self.portals)
+
     def detach_portals(self, keep: int = 0) -> Coro[None]:
         """Compute the remaining rows of all but the newest `keep` portals that still read from the transaction."""
         cursors = [each.cursor for _, each in self.portals if each.cursor is not None and each.cursor.is_attached]

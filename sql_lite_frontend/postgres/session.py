@@ -73,6 +73,7 @@ class PostgresSession:
             cursors=self._cursor_rows,
             text_encoder=self.text_encoder,
         )
+        state.results = self._objects
         self._transactions = Session(engine, state, POSTGRES_RULES)
         self._commands = Commands(engine, self._transactions, state, self._objects)
         self.notices, self.locker, self.usage = state.notices, state.locker, self._transactions.usage

@@ -12,6 +12,7 @@ from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.locks import lock_and_read, reading_at
 from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan
 from argosy.sql.executor.scan import InMemoryScan
+from argosy.sql.executor.stored_code import require_detached
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.events import EventQueue, TableEvents
@@ -69,6 +70,8 @@ def execute_planned(
         compiled = yield from new_plan(parsed, params, schema, state)
     elif compiled.prepared.measures:
         compiled = yield from plan_variant(compiled, parsed, params, schema, state)
+    if compiled.prepared.calls_routines:
+        require_detached(state)
     if compiled.prepared.takes_locks:
         state.allow_row_locks()
     if reader is not None and transaction.loading and (yield from _were_redefined(compiled.prepared, reader, state)):

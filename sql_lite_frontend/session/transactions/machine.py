@@ -10,7 +10,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.text_formats.points_in_time import read_point_in_time
 from argosy.sql.executor.session_state import SessionState
-from argosy.sql.executor.stored_code import NeedsCommit
+from argosy.sql.executor.stored_code import NeedsCommit, NeedsDetach
 from argosy.sql.executor.transaction_state import DEFAULT_MODES, NO_WORK, SqlSavepoint, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.session.loading import (
@@ -165,6 +165,9 @@ class Transactions:
 
     def _recover(self, work: Work[T], state: TransactionState, error: Exception) -> Coro[bool]:
         """Clean up after a failed attempt, and return whether another one is to follow."""
+        if isinstance(error, NeedsDetach):
+            yield from error.results.detach_portals()
+            return True
         if state.autocommit:
             self._end_attempt(state)
             yield from self.release_locks()

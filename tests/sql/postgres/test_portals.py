@@ -107,3 +107,18 @@ def test_insert_into_a_table_without_a_key_soon_stops_scanning_for_its_last_row(
     pg("INSERT INTO h VALUES ('4')")
     monkeypatch.setattr("argosy.sql.executor.generation.keys.last_key", None)
     assert pg("INSERT INTO h VALUES ('5'), ('6'); TABLE h") == [(str(each),) for each in range(1, 7)]
+
+
+@pytest.mark.parametrize(
+    "call", ["SELECT repack()", "COPY (SELECT repack()) TO STDOUT", "EXECUTE echo(repack())", "TABLE repacked"]
+)
+def test_a_cursor_does_not_see_the_later_writes_of_a_function(pg, call):
+    pg("CREATE TABLE parcel (id int PRIMARY KEY, weight int); INSERT INTO parcel SELECT generate_series(1, 5000), 1")
+    pg("""BEGIN; PREPARE echo (int) AS SELECT $1;
+        CREATE FUNCTION repack() RETURNS int LANGUAGE sql
+            AS 'UPDATE parcel SET weight = weight + 1 WHERE id = 5000 RETURNING weight';
+        CREATE VIEW repacked AS SELECT repack()""")
+    pg("DECLARE walk CURSOR FOR SELECT id, weight FROM parcel ORDER BY id")
+    pg(call)
+    assert pg("MOVE 4999 IN walk; FETCH ALL FROM walk") == [(5000, 1)]
+    assert pg("SELECT weight FROM parcel WHERE id = 5000") == [(2,)]

@@ -14,6 +14,7 @@ from argosy.sql.executor.privileges import is_limited, read_access
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces, routines
 from argosy.sql.parser.utility.trees import find_nodes
+from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX
 from argosy.sql.statements.namespaces.creation import schema_exists
 from argosy.sql.statements.privileges.acl import new_acl
 from argosy.sql.statements.privileges.objects import (
@@ -98,6 +99,8 @@ class Tracker:
         for like in statement.likes if isinstance(statement, changes.CreateTableLike) else ():
             if (source := (yield from self._relation(like.source.name))) is not None:
                 self._access.require_named(source, p.SELECT)
+        if isinstance(statement, changes.CreateView):
+            yield from self._require_usage(statement.query)
         if isinstance(statement, changes.Reindex) and statement.target is None:
             whole = (yield from self._schema(statement.name)) if statement.kind == "schema" else self._access.database
             if whole is not None:
@@ -115,6 +118,15 @@ class Tracker:
             self._require_change(each, is_drop)
         is_owned_by = isinstance(statement, ast.AlterSequence) and "name" not in dict(statement.options)
         self.changes_dependents = bool(targets) and not (self._table_privilege or is_owned_by)
+
+    def _require_usage(self, query: ast.Query) -> Coro[None]:
+        """Check USAGE on the schema of each relation that a new view names. Its later reads do not check it."""
+        for name in dict.fromkeys(each.name for each in find_nodes(query, ast.TableName)):
+            relation = (yield from self._relation(name)) or (
+                yield from self._relation(name.removesuffix(ROW_KEY_SUFFIX))
+            )
+            if relation is not None:
+                self._access.require(self._access.schema(relation.schema_id), p.USAGE)
 
     def _targets(self, statement: object) -> Coro[list[Record | None]]:
         names: Iterable[str] = ()

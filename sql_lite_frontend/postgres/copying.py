@@ -24,7 +24,6 @@ from argosy.sql.executor.locks import announce_write, keep_open
 from argosy.sql.executor.privileges import may_write_directly
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.executor.writes.events import TableEvents
 from argosy.sql.executor.writes.queue import fire_statement_triggers, run_postponed
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.postgres_ast import Copy
@@ -34,7 +33,7 @@ from argosy.sql.postgres.settings.formats import TextStyle
 from argosy.sql.postgres.statements import cached_statement
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.loading import prepare_load
-from argosy.sql.session.planned import execute_batches, execute_planned
+from argosy.sql.session.planned import LongStatement, execute_batches, execute_planned
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session
@@ -200,7 +199,7 @@ class CopyIn:
 
     1. Decoded rows wait in `_rows` until it is clear whether the COPY is large. A large one gives an empty table
        unpublished storage, which has no size limit, but aborts concurrent writers as any schema change does.
-    2. The checks and AFTER triggers of all batches wait in `_events` for the end, as in any other statement.
+    2. The checks and AFTER triggers of all batches wait in `_whole` for the end, as in any other statement.
     3. A COPY that is its whole transaction keeps the data in `_received`, commits itself, and retries after a conflict.
     """
 
@@ -248,7 +247,7 @@ class CopyIn:
         else:
             self._decoder = _TextDecoder(columns, self._options, self._style)
         self._rows, self._bytes = Rows(), 0
-        self._events: list[TableEvents] = []
+        self._whole = LongStatement()
         self._rows_max = self._engine.load_limits.delete_keys // (1 + len(table.indexes))
         yield from fire_statement_triggers(table, "INSERT", True, state)
 
@@ -317,8 +316,10 @@ class CopyIn:
         try:
             for start in range(0, len(rows), INSERT_ROWS):
                 yield from within(partial(self._insert_batch, rows[start : start + INSERT_ROWS]))
-            if is_last and self._events:
-                yield from within(partial(run_postponed, self._events))
+            if is_last and (state := self._transactions.state) is not None:
+                self._whole.finish(state.transaction)
+            if is_last and self._whole.events:
+                yield from within(partial(run_postponed, self._whole.events))
             if is_last and self._table.triggers:
                 yield from within(partial(fire_statement_triggers, self._table, "INSERT", False))
         except SqlError as error:
@@ -328,5 +329,5 @@ class CopyIn:
 
     def _insert_batch(self, rows: Rows, state: TransactionState) -> Coro[None]:
         batches = [ParameterBatch(self._types, rows)]
-        self.count += yield from execute_batches(self._insert, batches, self._engine, state, self._events)
+        self.count += yield from execute_batches(self._insert, batches, self._engine, state, self._whole)
         yield from state.workspace.pace(4 * len(rows))

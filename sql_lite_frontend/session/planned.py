@@ -30,6 +30,7 @@ from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequen
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.storage.transaction import SqlTransaction
+from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction
 
 
@@ -174,16 +175,35 @@ class _OnSnapshot:
         return rows
 
 
+class LongStatement:
+    """A statement whose rows are written in several parts, as those of COPY are. Its `events` wait for its end."""
+
+    def __init__(self) -> None:
+        self.events: list[TableEvents] = []
+        self._savepoint: Savepoint | None = None
+
+    def reader(self, state: TransactionState) -> SqlTransaction:
+        """Return the view for code that is not volatile, which sees none of the statement's rows."""
+        if self._savepoint is None:
+            self._savepoint = state.transaction.open_savepoint()
+        return state.transaction.as_of(self._savepoint)
+
+    def finish(self, transaction: SqlTransaction) -> None:
+        """Note that the last row is written. After an error, the rollback removes the savepoint instead."""
+        if self._savepoint is not None:
+            transaction.release_savepoint(self._savepoint)
+
+
 def execute_batches(
     parsed: CachedStatement,
     batches: Sequence[ParameterBatch],
     engine: EngineResources,
     state: TransactionState,
-    postponed: list[TableEvents] | None = None,
+    whole: LongStatement | None = None,
 ) -> Coro[int]:
     """Execute a write for all parameter rows, or for none. A plain INSERT ... VALUES is executed as one statement.
 
-    With `postponed`, the rows are a part of a longer statement, which fires the statement triggers and runs the events.
+    With `whole`, the rows are a part of a longer statement, which fires the statement triggers and runs the events.
     """
     schema = yield from state.current_schema()
     plans: list[Executable] = []
@@ -194,19 +214,20 @@ def execute_batches(
     if not plans:
         return 0
     events: list[TableEvents] = []
+    reader = whole.reader(state) if whole is not None and plans[0].prepared.runs_code else None
 
     def attempt() -> Coro[int]:
         count = 0
         events.clear()
         for compiled, params, source in _statements(plans, batches, state):
-            command = Command(state, schema, compiled.prepared, EventQueue(is_part=postponed is not None))
+            command = Command(state, schema, compiled.prepared, EventQueue(is_part=whole is not None), reader)
             count += (yield from compiled.run(params, command, source)).row_count
             events.extend(command.queue.pending)
         return count
 
     count = yield from state.atomically(with_calls(attempt, plans[0].prepared, schema, state))
-    if postponed is not None:
-        postponed += events
+    if whole is not None:
+        whole.events += events
     return count
 
 

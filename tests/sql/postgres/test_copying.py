@@ -82,3 +82,14 @@ def test_lone_copy_is_retried_after_a_conflict(pg):
         return portal.tag(0)
 
     assert (pg.wait(copy()), pg("TABLE t")) == ("COPY 2", [(1,), (2,)])
+
+
+@pytest.mark.parametrize("is_new_table", [False, True])
+def test_a_stable_default_sees_no_row_of_its_copy(pg, monkeypatch, is_new_table):
+    monkeypatch.setattr("argosy.sql.postgres.copying.INSERT_ROWS", 2)
+    pg("BEGIN; CREATE TABLE lap (id int PRIMARY KEY, seen bigint)" + ("" if is_new_table else "; COMMIT; BEGIN"))
+    pg("""CREATE FUNCTION laps() RETURNS bigint STABLE LANGUAGE sql AS 'SELECT count(*) FROM lap';
+        ALTER TABLE lap ALTER seen SET DEFAULT laps()""")
+    pg.answers("COPY lap (id) FROM STDIN", [b"1\n2\n3\n4\n5\n"])
+    pg.answers("COPY lap (id) FROM STDIN", [b"6\n7\n8\n"])
+    assert pg("SELECT seen FROM lap ORDER BY id") == [(0,)] * 5 + [(5,)] * 3

@@ -1,6 +1,7 @@
 """ALTER COLUMN ... TYPE. A type that holds every old value as it is needs no rewrite."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
@@ -14,6 +15,7 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import SetType
+from argosy.sql.parser.stored import embed_postgres, postgres_source
 from argosy.sql.planner.check_constraints import plan_checks
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.plan import table_fields
@@ -77,14 +79,15 @@ def _change_column(
     if old.identity and (declared := sequence_type(new)) != sequence_type(old):
         yield from change_sequence(old.sequence, (("declared", declared),), context.state, context.rng)
     if _is_widening(old, new) and _keeps_values(action):
-        return new, None
+        return (yield from _with_written_default(context, old, new)) or new, None
     is_other_type = new.type is not old.type or isinstance(old.declared, UserType) or isinstance(new.declared, UserType)
     for view in (yield from views_using(context, table, old)) if is_other_type else ():
         hint = "drop the view, and create it again afterwards"
         raise dependency_error(f"change the type of column {old.name}", f"view {view.name}", location, hint)
     if old.type is not Type.INTEGER and new.type is Type.INTEGER:
         new = replace(new, manual_key=True)
-    new = yield from _with_converted_default(context, old, new, location)
+    as_written = yield from _with_written_default(context, old, new)
+    new = as_written or (yield from _with_converted_default(context, old, new, location))
     column = ast.Column("", old.name, location)  # PostgreSQL converts it only as an assignment would.
     value = action.using or (column if context.rules.retypes_by_assignment else _converted(column, old, new, location))
     return new, value
@@ -115,6 +118,25 @@ def _converted(value: ast.Expression, old: Column, new: Column, location: int) -
     if new.type is Type.INTEGER and old.type in NUMBER_TYPES:
         value = ast.Call("round", (value,), location)
     return ast.Cast(value, new.type, location)
+
+
+def _with_written_default(context: SchemaContext, old: Column, new: Column) -> Coro[Column | None]:
+    """Compute a constant default again from its text, because the old type may have rounded it.
+
+    Returns None if the stored value must be converted instead.
+    """
+    text = old.default_source
+    if not (old.default and text and context.rules.retypes_by_assignment):
+        return None
+    written = parse_stored_expression(text)
+    if isinstance(written, ast.Constant) and written.type is Type.UNKNOWN:  # It has the old type, without a modifier.
+        if (old.type.element or old.type) in (Type.INTERVAL, Type.TEXT):
+            return None
+        text = embed_postgres(f"{postgres_source(text)}::{pg_type_of(old).sql_name}")
+    with suppress(SqlError):
+        column = yield from with_default(new, parse_stored_expression(text), text, context.state, -1)
+        return column if column.default else None
+    return None
 
 
 def _with_converted_default(context: SchemaContext, old: Column, new: Column, location: int) -> Coro[Column]:

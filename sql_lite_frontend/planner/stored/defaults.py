@@ -12,7 +12,7 @@ from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
-from argosy.sql.parser.utility.trees import find_nodes, rewrite
+from argosy.sql.parser.utility.trees import rewrite
 from argosy.sql.planner.binder import Binder, Scope
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.columns import column_default, enforce_not_null
@@ -20,7 +20,7 @@ from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
-from argosy.sql.planner.stored.views import pin_literal, relation_literal
+from argosy.sql.planner.stored.views import pin_literal, relation_literals
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.storage.catalog import Column, Table
 
@@ -74,9 +74,7 @@ def default_relations(column: Column) -> list[str]:
     """Return the sequence of a column's default, and the relations that its literals name."""
     names = [default_sequence(column)]
     if column.default_text:
-        tree = parse_stored_expression(column.default_text)
-        literals = map(relation_literal, (*find_nodes(tree, ast.Call), *find_nodes(tree, ast.Cast)))
-        names += (name.removeprefix(written_name(PUBLIC, "")) for name, _ in filter(None, literals))
+        names += relation_literals(parse_stored_expression(column.default_text)).values()
     return list(dict.fromkeys(filter(None, names)))
 
 

@@ -11,7 +11,7 @@ from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.limits import QUERY_DEPTH_MAX
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import qualified_name, schema_of, written_name
-from argosy.sql.base.system.relations import find_system_relation
+from argosy.sql.base.system.relations import PUBLIC, find_system_relation
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
 from argosy.sql.parser.stored import parse_postgres_query, postgres_source
@@ -52,6 +52,12 @@ def relation_literal(node: object) -> tuple[str, int] | None:
         schema, name = parse_name(literal.value)
         return None if find_system_relation(schema, name) else (written_name(schema, name), literal.location)
     return None
+
+
+def relation_literals(tree: object) -> dict[int, str]:
+    """Return the stored name of each `relation_literal` in the tree of a stored text, by its location."""
+    literals = map(relation_literal, (*find_nodes(tree, ast.Call), *find_nodes(tree, ast.Cast)))
+    return {location: name.removeprefix(written_name(PUBLIC, "")) for name, location in filter(None, literals)}
 
 
 def with_relation_literal(node: T, stored: str) -> T:

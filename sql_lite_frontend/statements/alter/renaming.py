@@ -13,7 +13,7 @@ from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.index_definition import choose_index_name
 from argosy.sql.statements.schema.source_text import rename_column as rename_in_text
 from argosy.sql.statements.schema.source_text import without_qualifiers
-from argosy.sql.statements.schema.views import follow_table_rename, keep_meanings, meanings, pin_dependents
+from argosy.sql.statements.schema.views import follow_rename, keep_meanings, meanings, pin_dependents
 from argosy.sql.storage.catalog import ForeignKey, Index, Table, View
 from argosy.sql.storage.catalog_writes import put_view
 from argosy.sql.storage.key_encoding import view_key
@@ -34,7 +34,7 @@ def move_table(context: SchemaContext, old: str, new: str, location: int = -1) -
         yield from choose_index_name(context, replace(renamed, indexes=()), index, location)
     context.save(table, renamed)
     yield from _update_references(context, old, lambda key: replace(key, parent=new), new)
-    yield from follow_table_rename(context, old, new)
+    yield from follow_rename(old, new, context.transaction, context.rng)
     for sequence in filter(None, (each.sequence for each in table.columns if changes_schema)):
         options = (("name", sibling_name(new, bare_name(sequence))),)
         yield from change_sequence(sequence, options, context.state, context.rng)
@@ -47,7 +47,7 @@ def move_view(context: SchemaContext, old: str, new: str, location: int = -1) ->
     yield from context.require_unused(new, location)
     context.transaction.delete(view_key(old))
     put_view(replace(view, name=new), context.transaction, context.rng)
-    yield from follow_table_rename(context, old, new)
+    yield from follow_rename(old, new, context.transaction, context.rng)
 
 
 def rename_column(context: SchemaContext, table: Table, column: ast.Column, name: ast.Column) -> Coro[None]:

@@ -16,7 +16,14 @@ from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.planner.columns import column_position
-from argosy.sql.planner.stored.defaults import default_sequence, nextval_text, used_sequences
+from argosy.sql.planner.stored.defaults import (
+    default_relations,
+    default_sequence,
+    nextval_text,
+    relations_in_defaults,
+    used_sequences,
+)
+from argosy.sql.statements.schema.views import follow_rename
 from argosy.sql.storage.catalog import Column, Schema, Sequence, Table
 from argosy.sql.storage.catalog_dependency import find_by_term
 from argosy.sql.storage.catalog_writes import (
@@ -126,6 +133,7 @@ def change_sequence(name: str, changes: ast.SequenceOptions, state: TransactionS
     if "name" in options:
         yield from _require_unused(options["name"], state)
         yield from _replace_in_columns(name, options["name"], state, rng)
+        yield from follow_rename(name, options["name"], state.transaction, rng)
         state.transaction.delete(sequence_key(name))
         sequence = replace(sequence, name=options["name"])
     put_sequence(sequence, state.transaction, rng)
@@ -209,6 +217,11 @@ def drop_sequence(name: str, cascade: bool, state: TransactionState, rng: Rng) -
     """Drop a sequence. To drop it with its owner, remove the owner from the catalog first. Raises 42P01 or 2BP01."""
     sequence = yield from require_sequence(name, Schema(caching=False), state.transaction)
     yield from _replace_in_columns(name, "", state, rng, cascade)
+    for table in (yield from find_by_term(state.transaction, TABLES, relations_in_defaults, name)) if cascade else ():
+        columns = (
+            replace(each, default_text="") if name in default_relations(each) else each for each in table.columns
+        )
+        put_table(replace(table, columns=tuple(columns)), state.transaction, rng)
     state.transaction.delete(sequence_key(name))
     _drop_counter(sequence, state)
     bump_catalog_version(state.transaction, rng)

@@ -7,6 +7,7 @@ context.py      the state and the helpers that all of them share
 storage.py      new storage for a table or an index, and filling it
 spelling.py     names that are written in another case than they were defined in
 source_text.py  replacing names in stored SQL text
+literal_names.py  following a rename into the literals of defaults and views
 views.py        CREATE VIEW, and keeping the meaning of views when their tables change
 writers.py      waiting for the open writers of a table
 removal.py      DROP, TRUNCATE and the deletion of all rows

@@ -11,7 +11,7 @@ from argosy.sql.parser.stored import embed_postgres, postgres_source
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.stored.defaults import nextval_sequence
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
-from argosy.sql.planner.stored.views import parse_view_query
+from argosy.sql.planner.stored.views import parse_view_query, relation_literals
 
 Edit = tuple[int, int, str]  # the start and the end of a part of the text, and its replacement
 
@@ -82,14 +82,14 @@ def sequence_names(text: str) -> list[str]:
     return list(filter(None, map(nextval_sequence, calls)))
 
 
-def rename_sequence(text: str, old: str, new: str) -> str:
-    """Make a stored expression, which may be empty, draw from another sequence."""
-    if old not in sequence_names(text):
+def rename_sequence(text: str, old: str, new: str, is_query: bool = False) -> str:
+    """Rename a sequence or another relation in the literals of a stored expression or query, which may be empty."""
+    if not text:
         return text
-    prefix = len(EXPRESSION_PREFIX) if postgres_source(text) is None else 0
-    calls = tuple(each for each in find_nodes(parse_stored_expression(text), ast.Call) if nextval_sequence(each) == old)
-    offsets = [each.location - prefix for each in find_nodes(calls, ast.Constant)]
-    return replace_whole_names(text, dict.fromkeys(offsets, quote_text(quote_unless_plain(new))))
+    prefix = len(EXPRESSION_PREFIX) if postgres_source(text) is None and not is_query else 0
+    literals = relation_literals(parse_view_query(text) if is_query else parse_stored_expression(text))
+    offsets = [location - prefix for location, name in literals.items() if name == old]
+    return replace_whole_names(text, dict.fromkeys(offsets, quote_text(quote_unless_plain(new)))) if offsets else text
 
 
 def without_qualifiers(text: str) -> str:

@@ -26,11 +26,13 @@ from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.enums import resolve_types
 from argosy.sql.planner.stored.views import expand_views, load_views, parse_view_query
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
+from argosy.sql.statements.schema.literal_names import follow_in_literals
 from argosy.sql.statements.schema.source_text import rename_at, replace_table
 from argosy.sql.storage.catalog import Column, Table, View
 from argosy.sql.storage.catalog_searches import views_reading
-from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version, put_view
+from argosy.sql.storage.catalog_writes import Rng, allocate_id, bump_catalog_version, put_view
 from argosy.sql.storage.key_encoding import view_key
+from argosy.txn.client.transaction import KvTransaction
 
 Meaning = list[object]  # a plan without its names, in which each column of a table is identified by its id
 Meanings = list[tuple[View, Meaning]]
@@ -95,8 +97,12 @@ def result_columns(
 
 
 def _put(context: SchemaContext, view: View, text: str) -> None:
+    put_view(_with_text(view, text), context.transaction, context.rng)
+
+
+def _with_text(view: View, text: str) -> View:
     names = tuple(dict.fromkeys(each.name for each in find_nodes(parse_view_query(text), ast.TableName)))
-    put_view(replace(view, text=text, dependencies=names), context.transaction, context.rng)
+    return replace(view, text=text, dependencies=names)
 
 
 def dependent_views(context: SchemaContext, name: str) -> Coro[list[View]]:
@@ -112,13 +118,14 @@ def drop_view(context: SchemaContext, name: str) -> Coro[None]:
         yield from drop_view(context, each.name)
 
 
-def follow_table_rename(context: SchemaContext, old: str, new: str) -> Coro[None]:
-    """Make the views that read a table or view use its new name. Raises 2BP01 if a WITH query has that name."""
-    for view in (yield from dependent_views(context, old)):
+def follow_rename(old: str, new: str, transaction: KvTransaction, rng: Rng) -> Coro[None]:
+    """Make views and defaults use the new name of a relation. Raises 2BP01 if a WITH query has that name."""
+    yield from follow_in_literals(old, new, transaction, rng)
+    for view in (yield from views_reading(transaction, old)):
         text = replace_table(view.text, old, quote_identifier(new))
         if not any(each.name == new for each in find_nodes(parse_view_query(text), ast.TableName)):
             raise dependency_error(f"rename {old}", f"view {view.name}", -1, f"the view has a WITH query called {new}")
-        _put(context, view, text)
+        put_view(_with_text(view, text), transaction, rng)
 
 
 def meanings(context: SchemaContext, name: str) -> Coro[Meanings]:

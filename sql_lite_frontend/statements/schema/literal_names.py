@@ -1,0 +1,61 @@
+"""Following a rename into the literals that name a relation, as in `nextval('s') * 2` or `'t'::regclass`.
+
+PostgreSQL resolves such a literal once. Here it is stored as text, so it could find a later object of that name.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor
+from argosy.sql.planner.stored.defaults import relations_in_defaults
+from argosy.sql.planner.stored.expressions import parse_stored_expression
+from argosy.sql.planner.stored.views import parse_view_query, relation_literals
+from argosy.sql.statements.schema.source_text import rename_sequence
+from argosy.sql.storage.catalog import Column, Table, View
+from argosy.sql.storage.catalog_dependency import find_by_term
+from argosy.sql.storage.catalog_writes import Rng, put_table, put_view
+from argosy.sql.storage.descriptor_encoding import encode_descriptor
+from argosy.sql.storage.key_encoding import user_type_key
+from argosy.sql.storage.mirror.sections import TABLES, USER_TYPES, VIEWS
+from argosy.txn.client.transaction import KvTransaction
+
+
+def follow_in_literals(old: str, new: str, transaction: KvTransaction, rng: Rng) -> Coro[None]:
+    """Make the defaults of columns and domains, and the queries of views, use the new name of a relation."""
+    for table in (yield from find_by_term(transaction, TABLES, _named_by_table, old)):
+        columns = tuple(_renamed_in_column(each, old, new) for each in table.columns)
+        put_table(replace(table, columns=columns), transaction, rng)
+    for view in (yield from find_by_term(transaction, VIEWS, _named_by_view, old)):
+        put_view(replace(view, text=rename_sequence(view.text, old, new, is_query=True)), transaction, rng)
+    for descriptor in (yield from find_by_term(transaction, USER_TYPES, _named_by_type, old)):
+        assert isinstance(descriptor.declared, Domain), "no other type has a default"
+        renamed = replace(descriptor, declared=_renamed_in_domain(descriptor.declared, old, new))
+        transaction.put(user_type_key(descriptor.name), encode_descriptor(renamed))
+
+
+def _renamed_in_column(column: Column, old: str, new: str) -> Column:
+    domain = _renamed_in_domain(column.domain, old, new) if isinstance(column.domain, Domain) else None
+    return replace(column, default_text=rename_sequence(column.default_text, old, new), domain=domain)
+
+
+def _renamed_in_domain(domain: Domain, old: str, new: str) -> Domain:
+    return replace(domain, default=rename_sequence(domain.default, old, new))
+
+
+def _named_by_table(table: Table) -> Iterable[str]:
+    return relations_in_defaults(table) + [name for each in table.columns for name in _named_by_domain(each.domain)]
+
+
+def _named_by_view(view: View) -> Iterable[str]:
+    return relation_literals(parse_view_query(view.text)).values() if "'" in view.text else ()
+
+
+def _named_by_type(descriptor: TypeDescriptor) -> Iterable[str]:
+    return _named_by_domain(descriptor.declared)
+
+
+def _named_by_domain(domain: object) -> Iterable[str]:
+    if not isinstance(domain, Domain) or not domain.default:
+        return ()
+    return relation_literals(parse_stored_expression(domain.default)).values()

@@ -8,6 +8,7 @@ from collections.abc import Hashable
 from decimal import Decimal
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.builtin.text import PaddedText
 from argosy.sql.base.interval import Interval
 
 
@@ -24,7 +25,7 @@ def value_identity(value: object) -> Hashable:
         return kind, value.parts
     if isinstance(value, Array):
         return kind, value.shape, value_identity(value.items)
-    return kind, value
+    return kind, value, isinstance(value, PaddedText) and value.length
 
 
 def is_same_value(left: object, right: object) -> bool:

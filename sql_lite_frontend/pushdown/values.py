@@ -54,7 +54,8 @@ def encode_arguments(slots: Sequence[Slot], values: Sequence[Value]) -> bytes:
     """Encode one value or list for each slot, as a flat list."""
     encoded: list[Value] = []
     for slot, value in zip(slots, values, strict=True):
-        encoded += _convert_column((value,) if slot.length == SINGLE else value, _ENCODERS.get(slot.type))
+        convert = str if slot.type is Type.TEXT else _ENCODERS.get(slot.type)  # A text may be of a subclass.
+        encoded += _convert_column((value,) if slot.length == SINGLE else value, convert)
     return encode(encoded)
 
 

@@ -28,6 +28,7 @@ from argosy.ranges.base.sql_layout import (
 from argosy.ranges.base.sql_layout import PRIMARY_INDEX_ID as PRIMARY_INDEX_ID
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.records import RowValue
+from argosy.sql.base.datatypes.builtin.text import PaddedText
 from argosy.sql.base.datatypes.definition import Sender
 from argosy.sql.base.datatypes.keys import (
     ARRAY,
@@ -67,6 +68,7 @@ ENCODERS: dict[type, Sender] = {
     Infinity: lambda value: encode_integer(value.stored(64)),
     NamedOid: encode_integer,
     NotANumber: encode_real,
+    PaddedText: PLAIN_TYPES[Type.TEXT].key,
     tuple: PLAIN_TYPES[Type.ANY].key,
     Array: _encode_array,
     RowValue: _encode_record,

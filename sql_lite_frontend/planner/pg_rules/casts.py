@@ -7,11 +7,11 @@ from decimal import Decimal
 from functools import partial
 from typing import TypeGuard
 
-from argosy.sql.base.arrays import Array
+from argosy.sql.base.arrays import Array, elementwise
 from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.datatypes.builtin.records import RECORD
-from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.datatypes.builtin.text import Char, keep_padding, padded_length
 from argosy.sql.base.datatypes.builtin.times import IntervalType
 from argosy.sql.base.datatypes.definition import Conversion, DataType, Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type, named_type, pg_type_of
@@ -23,7 +23,7 @@ from argosy.sql.base.text_formats import dates
 from argosy.sql.base.text_formats.numbers import fit_precision, read_numeric
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, Typed, TypeInfo
 from argosy.sql.base.values import normalize_numeric, too_many_digits
-from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, is_literal
 from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.pg_library.conversions import find_conversion, from_string, is_implicit, over_elements
 from argosy.sql.planner.binding.clock import transaction_time
@@ -84,8 +84,25 @@ def _apply(
     return replace(conversion, declared=result.declared, variant=(source,) if is_hidden else None)
 
 
+def may_hide_padding(value: Expression) -> bool:
+    """Return whether a value may be a `PaddedText`. No constant or column of a table is one."""
+    is_stored = isinstance(value, Constant) or (isinstance(value, Field) and value.position >= 0)
+    return isinstance(value.declared, Char) and value.declared.length is None and not is_stored
+
+
+def keeping_padding(value: Expression, target: Typed) -> Expression:
+    """Return a char(n) value for a parameter or a result of stored code, whose type has lost its length."""
+    length = padded_length(value.declared)
+    if not length or target.declared != Char():
+        return value
+    keep = elementwise(partial(keep_padding, length), value.type)
+    return replace(strict(f"from_char_{length}", (value,), value.type, keep), declared=target.declared)
+
+
 def _convert(value: Expression, conversion: Conversion, target: TypeInfo, site: Site) -> Expression:
     if conversion.function is None and value.type is target.type:
+        if may_hide_padding(value) and not isinstance(target.declared, Char):
+            value = strict("without_padding", (value,), value.type, elementwise(str, value.type))
         return relabel(value, target.declared)
     if site.source is not None and not conversion.zoned:
         conversion = ordered_conversion(value, target) or conversion

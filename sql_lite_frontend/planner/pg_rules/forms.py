@@ -8,7 +8,7 @@ from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
 from argosy.sql.base import json_text
 from argosy.sql.base.datatypes.builtin.enums import reference_of
 from argosy.sql.base.datatypes.builtin.integers import INT4, OID_ALIASES
-from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.datatypes.builtin.text import Char
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import named_type, text_encoder
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
@@ -83,7 +83,7 @@ def _quote(args: Arguments, site: Site) -> Expression | None:
 
 
 def _octet_length(args: Arguments, site: Site) -> Expression | None:
-    return bind_overloaded((padded(args[0]),), site) if len(args) == 1 and padded_length(args[0].declared) else None
+    return bind_overloaded((padded(args[0]),), site) if len(args) == 1 and isinstance(args[0].declared, Char) else None
 
 
 def _typed_strip(args: Arguments, site: Site) -> None:

@@ -8,7 +8,7 @@ from functools import partial
 from itertools import chain, compress
 
 from argosy.sql.base.datatypes.builtin.records import RECORD
-from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.datatypes.builtin.text import Char, padded_length, with_padding
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, named_type
 from argosy.sql.base.datatypes.registry import CASTS
@@ -25,7 +25,17 @@ from argosy.sql.planner.binding.composites import is_row_constructor
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.relation_names import without_relation_names
 from argosy.sql.planner.binding.site import Site
-from argosy.sql.planner.pg_rules.casts import BOOLEAN, bare, coerce, common_type, implicit, is_untyped, type_of, unify
+from argosy.sql.planner.pg_rules.casts import (
+    BOOLEAN,
+    bare,
+    coerce,
+    common_type,
+    implicit,
+    is_untyped,
+    may_hide_padding,
+    type_of,
+    unify,
+)
 from argosy.sql.planner.pg_rules.casts import resolve_unknown as typed
 from argosy.sql.planner.pg_rules.ordering import (
     equality_key,
@@ -246,6 +256,8 @@ def _extreme(args: Arguments, site: Site) -> Expression | None:
 
 def padded(value: Expression) -> Expression:
     """Return a value with its type, and with the trailing spaces that char(n) has for patterns and for output."""
+    if value.type is Type.TEXT and may_hide_padding(value):
+        return strict("with_padding", (value,), Type.TEXT, with_padding)
     return to_result(value) if padded_length(value.declared) else typed(value)
 
 
@@ -274,7 +286,7 @@ def _folded_escape(pattern: Expression) -> Expression:
 
 
 def _match(args: Arguments, site: Site) -> Expression | None:
-    is_padded = len(args) == 2 and padded_length(args[0].declared)
+    is_padded = len(args) == 2 and isinstance(args[0].declared, Char)
     return bind_overloaded((padded(args[0]), args[1]), site) if is_padded else None
 
 

@@ -107,7 +107,9 @@ class RecordType(DataType):
         return RowValue(map(self._from_plain, decode_plain(stored)))
 
     def _to_plain(self, value: Value) -> Value:
-        if value is None or isinstance(value, str | bytes | int):
+        if isinstance(value, str):
+            return str(value)  # It may be of a subclass.
+        if value is None or isinstance(value, bytes | int):
             return value if type(value) is bool or not isinstance(value, int) else int(value)
         if isinstance(value, Array):
             return "", tuple(map(self._to_plain, value.items)), value.shape

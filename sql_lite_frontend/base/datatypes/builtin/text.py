@@ -139,7 +139,25 @@ class Char(Varchar):
         return super().with_sizes(name, sizes, location)
 
     def writer(self, zone: tzinfo = UTC) -> Writer:
-        return methodcaller("ljust", self.length) if self.length else str
+        return methodcaller("ljust", self.length) if self.length else with_padding
+
+
+class PaddedText(str):
+    """A CHAR(n) value that stored code passes on without its type's length. It is written with that `length`."""
+
+    length: int
+
+
+def keep_padding(length: int, text: str) -> PaddedText:
+    """Return a value of CHAR(length) as one of CHAR without a length."""
+    value = PaddedText(text)
+    value.length = length
+    return value
+
+
+def with_padding(text: str) -> str:
+    """Return a value of CHAR without a length as it is written."""
+    return text.ljust(text.length) if isinstance(text, PaddedText) else text
 
 
 def padded_length(declared: DataType | None) -> int:

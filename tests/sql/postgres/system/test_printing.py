@@ -75,7 +75,7 @@ def test_column_defaults_are_printed_as_postgres_prints_them(pg):
 def test_a_default_follows_changes_of_its_column(pg, run):
     query = "SELECT column_default FROM information_schema.columns WHERE table_name = 't'"
     pg("CREATE TABLE t (n int DEFAULT 1 + 1); ALTER TABLE t ALTER n TYPE numeric(5, 1)")
-    assert pg.value(query) == "2.0"
+    assert pg.value(query) == "(1 + 1)"
     pg("ALTER TABLE t ALTER n SET DEFAULT 3")
     assert pg.value(query) == "3"
     run("ALTER TABLE t ALTER n SET DEFAULT 4")

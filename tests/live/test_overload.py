@@ -21,7 +21,7 @@ def test_burst_of_large_reads_uses_bounded_memory(tmp_path):
         async def get() -> None:
             sizes.append(len(await db.get("large")))
 
-        async with argosy.connect(address) as db:
+        async with argosy.connect(address, timeout=600) as db:  # The last get waits for all others.
             await db.put("large", VALUE)
             async with trio.open_nursery() as nursery:
                 for _ in range(GETS):

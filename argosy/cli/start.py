@@ -35,6 +35,7 @@ from argosy.node.base.config import TIGHT_SCALE, NodeSettings
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
+from argosy.node.base.optional_calls import missing_features
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.gc_tuning import GcTuner, keep_no_large_blocks
 from argosy.node.drivers.trio import TrioDriver
@@ -370,6 +371,8 @@ def _serve_and_close(
     try:
         gc_tuner.install()
         log.info("serving", node=node.identity.node, address=node.address, cluster=node.identity.cluster.hex()[:8])
+        for warning in missing_features(node.path / "identity"):
+            log.warning(warning)
         if node.has_joined:
             log.info("joined the cluster", node=node.identity.node)
             node.store.start_task(_report_predecessors(node, log.warning))

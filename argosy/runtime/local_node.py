@@ -169,6 +169,7 @@ class LocalNode:
             _import_wiring,
             settings.memory_scale,
         )
+        self.path = directory.path
         self.is_new = directory.identity is None or not directory.identity.cluster
         # After a crash, skip the flush, as a power cut would.
         self._closers.append(

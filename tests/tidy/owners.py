@@ -76,6 +76,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "pytest": ("argosy/plugin.py",),
     # sockets
     "socket": (
+        "node/base/optional_calls.py",
         "node/transport/transport.py",
         "node/transport/sockets.py",
         "node/transport/local_socket.py",
@@ -159,6 +160,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     ),
     # time and randomness
     "time": (
+        "node/base/optional_calls.py",
         "node/base/clock.py",
         "node/storage/state/cold/clean_stop.py",
         "argosy/gateway/postgres/housekeeping.py",

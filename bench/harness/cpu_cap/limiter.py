@@ -8,6 +8,7 @@ ends. A process and its descendants earn CPU time at the rate of the share, and 
 2. The kernel resumes every process when the limiter exits, even after SIGKILL (`_resume_on_exit`).
 """
 
+import ctypes
 import fcntl
 import os
 import selectors
@@ -24,6 +25,20 @@ SCAN_SECONDS = 0.25  # The interval between searches for new descendants.
 FORK_CHECK_SECONDS = 0.01
 # Unused time is saved up for at most this long, which is the default period of a cgroup's CPU quota.
 BURST_SECONDS = 0.1
+# Portable builds of Python lack these calls. Their numbers are the same on all 64-bit architectures but Alpha and MIPS.
+PIDFD_SEND_SIGNAL = 424
+PIDFD_OPEN = 434
+_C_LIBRARY = ctypes.CDLL(None, use_errno=True)
+
+
+def _system_call(number: int, *arguments: int) -> int:
+    """Make a system call of Linux. Raises OSError."""
+    if sys.platform != "linux":
+        raise OSError("the limiter needs Linux")
+    result: int = _C_LIBRARY.syscall(*map(ctypes.c_long, (number, *arguments)))
+    if result < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return result
 
 
 def _stat_fields(pid: int) -> list[str]:
@@ -52,12 +67,12 @@ class Process:
         self.pid = pid
         self.cpu_seconds = 0.0
         self._clock = ~pid << 3 | 2  # The result of clock_getcpuclockid(3), which Python does not expose.
-        self._descriptors = [os.pidfd_open(pid)]
+        self._descriptors = [_system_call(PIDFD_OPEN, pid, 0)]
         try:
             if int(_stat_fields(pid)[1]) != parent:
                 raise ProcessLookupError(f"process {pid} is not a child of {parent}")
             self._descriptors += _resume_on_exit(pid)
-            signal.pidfd_send_signal(self._descriptors[0], 0)  # The id still named this process in the steps above.
+            self._signal(0)  # The id still named this process in the steps above.
         except OSError:
             self.close()
             raise
@@ -73,7 +88,10 @@ class Process:
     def send(self, number: int) -> None:
         """Send a signal, unless the process is gone."""
         with suppress(ProcessLookupError):
-            signal.pidfd_send_signal(self._descriptors[0], number)
+            self._signal(number)
+
+    def _signal(self, number: int) -> None:
+        _system_call(PIDFD_SEND_SIGNAL, self._descriptors[0], number, 0, 0)
 
     def close(self) -> None:
         """Release the process, which resumes it."""

@@ -3,11 +3,11 @@
 This needs Linux's RWF_NOWAIT, on a file system that supports it. Elsewhere every page counts as cached.
 """
 
-import errno
 import os
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from argosy.node.base.optional_calls import NOWAIT_UNSUPPORTED, read_without_waiting
 from argosy.node.storage.disk.lmdb_btree import Extent
 
 REQUEST_BYTES_MAX: Final = 128 << 10  # Linux cuts a longer request down to the read-ahead size of the device.
@@ -41,7 +41,7 @@ class CachedFile:
         self.fd = fd
         self.may_wait = True
         self.waits = 0
-        self._flags: int = getattr(os, "RWF_NOWAIT", 0)
+        self._can_probe = True
         self._buffer = memoryview(bytearray(REQUEST_BYTES_MAX))
 
     def read(self, extents: Sequence[tuple[int, int]]) -> list[bytes]:
@@ -66,14 +66,14 @@ class CachedFile:
 
     def _read_cached(self, offset: int, size: int) -> bytes:
         """Return an extent, or empty bytes if a part of it is not in memory."""
-        if self._flags:
+        if self._can_probe:
             buffer = self._buffer[:size] if size <= REQUEST_BYTES_MAX else memoryview(bytearray(size))
             try:
-                return buffer.tobytes() if os.preadv(self.fd, (buffer,), offset, self._flags) == size else b""
+                return buffer.tobytes() if read_without_waiting(self.fd, buffer, offset) == size else b""
             except BlockingIOError:
                 return b""
             except OSError as error:
-                if error.errno not in (errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS, errno.EPERM):
+                if error.errno not in NOWAIT_UNSUPPORTED:
                     raise
-                self._flags = 0
+                self._can_probe = False
         return os.pread(self.fd, size, offset)

@@ -1,5 +1,6 @@
 """The quick verification, the first pass, and the fetching of pages that are not in memory."""
 
+import errno
 import os
 import select
 import shutil
@@ -13,11 +14,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from argosy.bench.harness.cluster import wait_for
+from argosy.node.base import optional_calls
 from argosy.node.base.errors import CorruptionError
 from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.protocol.events import PagesFetched
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
-from argosy.node.storage.disk.page_cache import CachedFile
+from argosy.node.storage.disk.page_cache import CachedFile, NotCached
 from argosy.node.storage.integrity.inspection import open_data_file
 from argosy.node.storage.state import store
 from argosy.node.storage.state.cold import clean_stop, first_pass
@@ -269,3 +272,40 @@ def test_only_work_for_the_writer_needs_a_pump(state):
     assert not state.needs_pump
     state.flush()
     assert state.needs_pump
+
+
+@pytest.mark.parametrize("is_portable_python", [False, True])
+def test_a_page_that_the_kernel_has_evicted_is_not_read_in_place(tmp_path, monkeypatch, is_portable_python):
+    content = os.urandom(64 * PAGE_BYTES)
+    path = tmp_path / "file"
+    path.write_bytes(content)
+    if any(os.strerror(errno.EOPNOTSUPP) in each for each in optional_calls.missing_features(path)):
+        pytest.skip("this file system does not support RWF_NOWAIT")
+    if is_portable_python:
+        monkeypatch.delattr(os, "RWF_NOWAIT", raising=False)
+    offset = 40 * PAGE_BYTES
+
+    def read_cached():
+        try:
+            return file.read_one(offset, len(content) - offset)
+        except NotCached:
+            return None
+
+    def misses_after_eviction():
+        os.posix_fadvise(file.fd, 0, 0, os.POSIX_FADV_DONTNEED)
+        return read_cached() is None
+
+    with path.open("rb") as opened:
+        os.fsync(opened)
+        file = CachedFile(opened.fileno())
+        file.may_wait = False
+        wait_for("a miss", misses_after_eviction)
+        wait_for("a hit", lambda: path.read_bytes()[offset:] == read_cached())
+
+
+def test_missing_features_are_named(path, monkeypatch):
+    monkeypatch.delattr(os, "RWF_NOWAIT", raising=False)
+    monkeypatch.delattr(os, "posix_fadvise")
+    monkeypatch.setattr(optional_calls, "_find_preadv2", lambda: None)
+    warnings = " ".join(optional_calls.missing_features(path / "data.mdb"))
+    assert "os.posix_fadvise" in warnings and "RWF_NOWAIT" in warnings

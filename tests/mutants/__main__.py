@@ -14,7 +14,7 @@ from rich.console import Console
 from rich.progress import Progress, track
 from rich.table import Table
 
-from tests.mutants import seeds
+from tests.mutants import sample, seeds
 from tests.mutants.mutant import LISTS, PACKAGES, ROOT, Mutant, listed, plant
 
 SECONDS = 900.0  # CPU time per mutant. The hardest needs more than 100 seeds.
@@ -92,11 +92,18 @@ def main(arguments: list[str]) -> int:
     parser.add_argument(
         "--only", choices=known, action="append", metavar="MUTANT", help="Run only this mutant. May be repeated."
     )
+    parser.add_argument(
+        "--since",
+        metavar="COMMIT",
+        help="Run the mutants whose files have changed since then, and a sample of the rest.",
+    )
     parser.add_argument("--seconds", type=float, default=SECONDS, help="Limit the CPU time per mutant.")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="Run this many mutants in parallel.")
     parser.add_argument("--markdown", action="store_true", help="Print the table as Markdown.")
     options = parser.parse_args(arguments)
     selected = [each for part in options.part or LISTS for each in listed(part)]
+    if options.since:
+        selected = sample.for_release(selected, sample.changed_files(options.since), sample.release_count())
     if options.only:
         selected = [each for part in LISTS for each in listed(part) if each.name in options.only]
     for package in PACKAGES:  # Otherwise, every mutant would compile the whole source.

@@ -6,7 +6,7 @@ from subprocess import CompletedProcess
 import pytest
 
 from argosy.testing.workloads import WORKLOADS
-from tests.mutants import __main__, seeds, sweep
+from tests.mutants import __main__, sample, seeds, sweep
 from tests.mutants.mutant import LISTS, Mutant, listed, plant
 from tests.mutants.scenarios import SCENARIOS
 
@@ -83,3 +83,10 @@ def test_each_detection_has_a_control_run_with_its_seed_and_disk(monkeypatch, ow
 def test_mutant_names_are_unique():
     assert len({mutant.name for mutant in MUTANTS}) == len(MUTANTS)
     assert sum(len(listed(part)) for part in LISTS) >= 30
+
+
+def test_a_release_runs_the_mutants_of_changed_files_and_each_other_one_in_turn():
+    changed = MUTANTS[0].path
+    chosen = [each for release in range(sample.ROTATION) for each in sample.for_release(MUTANTS, {changed}, release)]
+    for mutant in MUTANTS:
+        assert chosen.count(mutant) == (sample.ROTATION if mutant.path == changed else 1)

@@ -23,7 +23,8 @@ def _prune(node: plan.Node, needed: dict[Field, None]) -> plan.Node:
             return replace(node, fields=tuple(each for each in node.fields if each in needed))
         case plan.Project():
             node = _prune_outputs(node, needed)
-            return replace(node, source=_prune(node.source, nodes.referenced_fields(*node.expressions)))
+            source = _prune(node.source, nodes.referenced_fields(*node.expressions))
+            return node if source is node.source else replace(node, source=source)
         case plan.GroupBy():
             used = nodes.referenced_fields(*plan.row_expressions(node))
             return replace(node, source=_prune(node.source, used))

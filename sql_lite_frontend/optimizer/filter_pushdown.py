@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from operator import is_
 
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.text_search.queries import TsQuery
@@ -47,7 +48,8 @@ def fold(expression: Expression) -> Expression:
     """Return the expression with its constant parts evaluated."""
     if not isinstance(expression, Operation):
         return expression
-    folded = replace(expression, arguments=tuple(map(fold, expression.arguments)))
+    arguments = tuple(map(fold, expression.arguments))
+    folded = expression if all(map(is_, arguments, expression.arguments)) else replace(expression, arguments=arguments)
     if folded.volatile or not all(isinstance(each, Constant) for each in folded.arguments):
         return folded
     try:

@@ -10,7 +10,7 @@ WITH := $(VENV)/.with
 PYTEST := -m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p hypothesispytest -p argosy.plugin
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo docs test test-long stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
+.PHONY: help demo docs test test-long test-system stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
 .DEFAULT_GOAL := help
 
 help:
@@ -21,6 +21,7 @@ help:
 	@echo "make fix            Format the code and apply automatic lint fixes."
 	@echo "make docs           Build the manual as a searchable site in build/site. Broken links fail the build."
 	@echo "make stress         Check answers, time and memory at a million rows and 100 connections (about an hour)."
+	@echo "make test-system    Check loads, schema changes and restores on real nodes against a model. Options: SEED=, DURATION=300."
 	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
 	@echo "make fuzz           Feed damaged input to the decoders for 2 minutes. SEED= repeats a run."
 	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
@@ -93,6 +94,9 @@ stress: $(WITH)-test
 APPS ?= $(VENV)/apps
 test-apps: $(WITH)-test
 	$(BIN)/python -m tests.apps --directory '$(APPS)' $(if $(ONLY),--only '$(ONLY)')
+
+test-system: $(WITH)-test
+	$(BIN)/python -m tests.system $(if $(SEED),--seed $(SEED)) $(if $(DURATION),--seconds $(DURATION))
 
 MINUTES ?= 10
 soak: $(WITH)-test

@@ -49,6 +49,7 @@ def checks() -> list[Step]:
         Step("test-apps", "make test-apps", omission="^SKIPPED .*"),
         Step("stress", "python -m tests.stress"),  # The parts of `make stress` are long, so each is repeated alone.
         *(Step(f"stress-{part}", f"python -m tests.stress.{part}") for part in ("memory", "plans", "large")),
+        Step("test-system", "make test-system DURATION=1200"),
         Step("soak", "make soak"),
         Step("mutants", "make mutants", minutes_max=120),
     ]

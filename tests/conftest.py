@@ -4,6 +4,7 @@ import gc
 import os
 import signal
 import sys
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from random import Random
@@ -48,6 +49,28 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rewrite", action="store_true", help="write the current output into the golden scripts")
     parser.addoption("--examples", type=int, help="run this many random examples, different ones each time")
     parser.addoption("--redraw", type=int, help="draw other latencies in every simulation, the same for each number")
+    parser.addoption("--vary", help="run each test with options such as '--off none --audit --tiny 0'")
+
+
+@pytest.fixture
+def default_variation() -> str | None:
+    """Return the value of `--vary` if that is not given. A suite overrides this fixture."""
+    return None
+
+
+@pytest.fixture(autouse=True)
+def _varied_product(request: pytest.FixtureRequest, default_variation: str | None) -> Iterator[None]:
+    """Apply the options of `--vary`. The test's name chooses the others, or with `--examples`, chance does."""
+    options = request.config.getoption("--vary") or default_variation
+    if options is None:
+        yield
+        return
+    from tests.shortcuts.variation import parse_variation
+
+    variation = parse_variation(os.urandom(8) if request.config.getoption("--examples") else request.node.name, options)
+    print(f"To repeat this test, pass --vary='{variation.options()}'")
+    with variation.applied():
+        yield
 
 
 @pytest.fixture

@@ -161,6 +161,17 @@ def recomputing(target: str, entry: Callable) -> Installer:
     return around(target, call)
 
 
+def checked(target: str, general: Callable) -> Installer:
+    """Return an audit that compares each result of a function with that of `general`."""
+
+    def call(hook: Hook, original, *arguments):
+        result = original(*arguments)
+        hook.compare(result, general(*arguments), arguments)
+        return result
+
+    return around(target, call)
+
+
 def dict_cache(name: str, assumes: str, workload: str, target: str, entry: Callable, *caches: str) -> Shortcut:
     """Return the entry of a cache for which `forgetting` and `recomputing` suffice."""
     return Shortcut(name, assumes, workload, forgetting(target, entry), recomputing(target, entry), caches)

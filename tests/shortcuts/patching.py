@@ -10,7 +10,7 @@ import ast
 import inspect
 import re
 from collections.abc import Callable
-from functools import cache, partial
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
@@ -38,30 +38,41 @@ def function_of(target: str) -> FunctionType:
     return inspect.unwrap(found.fget if isinstance(found, property) else found)
 
 
-def _forward(*arguments, _replacement, **named):
-    return _replacement(*arguments, **named)
+def _forward(*arguments, _around, _original, **named):
+    return _around(_original, *arguments, **named)
 
 
-def _forward_coroutine(*arguments, _replacement, **named):
-    return (yield from _replacement(*arguments, **named))
+def _forward_coroutine(*arguments, _around, _original, **named):
+    return (yield from _around(_original, *arguments, **named))
+
+
+async def _forward_async(*arguments, _around, _original, **named):
+    return await _around(_original, *arguments, **named)
 
 
 def wrap(patch: pytest.MonkeyPatch, target: str, around: Callable) -> None:
     """Make each call of a function a call of `around(original, *arguments)`."""
     function = function_of(target)
+    if function.__closure__:  # A method that uses `super` accepts only code that does too.
+        owner, _, name = target.rpartition(".")
+        patch.setattr(resolve(owner), name, lambda *arguments, **named: around(function, *arguments, **named))
+        return
     original = FunctionType(function.__code__, function.__globals__, argdefs=function.__defaults__)
     original.__kwdefaults__ = function.__kwdefaults__
-    forward = _forward_coroutine if inspect.isgeneratorfunction(function) else _forward
-    patch.setattr(function, "__defaults__", None)
-    patch.setattr(function, "__kwdefaults__", {"_replacement": partial(around, original)})
+    forward = _forward_async if inspect.iscoroutinefunction(function) else _forward
+    forward = _forward_coroutine if inspect.isgeneratorfunction(function) else forward
+    # In this order, a call from another thread works at every moment.
+    patch.setattr(
+        function, "__kwdefaults__", {**(function.__kwdefaults__ or {}), "_around": around, "_original": original}
+    )
     patch.setattr(function, "__code__", forward.__code__)
 
 
 def intercept(patch: pytest.MonkeyPatch, target: str, expression: str, through: Callable) -> None:
     """Pass the value of an expression, which must occur once in a function, through `through`."""
     function = function_of(target)
-    while replacement := (function.__kwdefaults__ or {}).get("_replacement"):
-        function = replacement.args[0]
+    while original := (function.__kwdefaults__ or {}).get("_original"):
+        function = original
     # The name of each interceptor is its expression, so the code itself lists the earlier ones.
     prefix = f"{target} "
     names = (*(each for each in function.__code__.co_names if each.startswith(prefix)), prefix + expression)

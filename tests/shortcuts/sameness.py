@@ -4,11 +4,14 @@ import re
 import struct
 from dataclasses import fields, is_dataclass
 from datetime import date, time, tzinfo
-from decimal import Decimal
 from enum import Enum
 from functools import cached_property, partial
 from operator import attrgetter, itemgetter, methodcaller
 from types import BuiltinMethodType, FunctionType, MethodType, ModuleType
+
+import regex
+
+from argosy.sql.base.identity import value_identity
 
 SHOWN_CHARS_MAX = 300
 
@@ -19,6 +22,9 @@ def find_difference(cached: object, fresh: object) -> str:
     pending = [("", cached, fresh)]
     while pending:
         path, left, right = pending.pop()
+        if callable(left):  # One side may have a memoized function, and the other its audit.
+            left = getattr(left, "__wrapped__", left)
+            right = getattr(right, "__wrapped__", right)
         if left is right or (id(left), id(right)) in seen:
             continue
         seen[id(left), id(right)] = left, right
@@ -32,9 +38,9 @@ def find_difference(cached: object, fresh: object) -> str:
 def _same_surface(left, right, left_parts: dict | None, right_parts: dict | None) -> bool:
     if left_parts is not None and right_parts is not None:
         return left_parts.keys() == right_parts.keys()
-    if isinstance(left, float | Decimal | date | time | tzinfo | itemgetter | attrgetter | methodcaller):
+    if isinstance(left, date | time | tzinfo | itemgetter | attrgetter | methodcaller):
         return repr(left) == repr(right)
-    return left == right
+    return value_identity(left) == value_identity(right)
 
 
 def _parts(value) -> dict | None:
@@ -43,7 +49,8 @@ def _parts(value) -> dict | None:
         case bytes() | str() | int() | None | type() | Enum() | ModuleType() | re.Pattern():
             return None
         case tuple() | list():
-            return dict(enumerate(value)) | _attributes(value)
+            public = {name: part for name, part in _attributes(value).items() if not name.startswith("_")}
+            return dict(enumerate(value)) | public
         case dict():
             return dict(enumerate(value.items()))
         case set() | frozenset():
@@ -54,12 +61,14 @@ def _parts(value) -> dict | None:
             return {"name": value.__name__, "self": value.__self__}
         case partial():
             return {"function": value.func, "arguments": value.args, "named": value.keywords}
+        case BaseException():
+            return {"text": str(value)}
+        case regex.Pattern():
+            return {"pattern": value.pattern, "flags": value.flags}
         case struct.Struct():
             return {"format": value.format}
     if is_dataclass(value):
         return {each.name: getattr(value, each.name, None) for each in fields(value)}
-    if hasattr(value, "cache_info"):
-        return {"function": value.__wrapped__}
     return _attributes(value) if type(value).__module__.startswith("argosy.") else None
 
 
@@ -76,5 +85,5 @@ def _function_parts(function: FunctionType) -> dict:
 def _attributes(value) -> dict:
     slots = [name for each in type(value).__mro__ for name in vars(each).get("__slots__", ()) if name[:2] != "__"]
     names = (*slots, *getattr(value, "__dict__", ()))
-    eager = (name for name in names if not isinstance(getattr(type(value), name, None), cached_property))
+    eager = (name for name in names if not isinstance(getattr(type(value), name, None), cached_property | property))
     return {name: getattr(value, name, None) for name in eager}

@@ -1,6 +1,7 @@
 """The simulator's command line: `python -m tests.simulator`."""
 
 import sys
+from functools import partial
 from typing import Any
 
 import click
@@ -8,8 +9,9 @@ import click
 from argosy.bench.commands.options import StrictFloatRange
 from argosy.testing.runner.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
+from tests.shortcuts.variation import Variation, variation_options
 from tests.simulator.failure_report import SHRINK_SECONDS, TRACE_TAIL_LINES, report_failure
-from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, run_simulation
+from tests.simulator.runs import DEFAULT_SECONDS, RunConfig
 
 
 class FaultIndexes(click.ParamType):
@@ -55,6 +57,7 @@ class FaultIndexes(click.ParamType):
 @click.option(
     "--shrink-seconds", default=SHRINK_SECONDS, type=StrictFloatRange(1), help="Limit the real time of that search."
 )
+@variation_options
 def main(**options: Any) -> None:
     """Run a whole cluster under faults in simulated time, and check its guarantees.
 
@@ -68,6 +71,7 @@ def main(**options: Any) -> None:
     A long run with five nodes:    python -m tests.simulator --seed 5 --minutes 10 --nodes 5
     On real files:                 python -m tests.simulator --seed 5 --files
     Without faults:                python -m tests.simulator --seed 5 --faults none
+    As released:                   python -m tests.simulator --seed 5 --off none --no-audit --tiny 0
     Fresh seeds, all workloads:    make soak MINUTES=10
     """
     seconds = 60 * options["minutes"] if options["minutes"] else options["seconds"]
@@ -75,11 +79,10 @@ def main(**options: Any) -> None:
         run = RunConfig(
             seed, options["workload"], seconds, options["nodes"], options["faults"],
             options["files"], options["wild_clocks"], options["leases"], options["zones"],
+            Variation.of_seed(seed, options["off"], options["audit"], options["tiny"]),
         )  # fmt: skip
-        simulation = run.create_simulation()
-        if options["notes"] or options["frames"]:
-            enable_trace(simulation, click.echo, frames=options["frames"])
-        failure = run_simulation(simulation)
+        trace = partial(enable_trace, write=click.echo, frames=options["frames"])
+        simulation, failure = run.execute(trace if options["notes"] or options["frames"] else None)
         if failure is not None:
             report_failure(run, failure, click.echo, options["lines"], options["shrink"] and options["shrink_seconds"])
             sys.exit(1)

@@ -12,7 +12,7 @@ from tempfile import gettempdir
 from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner.shrink import shrink
 from argosy.testing.runner.trace import describe_replicas, enable_trace
-from tests.simulator.runs import RunConfig, RunFailure, run_simulation
+from tests.simulator.runs import RunConfig, RunFailure
 
 TRACE_TAIL_LINES = 40
 SHRINK_SECONDS = 120.0
@@ -39,7 +39,6 @@ def report_failure(
 
 
 def _rerun_with_trace(run: RunConfig, path: Path, lines: int) -> tuple[deque[str], RunFailure | None]:
-    simulation = run.create_simulation()
     tail: deque[str] = deque(maxlen=lines)
     with path.open("w", encoding="utf-8") as file:
 
@@ -48,8 +47,7 @@ def _rerun_with_trace(run: RunConfig, path: Path, lines: int) -> tuple[deque[str
             file.write(f"{text}\n")
 
         file.write(f"# {run.command_line()} --trace\n")
-        enable_trace(simulation, write)
-        failure = run_simulation(simulation)
+        simulation, failure = run.execute(lambda created: enable_trace(created, write))
         file.write(f"\n# {failure.message if failure else 'no failure'}\n# final state of the replicas\n")
         file.writelines(f"{line}\n" for line in describe_replicas(simulation.cluster))
     return tail, failure
@@ -64,7 +62,7 @@ def _shrink_and_report(run: RunConfig, failure: RunFailure, echo: Echo, seconds:
     def fails(subset: tuple[int, ...]) -> bool:
         nonlocal tries
         tries += 1
-        result = run_simulation(run.with_faults(subset).create_simulation())
+        _, result = run.with_faults(subset).execute()
         return result is not None and result.kind == failure.kind
 
     def out_of_time() -> bool:

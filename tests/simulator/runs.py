@@ -2,14 +2,18 @@
 
 import re
 import traceback
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.zones import random_layout
+from tests.shortcuts.selection import AuditFailed
+from tests.shortcuts.variation import RELEASED, Variation
 
 DEFAULT_SECONDS = 30.0
+KEY_WEIGHTS = {"long-keys": 70}  # One key of these workloads counts as many, and even a tiny limit must hold it.
 PROJECT_ROOT = Path(__file__).resolve().parents[2]
 # Matches the bytes and numbers in a message, which vary between failures of the same kind.
 VARIABLE_PARTS = re.compile(r"b'(?:[^'\\]|\\.)*'|\d+(?:[.,:@ ]+\d+)*")
@@ -28,9 +32,21 @@ class RunConfig:
     wild_clocks: bool = False
     leases: bool = True
     zones: bool = False
+    variation: Variation = RELEASED
+
+    def execute(self, prepare: Callable[[Simulation], object] | None = None) -> "tuple[Simulation, RunFailure | None]":
+        """Create a simulation under the variation, pass it to `prepare`, and run it. Returns it and its failure."""
+        try:
+            with self.variation._replace(tiny=self.variation.tiny * KEY_WEIGHTS.get(self.workload, 1)).applied():
+                simulation = self.create_simulation()
+                if prepare:
+                    prepare(simulation)
+                return simulation, run_simulation(simulation)
+        except AuditFailed as error:
+            return simulation, RunFailure(str(error).partition("\n")[0], str(error), simulation.world.now)
 
     def create_simulation(self) -> Simulation:
-        """Return a simulation with these parameters that has not run yet."""
+        """Return a simulation with these parameters that has not run yet. The caller applies the variation."""
         return Simulation(
             self.seed, self.workload, self.seconds, self.nodes,
             faults=self.faults, files=self.files, wild_clocks=self.wild_clocks, leases=self.leases,
@@ -61,7 +77,7 @@ class RunConfig:
             words.append("--no-leases")
         if self.zones:
             words.append("--zones")
-        return " ".join(words)
+        return " ".join([*words, self.variation.options()])
 
 
 @dataclass(frozen=True)

@@ -25,7 +25,8 @@ from argosy.testing.faults.schedule import FAULT_WEIGHTS, ZONE_INJECTORS
 from argosy.testing.runner.coverage import CompiledCodeError, CoverageProbe, measure_coverage
 from argosy.testing.runner.coverage_points import PROBES
 from argosy.testing.workloads import WORKLOADS
-from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, RunFailure, run_simulation
+from tests.shortcuts.variation import Variation
+from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, RunFailure
 
 LONG_EVERY = 10  # Every tenth run is ten times as long. All workloads get long runs in turn.
 LONG_FACTOR = 10
@@ -68,8 +69,7 @@ class SoakResult:
 def execute_run(run: RunConfig) -> SoakResult:
     """Execute one run with the coverage probes enabled."""
     with measure_coverage(PROBES) as reached:
-        simulation = run.create_simulation()
-        failure = run_simulation(simulation)
+        simulation, failure = run.execute()
     return SoakResult(
         run, failure, 1, simulation.world.now, simulation.recovery_seconds,
         reached, Counter(simulation.nemesis.counts), Counter(simulation.totals()),
@@ -110,6 +110,7 @@ def generate_runs(seed: int, seconds: float) -> Iterator[RunConfig]:
         yield RunConfig(
             seed + number, workloads[number % len(workloads)], seconds * (LONG_FACTOR if long else 1),
             files=files, wild_clocks=wild, leases=number % NO_LEASES_EVERY != 2, zones=number % ZONES_EVERY == 3,
+            variation=Variation.of_seed(seed + number),
         )  # fmt: skip
         number += 1
 

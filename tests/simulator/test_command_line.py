@@ -10,6 +10,7 @@ from argosy.testing.faults.nemesis import FAULT_INJECTORS
 from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.runner.trace import FRAME_FAULT_DESCRIPTIONS, enable_trace
+from tests.shortcuts.variation import Variation
 from tests.simulator.__main__ import main
 from tests.simulator.runs import RunConfig, run_simulation
 
@@ -49,8 +50,9 @@ def test_failure_report_shows_the_replay_command_and_required_faults(failing_sch
     result = invoke("--lines", "7")
     assert result.exit_code == 1
     line = f"python -m tests.simulator --seed {SEED} --workload bank --seconds 6"
-    assert f"    {line} --trace\n" in result.output
-    assert f"    {line} --faults 1,3 --trace\n" in result.output
+    variation = Variation.of_seed(SEED).options()
+    assert f"    {line} {variation} --trace\n" in result.output
+    assert f"    {line} --faults 1,3 {variation} --trace\n" in result.output
     assert "Shrunk to 2 faults" in result.output
     assert "FAILED at" in result.output and "vary" in result.output
     assert "DIFFERENT RESULT" not in result.output
@@ -112,6 +114,7 @@ def test_failure_kind_ignores_variable_parts(failing_schedule):
         RunConfig(5, files=True),
         RunConfig(5, wild_clocks=True),
         RunConfig(5, leases=False),
+        RunConfig(5, variation=Variation.of_seed(5, ("local-reads",), audit=True, tiny=2)),
     ],
 )
 def test_replay_command_contains_every_run_parameter(run):
@@ -119,7 +122,8 @@ def test_replay_command_contains_every_run_parameter(run):
     context = main.make_context("simulator", arguments)
     params = context.params
     names = ("seed", "workload", "seconds", "nodes", "faults", "files", "wild_clocks", "leases")
-    parsed = RunConfig(*(params[name] for name in names))
+    variation = Variation.of_seed(params["seed"], params["off"], params["audit"], params["tiny"])
+    parsed = RunConfig(*(params[name] for name in names), variation=variation)
     assert parsed == run
 
 

@@ -13,6 +13,7 @@ import pytest
 from argosy.testing.runner.coverage import measure_coverage
 from argosy.testing.runner.coverage_points import PROBES
 from argosy.testing.workloads import WORKLOADS
+from tests.shortcuts.variation import Variation
 from tests.simulator.runs import RunConfig
 
 SEEDS = 4  # Seeds for a workload that exercises one feature. The general workloads get more, unless they are slow.
@@ -50,12 +51,8 @@ WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "r
 
 
 def run(config, record_totals):
-    simulation = config.create_simulation()
-    try:
-        simulation.run()
-    except Exception as error:
-        error.add_note(f"to replay it, run: {config.command_line()} --trace")
-        raise
+    simulation, failure = config.execute()
+    assert failure is None, f"{failure.message}\nto replay it, run: {config.command_line()} --trace"
     totals = simulation.totals()
     assert totals["committed"] > 50, "the run committed too little to test anything"
     record_totals(totals)
@@ -80,6 +77,15 @@ def test_guarantees_hold_under_faults(workload, seed, record_totals):
 @pytest.mark.parametrize("workload", SLOWEST)
 def test_guarantees_hold_in_a_short_run(workload, record_totals):
     run(RunConfig(0, workload, SHORT_SECONDS), record_totals)
+
+
+@pytest.mark.parametrize(
+    "workload", [pytest.param(each, marks=[pytest.mark.long] * (each != "bank")) for each in sorted(WORKLOADS)]
+)
+def test_guarantees_hold_with_audits_and_fewer_shortcuts(workload):
+    config = RunConfig(1, workload, SHORT_SECONDS, variation=Variation.of_seed(workload, audit=True))
+    _, failure = config.execute()
+    assert failure is None, f"{failure.message}\nto replay it, run: {config.command_line()} --trace"
 
 
 @pytest.mark.long

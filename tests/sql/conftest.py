@@ -7,11 +7,19 @@ from hypothesis import HealthCheck, settings
 
 import argosy
 from argosy import dbapi
+from argosy.bench.results.environment import IS_COMPILED
 from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.base.lexical import quote_identifier
+from tests.sql.optimizer.checked_rules import verify_after_every_rule
 from tests.sql.support.distortion import distort_plans
-from tests.sql.support.shrinking import shrink_batches, shrink_budgets
+from tests.sql.support.shrinking import shrink_batches, shrink_engine
 from tests.sql.support.sync_session import open_session
+
+
+@pytest.fixture(autouse=True)
+def checked_rules(monkeypatch):
+    if not IS_COMPILED:
+        verify_after_every_rule(monkeypatch)
 
 
 @pytest.fixture(scope="module")
@@ -47,9 +55,11 @@ def batch_size(request, monkeypatch):
     Memory limits and time budgets shrink too, in the engines of the fixtures `run` and `pg`.
     """
     if request.param is not None:
+        if IS_COMPILED:
+            pytest.skip("compiled code has the limits built in")
         shrink_batches(monkeypatch, request.param)
         for name in {"run", "pg"}.intersection(request.fixturenames):
-            shrink_budgets(monkeypatch, request.getfixturevalue(name).engine.workspace, request.param)
+            shrink_engine(monkeypatch, request.getfixturevalue(name).engine, request.param)
     return request.param
 
 

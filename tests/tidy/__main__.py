@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from tests.tidy import dead, imports, prose, sizes
+from tests.tidy import caches, dead, imports, prose, sizes, thresholds
 
 CHECKS = (
     sizes.long_functions,
@@ -11,6 +11,8 @@ CHECKS = (
     imports.core_imports,
     imports.root_name_imports,
     dead.dead_code,
+    caches.unlisted_caches,
+    thresholds.unlisted_sizes,
     prose.broken_references,
     prose.broken_links,
     prose.unfinished_words,

@@ -17,6 +17,14 @@ def modules(root: Path, *folders: str) -> Iterator[tuple[str, Path]]:
             yield path.relative_to(root).as_posix(), path
 
 
+def engine_modules(root: Path) -> Iterator[tuple[str, str, Path]]:
+    """Yield the relative name, the module name within `argosy`, and the path of each file that handles users' data."""
+    for name, path in modules(root, *PACKAGES):
+        module = name.removeprefix("argosy/").replace("sql_lite_frontend", "sql").removesuffix(".py").replace("/", ".")
+        if not module.startswith(("bench.", "testing.", "cli.")):
+            yield name, module.removesuffix(".__init__"), path
+
+
 @lru_cache(maxsize=2048)
 def _parse(path: Path, _stamp: int) -> ast.Module:
     return ast.parse(path.read_text(encoding="utf-8"), str(path))

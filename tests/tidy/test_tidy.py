@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.tidy import dead, imports, prose, sizes
+from tests.tidy import caches, dead, imports, prose, sizes, thresholds
 from tests.tidy.sources import LINKED_FOLDERS, PACKAGES, modules
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -20,6 +20,16 @@ def write(root: Path, name: str, text: str) -> None:
 
 
 CASES = [
+    (thresholds.unlisted_sizes, "txn/a.py", "FEW, MANY = 1, 4 << 10\n", "add txn.a:MANY"),
+    (thresholds.unlisted_sizes, "txn/a.py", "class NewLimits:\n    rows: int = 50\n", "add txn.a:NewLimits.rows"),
+    (caches.unlisted_caches, "txn/a.py", "@lru_cache(8)\ndef f(x): ...\n", "txn.a:f looks like a cache"),
+    (caches.unlisted_caches, "txn/a.py", "class A:\n def f(s):\n  s._cache = {}\n", "txn.a:A._cache looks like"),
+    (
+        caches.unlisted_caches,
+        "txn/a.py",
+        "def f(x):\n if x not in _S:\n  _S[x] = g(x)\n return _S[x]\n",
+        "txn.a:_S looks like",
+    ),
     (sizes.long_functions, "txn/long.py", "def run():\n" + "    x = 1\n" * 50, "run has 51 lines"),
     (imports.foreign_imports, "ranges/disk.py", "import lmdb\n", "imports lmdb"),
     (

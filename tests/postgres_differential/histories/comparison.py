@@ -10,6 +10,8 @@ from tests.postgres_differential.histories.differences import Difference, find_d
 from tests.postgres_differential.histories.model import Step
 from tests.postgres_differential.histories.reference import ORDERS, Postgres
 from tests.postgres_differential.histories.subjects import IDLE, INTERNAL_ERROR, Argosy, Node, Outcome
+from tests.shortcuts.selection import AuditFailed
+from tests.shortcuts.variation import Variation
 
 
 @dataclass(frozen=True)
@@ -33,16 +35,19 @@ class Incomparable:
     reason: str
 
 
-def compare(steps: list[Step], node: Node, postgres: Postgres, counts: Counter) -> Failure | None:
+def compare(steps: list[Step], node: Node, postgres: Postgres, counts: Counter, variation: Variation) -> Failure | None:
     """Run a history on both databases. After a step that cannot be compared, it starts again without that."""
     agreed = 0
     while True:
         postgres.reset()
-        with node.new_subject() as argosy:
-            for step in steps[:agreed]:
-                argosy.run(step, reads_tables=False)
-                postgres.run(step, reads_tables=False)
-            result = _compare_from(agreed, steps, argosy, postgres, counts)
+        try:
+            with variation.applied(), node.new_subject() as argosy:
+                for step in steps[:agreed]:
+                    argosy.run(step, reads_tables=False)
+                    postgres.run(step, reads_tables=False)
+                result = _compare_from(agreed, steps, argosy, postgres, counts)
+        except AuditFailed as error:
+            return Failure(steps, argosy.script, Difference("audit", str(error), "not audited"))
         if not isinstance(result, Incomparable):
             return result
         counts[f"left out: {result.reason}"] += 1

@@ -13,9 +13,9 @@ STEPS_MIN = 20
 ISOLATION_LEVELS = ("read committed", "read committed", "repeatable read", "serializable")
 
 
-def generate(seed: int, looks_around: bool = True) -> list[Step]:
+def generate(seed: int, looks_around: bool = True, isolation: str | None = None) -> list[Step]:
     """Return the history of a seed. Without `looks_around`, all effects of stored code commute."""
-    return _Generator(seed, looks_around).history()
+    return _Generator(seed, looks_around).history(isolation)
 
 
 class _Generator:
@@ -26,10 +26,11 @@ class _Generator:
         self._writes = Writes(self._dice, self._schema.tables, self._code)
         self._changes = Changes(self._dice, self._schema, self._code)
 
-    def history(self) -> list[Step]:
+    def history(self, isolation: str | None) -> list[Step]:
         dice = self._dice
         tables = self._schema.tables
-        setup = [f"SET default_transaction_isolation = '{dice.choice(ISOLATION_LEVELS)}'", *COMMON_OBJECTS]
+        drawn_isolation = dice.choice(ISOLATION_LEVELS)
+        setup = [f"SET default_transaction_isolation = '{isolation or drawn_isolation}'", *COMMON_OBJECTS]
         setup += map(self._schema.create_table, tables)
         setup += [self._schema.create_index(dice.choice(tables)) for _ in range(dice.randint(0, 3))]
         setup += map(self._writes.first_rows, tables)

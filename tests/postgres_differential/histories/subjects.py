@@ -132,9 +132,13 @@ class Node:
             self._admin("DROP DATABASE history")
 
 
+def memory_folder() -> TemporaryDirectory:
+    """Return a temporary folder that is in memory if possible, so that no commit waits for a disk."""
+    parent = "/dev/shm" if os.access("/dev/shm", os.W_OK) and disk_usage("/dev/shm").free > 1 << 30 else None
+    return TemporaryDirectory(prefix="argosy-", dir=parent)
+
+
 @contextmanager
 def running_node() -> Iterator[Node]:
-    """Yield a node whose files are in memory if possible, so that no commit waits for a disk."""
-    parent = "/dev/shm" if os.access("/dev/shm", os.W_OK) and disk_usage("/dev/shm").free > 1 << 30 else None
-    with TemporaryDirectory(prefix="argosy-histories-", dir=parent) as folder, argosy.open(folder) as database:
+    with memory_folder() as folder, argosy.open(folder) as database:
         yield Node(database)

@@ -15,8 +15,10 @@ from argosy.bench.harness.postgres import PostgresServer
 from tests.postgres_differential.locks.connections import PostgresConnections
 from tests.postgres_differential.locks.differences import documented_difference
 from tests.postgres_differential.locks.generator import Generator
-from tests.postgres_differential.locks.lockstep import run_steps
+from tests.postgres_differential.locks.lockstep import Run, run_steps
 from tests.postgres_differential.locks.stored_code import StoredCodeGenerator
+from tests.shortcuts.selection import AuditFailed
+from tests.shortcuts.variation import Variation, variation_options
 from tests.sql.support.interleavings import SETUP, read_scripts, run_script, steady_cluster
 
 SCRIPTS = Path(__file__).parents[2] / "sql/postgres/locks/read_committed.txt"
@@ -43,6 +45,17 @@ def check_scripts(url):
     return not failures
 
 
+def run_varied(variation, theirs, generator, steps):
+    """Run steps on a new node. The failure of an audit counts as damage."""
+    run = Run()
+    try:
+        with variation.applied():
+            run = run_steps(steady_cluster(), theirs, generator.setup(), steps, generator.invariants)
+    except AuditFailed as error:
+        run.damage += str(error)
+    return run
+
+
 def is_failure(run):
     return bool(run.damage or (run.difference and not documented_difference(run)))
 
@@ -65,20 +78,20 @@ def generators(seeds):
             yield seed, StoredCodeGenerator(seed)
 
 
-def check_seeds(theirs, seeds, deadline):
+def check_seeds(theirs, seeds, deadline, chosen):
     """Compare the seeds, and print a script for each failure. Returns whether there was none."""
     counts, failed = Counter(), []
     for seed, generator in generators(seeds):
-        execute = partial(run_steps, steady_cluster(), theirs, generator.setup(), invariants=generator.invariants)
+        variation = Variation.of_seed(seed, **chosen)
+        execute = partial(run_varied, variation, theirs, generator)
         run = execute(generator.steps())
         counts.update(interleavings=1, statements=len(run.history), waits=sum(each.has_waited for each in run.history))
         counts["deadlocks"] += sum(each.theirs == "40P01" for each in run.history)
         if is_failure(run):
             failed.append(seed)
             run = shrink(execute, [(each.name, each.text) for each in run.history], run)
-            click.echo(
-                "\n".join((f"\nSeed {seed}, with PostgreSQL's answers", *run.script, run.difference + run.damage))
-            )
+            click.echo(f"\nRepeat it with: python -m {__package__} --seed {seed} {variation.options()}")
+            click.echo("\n".join((f"Seed {seed}, with PostgreSQL's answers", *run.script, run.difference + run.damage)))
         elif run.difference:
             counts[f"ended at a documented difference ({documented_difference(run)})"] += 1
         if time.monotonic() > deadline or len(failed) >= FAILED_SEEDS_MAX:
@@ -92,7 +105,8 @@ def check_seeds(theirs, seeds, deadline):
 @click.option("--seed", type=int, help="Start at this seed, and run only it unless --count or --seconds is given.")
 @click.option("--count", "seeds", type=click.IntRange(1), help=f"Run this many seeds. The default is {SEEDS}.")
 @click.option("--seconds", type=click.FloatRange(0), help="Run fresh seeds, or those from --seed, for this long.")
-def main(seed, seeds, seconds):
+@variation_options
+def main(seed, seeds, seconds, **chosen):
     """Run random interleavings on Argosy and on PostgreSQL. Without --seed, first check the scripts on PostgreSQL."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if seconds is None:
@@ -101,7 +115,7 @@ def main(seed, seeds, seconds):
     with PostgresServer(SETTINGS) as server, closing(PostgresConnections(server.url, OPTIONS)) as theirs:
         scripts_pass = seed is not None or check_scripts(server.url)
         deadline = time.monotonic() + (float("inf") if seconds is None else seconds)
-        seeds_pass = check_seeds(theirs, range(first, first + seeds) if seeds else count(first), deadline)
+        seeds_pass = check_seeds(theirs, range(first, first + seeds) if seeds else count(first), deadline, chosen)
     sys.exit(not (scripts_pass and seeds_pass))
 
 

@@ -3,10 +3,12 @@
 import pytest
 
 from tests.postgres_differential.histories.differences import find_difference
-from tests.postgres_differential.histories.generator import generate
+from tests.postgres_differential.histories.generator import ISOLATION_LEVELS, generate
 from tests.postgres_differential.histories.model import TABLE_NAMES
 from tests.postgres_differential.histories.subjects import FAILED, running_node
-from tests.sql.support.shrinking import set_constant, shrink_budgets
+from tests.shortcuts.patching import set_global
+from tests.shortcuts.variation import Variation
+from tests.sql.support.shrinking import shrink_engine
 
 SEEDS = 1
 LONG_SEEDS = 60
@@ -75,17 +77,22 @@ class ShardedKeys(MoreIndexes):
 
 class SingleRows(Unchanged):
     def after_setup(self):
-        set_constant(self.monkeypatch, "sql.executor.writes.operation", "BATCH_ROWS_MAX", 1)
+        set_global(self.monkeypatch, "sql.executor.writes.operation:BATCH_ROWS_MAX", 1)
 
 
 class Spilling(Unchanged):
     def after_setup(self):
         engine = self.argosy.engine
+        shrink_engine(self.monkeypatch, engine, 1)
         engine.database.limits = engine.database.limits._replace(size=100)
         engine.load_limits = engine.load_limits._replace(
             spill_bytes=200, inline_bytes=50, inline_index_rows=2, delete_keys=4
         )
-        shrink_budgets(self.monkeypatch, engine.workspace, 1)
+
+
+@pytest.fixture
+def default_variation():
+    """Take the expected results from the product as it is released."""
 
 
 @pytest.fixture(scope="module")
@@ -94,9 +101,9 @@ def node():
         yield running
 
 
-def run_history(node, seed, variant_class, expected=None):
+def run_history(node, seed, variant_class, expected=None, isolation=None):
     """Return the outcome of each step. Asserts that they match the `expected` ones, and that nothing is damaged."""
-    history = generate(seed, looks_around=False)
+    history = generate(seed, looks_around=False, isolation=isolation)
     outcomes = []
     with node.new_subject() as argosy, pytest.MonkeyPatch.context() as monkeypatch:
         for step in history:
@@ -121,3 +128,13 @@ def test_no_result_changes(node, seed):
     expected = run_history(node, seed, Unchanged)
     for variant_class in (IdleTriggers, ReadingTriggers, MoreIndexes, Rewrites, ShardedKeys, SingleRows, Spilling):
         run_history(node, seed, variant_class, expected)
+
+
+@pytest.mark.parametrize("isolation", sorted(set(ISOLATION_LEVELS)))
+@pytest.mark.parametrize(
+    "seed", [pytest.param(each, marks=[pytest.mark.long] * (each >= SEEDS)) for each in range(LONG_SEEDS // 4)]
+)
+def test_no_result_changes_with_tiny_limits_and_fewer_shortcuts(node, seed, isolation):
+    expected = run_history(node, seed, Unchanged, isolation=isolation)
+    with Variation.of_seed(f"{seed} {isolation}", tiny=1 + seed % 3).applied():
+        run_history(node, seed, Unchanged, expected, isolation)

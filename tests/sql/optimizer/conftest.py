@@ -2,13 +2,6 @@
 
 import pytest
 
-from tests.sql.optimizer.checked_rules import verify_after_every_rule
-
-
-@pytest.fixture(autouse=True)
-def checked_rules(monkeypatch):
-    verify_after_every_rule(monkeypatch)
-
 
 @pytest.fixture
 def table(run):

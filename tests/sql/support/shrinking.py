@@ -1,86 +1,117 @@
 """Tiny batches, pages, memory limits and time budgets, with which a small table takes the paths of a large one.
 
 Test tables fit one page of the default size. An operator that loses its state between two batches, or that spills
-wrongly, would give correct results on them.
+wrongly, would give correct results on them. tests/shortcuts/sizes.toml lists the sizes.
 """
 
 import sys
-from importlib import import_module
-from itertools import count
+import tomllib
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import count, filterfalse, groupby
+from pathlib import Path
 
 import pytest
 
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.sql.base.memory import MemoryPool
-from argosy.sql.executor.spill.workspace import TURN_SECONDS, Workspace
+from argosy.sql.executor.spill.workspace import TURN_SECONDS
+from argosy.sql.session.resources import EngineResources
+from argosy.sql.storage.unpublished.storage import LoadLimits
+from argosy.txn.client.context import MemoryLimits
+from tests.shortcuts.patching import holders_of, resolve, set_global, wrap
 from tests.sql.support.children import patched_environment
 
 ROW_BYTES = 200  # about what a row of a test table is estimated to take
-# The constants that count rows or keys, by the module that defines them.
-COUNTS = {
-    "sql.base.limits": """BATCH_ROWS SORT_RUN_ROWS LOOKUP_KEYS LOOKUP_SPANS LOOKUP_CACHE_SIZE FEW_LOOKUPS
-        SHORT_SPAN_ROWS KEYS_MAX SPANS_MAX WORK_PER_STEP COLUMN_ROWS_MIN""",
-    "sql.executor.aggregation": "LONG_COLLECTION",
-    "sql.executor.join": "FEW_CANDIDATES",
-    "sql.executor.writes.store": "UNLOCKED_BATCH_KEYS",
-    "sql.session.executemany": "LOAD_BATCH_ROWS",
-    "sql.executor.pushed.operators": "FEW_GROUPS",
-    "sql.executor.writes.actions": "HASHED_ROWS_MAX",
-    "sql.executor.spill.row_index": "BUCKET_BITS",
-    "sql.executor.spill.spool": "CACHED_BLOCKS",
-    "sql.executor.spill.workspace": "FIRST_SLICE_ROWS",
-    "sql.expression.value_lists": "KEPT_VALUES_MIN",
-    "sql.statements.alter.constraints": "PARENT_READS_MAX",
-    "sql.statements.index": "BACKFILL_BATCH_ROWS",
-    "sql.statements.table": "PURGE_BATCH_ROWS",
-    "ranges.base.config": "SCAN_ROWS_MAX",
-    "ranges.state.span_cache": "RUN_KEYS_MIN UNCHANGED_KEYS_MIN",
-    "txn.evaluation.read": "HEAD_ROWS",
-    "txn.evaluation.values": "BULK_ROWS_MIN",
-}
-# The constants that need a little more to make progress.
-LARGER_COUNTS = {
-    "sql.base.limits": "SPILL_PARTITIONS MERGED_RUNS SUBQUERY_RUNS",
-    "ranges.base.config": "SCAN_KEYS_VISITED_MAX",
-    "txn.protocol.config": "REFRESH_SPAN_KEYS_MAX",
-}
-BYTES = {
-    "sql.base.limits": "SPILL_BLOCK_BYTES",
-    "sql.base.memory": "RESERVATION_BYTES_MIN",
-    "sql.executor.spill.row_index": "BLOCK_BYTES",
-    "sql.executor.spill.workspace": "BATCH_BYTES",
-    "sql.postgres.copying": "SLICE_BYTES RECEIVED_BYTES",
-    "sql.postgres.cursors": "KEPT_BYTES_MAX BLOCK_BYTES",
-    "sql.pushdown.evaluation": "HELD_BYTES_MAX SLICE_TEXT_BYTES_MAX",
-    "ranges.base.config": "SCAN_BYTES_MAX READ_BYTES_MAX",
-    "txn.client.reads.compute": "LANE_BYTES_MAX",
+INDEX_PREFIX_BYTES = 6  # The key space, a table id of two bytes and an index id take this many.
+GROUPS = tomllib.loads((Path(__file__).parents[2] / "shortcuts/sizes.toml").read_text(encoding="utf-8"))
+# The functions whose last argument has a size as its default.
+DEFAULT_ARGUMENTS = {
+    "txn.client.spill.spans:coalesce_spans": "txn.protocol.config:SPANS_MAX",
+    "txn.client.spill.writes:PagedWrites.pages": "txn.client.spill.runs:PAGE_BLOCKS",
+    "txn.client.spill.writes:SpilledWrites.page": "txn.client.spill.runs:PAGE_BLOCKS",
+    "txn.client.reads.earlier_writes:EarlierWrites.page": "txn.client.spill.runs:PAGE_BLOCKS",
+    "txn.gc.dropped_tables:DroppedTableCleaner.__init__": "txn.protocol.config:GC_BATCH_ROWS",
 }
 
 
-def set_constant(monkeypatch: pytest.MonkeyPatch, module: str, name: str, value: int) -> None:
-    """Set a constant in the module that defines it, and in all that have imported it."""
-    original = getattr(import_module(f"argosy.{module}"), name)
-    for each_name, each in list(sys.modules.items()):
-        if each_name.startswith("argosy.") and vars(each).get(name) is original:
-            monkeypatch.setattr(each, name, value)
+def tiny_values(size: int) -> dict[str, int]:
+    """Return the value of each size for limits of `size` rows, by its target."""
+    return {
+        f"{module}:{name}": group["tiny"]["per_row"] * size + group["tiny"]["extra"]
+        for group in GROUPS.values()
+        if "tiny" in group
+        for module, names in group["constants"].items()
+        for name in names.split()
+    }
 
 
 def shrink_batches(monkeypatch: pytest.MonkeyPatch, size: int) -> None:
-    """Make every batch, slice and page of this process about `size` rows long."""
-    for module in ("postgres.session", "session.session", "shell.shell"):  # A later import would keep a small value.
-        import_module(f"argosy.sql.{module}")
-    tables = ((COUNTS, size), (LARGER_COUNTS, size + 1), (BYTES, size * ROW_BYTES))
-    for module in [module for table, _ in tables for module in table]:
-        import_module(f"argosy.{module}")
-    for table, value in tables:
-        for module, names in table.items():
-            for name in names.split():
-                set_constant(monkeypatch, module, name, value)
+    """Make every batch, page, threshold and cache of this process about `size` rows long."""
+    values = tiny_values(size)
+    for target in values:  # A module that was imported later would derive constants from the small values.
+        holders_of(target)
+    for target, value in values.items():
+        if "." in target.partition(":")[2]:
+            _set_default(monkeypatch, target, value)
+        else:
+            set_global(monkeypatch, target, min(value, resolve(target)))
+    set_global(monkeypatch, "txn.client.context:DEFAULT_LIMITS", MemoryLimits())
+    wrap(monkeypatch, "txn.client.spill.spans:condense_keys", _condense_each_index)
+    for function, constant in DEFAULT_ARGUMENTS.items():
+        monkeypatch.setattr(
+            resolve(function), "__defaults__", (*resolve(function).__defaults__[:-1], resolve(constant))
+        )
 
 
-def shrink_budgets(monkeypatch: pytest.MonkeyPatch, workspace: Workspace, size: int) -> None:
-    """Make operators spill after a few batches, and statements pause as often as in a busy gateway."""
-    monkeypatch.setattr(workspace, "pool", _tiny_pool(size))
-    monkeypatch.setattr(workspace, "clock", count(0.0, TURN_SECONDS / 2).__next__)
+def _condense_each_index(original, reads: dict[bytes, None], kept_max: int) -> list[tuple[bytes, bytes]]:
+    """Condense a read set, but leave the catalog alone and keep indexes apart, as the real number of spans does.
+
+    A wider span would cover the counters and leases that a session writes beside its transaction.
+    """
+    spans = []
+    keys = sorted(key for key in reads if not SQL_SPACE <= key < SQL_SPACE + CATALOG_END)
+    for _, group in groupby(keys, lambda key: key.startswith(SQL_SPACE) and key[:INDEX_PREFIX_BYTES]):
+        index_keys = list(group)
+        kept = dict.fromkeys(index_keys)
+        spans += original(kept, kept_max) if len(kept) > 1 else []
+        for key in filterfalse(kept.__contains__, index_keys):
+            del reads[key]
+    return spans
+
+
+def _set_default(monkeypatch: pytest.MonkeyPatch, target: str, value: int) -> None:
+    """Set the default of a field of a named tuple."""
+    owner, _, field = target.rpartition(".")
+    limits = resolve(owner)
+    monkeypatch.setattr(limits.__new__, "__defaults__", tuple(limits()._replace(**{field: value})))
+
+
+def shrink_engine(monkeypatch: pytest.MonkeyPatch, engine: EngineResources, size: int) -> None:
+    """Give an existing engine the limits of `shrink_batches`.
+
+    Its operators also spill after a few batches, and its statements pause as often as in a busy gateway.
+    """
+    monkeypatch.setattr(engine, "load_limits", LoadLimits())
+    monkeypatch.setattr(engine.database, "limits", MemoryLimits())
+    monkeypatch.setattr(engine.workspace, "pool", _tiny_pool(size))
+    monkeypatch.setattr(engine.workspace, "clock", count(0.0, TURN_SECONDS / 2).__next__)
+
+
+@contextmanager
+def tiny_limits(size: int) -> Iterator[None]:
+    """Shrink this process during a block, with the engines that are created in it. A size of 0 changes nothing."""
+
+    def create_engine(original, engine, *arguments, **named) -> None:
+        original(engine, *arguments, **named)
+        shrink_engine(monkeypatch, engine, size)
+
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        if size:
+            shrink_batches(monkeypatch, size)
+            wrap(monkeypatch, "sql.session.resources:EngineResources.__init__", create_engine)
+        yield
 
 
 def _tiny_pool(size: int) -> MemoryPool:

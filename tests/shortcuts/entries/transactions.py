@@ -1,0 +1,195 @@
+"""The shortcuts of the transaction layer, in clients and at the ranges."""
+
+from argosy.txn.client.reads.spans import scan_separately
+from argosy.txn.protocol.replies import ReadResponse
+from argosy.txn.requests.read import ReadRequest
+from tests.shortcuts.hooks import (
+    Shortcut,
+    always,
+    around,
+    declining,
+    forgetting,
+    never,
+    recomputing,
+    replaced,
+    together,
+)
+
+DATABASE = "txn.client.database:KvDatabase"
+STATE = "txn.client.txn_state:TxnState"
+PINNED = "txn.client.reads.pinned:PinnedKey"
+INTENTS = "txn.evaluation.intents"
+AUTHORITY = "txn.access.authority:NodeAuthority"
+GRANTS = "txn.access.grants:DatabaseGrants"
+GRANT_ENTRIES = {
+    f"{GRANTS}._roles": lambda grants, rules, role: (grants._memberships, role),
+    f"{GRANTS}.for_client": lambda grants, rules, role: (grants._for_clients, role),
+    f"{GRANTS}.for_gateway": lambda grants, rules, role: (grants._for_gateways, role),
+}
+
+
+def _compare_with_stored(hook, state, key: bytes, value: bytes | None):
+    """Compare a value with that of a range key at a transaction's snapshot, unless a fault prevents the read."""
+    result = yield from state._router.call(key, ReadRequest((key,), state.start_ts), state.timeout)
+    if type(result.reply) is ReadResponse:
+        hook.compare(value, result.reply.values[0], key)
+
+
+def _audit_pin(hook, original, pinned, state):
+    value = yield from original(pinned, state)
+    yield from _compare_with_stored(hook, state, pinned.key, value)
+    return value
+
+
+def _audit_presumed_pin(hook, original, compiled, params, schema, state):
+    result = yield from original(compiled, params, schema, state)
+    yield from _compare_with_stored(hook, state.transaction.state, state.catalog.key, schema.version)
+    return result
+
+
+def _audit_early_value(hook, original, state, keyspace, key, *arguments):
+    range_key = keyspace.range_key(key)
+    if range_key in state._prefetched:
+        yield from _compare_with_stored(hook, state, range_key, state._prefetched[range_key])
+    return (yield from original(state, keyspace, key, *arguments))
+
+
+def _audit_remaining_count(hook, original, counts, transaction, start, end):
+    count = yield from original(counts, transaction, start, end)
+    hook.compare(count, (yield from transaction.count(start, end)), (start, end))
+    return count
+
+
+def _audit_rights(hook, original, authority, sender):
+    known = authority._rights.get(sender)
+    rights = original(authority, sender)
+    if known is not None and rights is known:
+        del authority._rights[sender]
+        fresh = original(authority, sender)
+        hook.compare(_spans_with_rights(rights, rights), _spans_with_rights(fresh, rights), sender)
+        authority._rights[sender] = rights
+    return rights
+
+
+def _spans_with_rights(rights, known) -> tuple:
+    """Return which of the spans that `known` has found so far are readable and writable under `rights`."""
+    pairs = ((rights.readable, known.readable), (rights.writable, known.writable))
+    return rights.is_admin, [list(map(own.has_span, other._bounds[::2], other._bounds[1::2])) for own, other in pairs]
+
+
+SHORTCUTS = (
+    Shortcut(
+        "rights",
+        "A sender's rights change only with the users or the grants.",
+        "access-checks",
+        forgetting(f"{AUTHORITY}.rights", lambda authority, sender: (authority._rights, sender)),
+        around(f"{AUTHORITY}.rights", _audit_rights),
+        (f"{AUTHORITY}._rights",),
+    ),
+    Shortcut(
+        "direct-gets",
+        "A request to a stale leader fails, and the router then repeats it.",
+        "remote-gets",
+        never(f"{DATABASE}.get", "node is not None"),
+    ),
+    Shortcut(
+        "direct-puts",
+        "The router's retry knows whether the first request may have applied.",
+        "concurrent-puts",
+        always(f"{DATABASE}._put", "node is None"),
+    ),
+    Shortcut(
+        "direct-reads",
+        "A request to a stale leader fails, and the router then repeats it.",
+        "transaction-reads",
+        together(never(f"{STATE}.get", "node is not None"), never(f"{STATE}.query", "node is not None")),
+    ),
+    Shortcut(
+        "direct-timestamps",
+        "A request to a stale leader fails, and the router then repeats it.",
+        "timestamps",
+        never("ranges.routing.router:Router.get_timestamps", "node and reply is None"),
+    ),
+    Shortcut(
+        "one-phase-commits",
+        "One range can check and write the whole transaction (rule C2).",
+        "transfer",
+        never("txn.client.commit.committer:TxnCommitter.commit", "small"),
+    ),
+    Shortcut(
+        "locked-commits",
+        "One leader can check, commit and unlock (rule N13).",
+        "tpcb-like",
+        declining("txn.client.locks.committing:commit_in_one_request", 0),
+    ),
+    Shortcut(
+        "early-values",
+        "A value that came with a lock or with another key holds at the snapshot.",
+        "tpcb-like",
+        never(f"{STATE}.get", "range_key in self._prefetched"),
+        around(f"{STATE}.get", _audit_early_value),
+    ),
+    Shortcut(
+        "locked-rereads",
+        "A locked row cannot change, and the commit checks that (rule N14).",
+        "tpcb-like",
+        declining("txn.client.locks.held:HeldLocks.reread", False),
+    ),
+    Shortcut(
+        "pins",
+        "No write of a pinned key commits before the end of the pin (rule R5).",
+        "tpcb-like",
+        together(
+            declining(f"{PINNED}.current"),
+            never(f"{PINNED}.read", "self._pin.since_ts <= state.start_ts <= self._pin.until_ts"),
+        ),
+        together(
+            around(f"{PINNED}.read", _audit_pin), around("sql.session.planned:_run_presumed", _audit_presumed_pin)
+        ),
+    ),
+    Shortcut(
+        "read-ahead",
+        "A page that was requested early is dropped when the snapshot moves.",
+        "remote-scans",
+        never("txn.client.reads.read_ahead:ReadAhead.advance", "self._taken // 2", instead=0),
+    ),
+    Shortcut(
+        "span-batches",
+        "One request for several spans returns the first page of each.",
+        f"SELECT l_comment FROM lineitem WHERE l_orderkey IN {tuple(range(1, 200, 5))}",
+        replaced("txn.client.reads.spans:scan_pages", scan_separately),
+    ),
+    Shortcut(
+        "bulk-scans",
+        "No memtable has a key of the span that is read from the disk.",
+        "long-scans",
+        declining("txn.evaluation.stored:scan_stored"),
+    ),
+    Shortcut(
+        "sorted-writes",
+        "A key without a recent row, read or write cannot fail a check.",
+        "batches",
+        together(
+            always("txn.evaluation.sorted_writes:keys_to_check", "len(keys) < SORTED_WRITES_MIN"),
+            always("txn.evaluation.sorted_writes:keys_to_admit", "len(keys) < SORTED_WRITES_MIN"),
+            never(f"{INTENTS}:resolve_intents", "count >= SORTED_WRITES_MIN"),
+            never("txn.requests.check:CheckKeys.read", "len(self.keys) >= SORTED_WRITES_MIN"),
+            never("txn.requests.write:OnePhaseCommit.apply", "len(self.writes) >= SORTED_WRITES_MIN"),
+        ),
+    ),
+    Shortcut(
+        "etcd-counts",
+        "The keys of a revision never change.",
+        "etcd-listing",
+        never("txn.etcd.counts:RemainingCounts.count", "known is not None"),
+        around("txn.etcd.counts:RemainingCounts.count", _audit_remaining_count),
+    ),
+    Shortcut(
+        "grants",
+        "A role's rights follow from the records and the version of the users.",
+        "rights",
+        together(*(forgetting(*each) for each in GRANT_ENTRIES.items())),
+        together(*(recomputing(*each) for each in GRANT_ENTRIES.items())),
+        (f"{GRANTS}._memberships", f"{GRANTS}._for_clients", f"{GRANTS}._for_gateways"),
+    ),
+)

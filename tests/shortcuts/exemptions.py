@@ -1,0 +1,50 @@
+"""The things that tests/tidy/caches.py takes for caches although they need no switch and no audit, by reason."""
+
+EXEMPTIONS = {
+    "These only put off building a constant of the process, or one for each class.": """
+        gateway.rpc.json_mapping:_fields_by_name node.base.codec:_build_decoder node.base.codec:_classes_by_tag
+        node.base.codec:_lenient_decoder node.drivers.gc_tuning:_c_library
+        sql.base.system.relations:system_relations sql.base.text_formats.dates:_zone_spellings
+        sql.functions.registry:SpecialFunction.signatures sql.functions.text_search.characters:_classes
+        sql.planner.binding.rules:rules_of sql.storage.descriptor_encoding:_field_types
+        sql.system.builtins:functions sql.system.builtins:oids_by_name sql.system.builtins:operators
+        sql.system.groups:builtin_group sql.system.rows.builtin:_builtin_types sql.system.rows.builtin:_record_type
+        sql.system.rows.tables:_layout""",
+    "These only put off building a part of an immutable object.": """
+        backup.encryption:Passphrase.__init__ gateway.http.console.feed:Document.gzipped
+        gateway.http.console.feed:Document.plain node.storage.state.verify:StateVerifier.has_long_keys
+        sql.base.settings:Settings.path_inputs sql.executor.pushed.operators:PushedPlan.__init__
+        sql.executor.query.join_fallback:build_bounded_lookups sql.planner.routines.functions:Function.program
+        sql.storage.privileges:Access.roles sql.storage.privileges:Access.user
+        sql.storage.row_decoder:compile_decoder sql.system.catalog:CatalogObjects._groups
+        sql.system.catalog:CatalogObjects._named sql.system.catalog:CatalogObjects.all_owners
+        sql.system.catalog:CatalogObjects.sequences sql.system.catalog:CatalogObjects.tables
+        sql.system.roles:ShownRoles.oids sql.system.roles:ShownRoles.users""",
+    "These hold state, so a second computation would be wrong.": """
+        backup.repository:Repository.storage dbapi.aio.databases:_directories
+        gateway.etcd.accounts:Accounts._by_user node.liveness.support:SupportManager._peers
+        node.storage.log.index:LogIndex.logs ranges.state.timestamp_cache:SpanTimestampCache
+        runtime.sql_workspace:_process_pool sql.base.cache:_ALL_CACHES
+        sql.executor.generation.session_functions:SessionCalls._drawn
+        sql.executor.generation.session_functions:SessionCalls.system sql.executor.writes.queue:EventRunner._finders
+        sql.planner.context:OuterScope.correlated sql.planner.insert_rows:InsertRows._defaults
+        sql.planner.sets.select_list:SetPlanner._values sql.planner.subquery:ClauseBinder.bound_subqueries
+        sql.postgres.engine:PostgresEngine.feed sql.session.resources:EngineResources.counters
+        sqlalchemy.joining:_AsyncOwner.info txn.contention.lock_table:LockTable.owners
+        txn.contention.lock_table:LockTable.queues txn.gc.hold_service:HoldService._database
+        txn.watch.hub:WatchHub._repairs txn.watch.hub:WatchHub.by_message
+        txn.watch.service:WatchService._subscriptions""",
+    "These are the view that one statement, request or round has of its inputs, and end with it.": """
+        ranges.placement.scheduler.projection:ProjectedView._movable_by_node
+        sql.functions.text_search.headlines:_Document.__init__ sql.system.context:SystemContext.databases
+        sql.system.context:SystemContext.is_dump sql.system.context:SystemContext.objects
+        sql.system.context:SystemContext.qualifies_names sql.system.context:SystemContext.roles
+        sql.system.context:SystemContext.searched sql.system.rows.tables:statement_tables txn.etcd.view:View.stored""",
+    "These are the tables of one search for a plan. Without them it takes exponential time.": """
+        sql.optimizer.estimates.rows:Estimator._profiles sql.optimizer.estimates.rows:Estimator._tables
+        sql.optimizer.search.join_methods:JoinStep._lookup sql.optimizer.search.join_methods:JoinStep._subquery
+        sql.optimizer.search.join_order:_OrderSearch._extensions sql.optimizer.search.paths:Search._best""",
+    "These may be stale. A range checks each route, and statistics only choose among correct plans.": """
+        ranges.routing.range_cache:RangeCache sql.executor.statistics.cache:StatisticsCache
+        txn.client.connection.client:Client.range_cache""",
+}

@@ -1,0 +1,157 @@
+"""Workloads of keys and values."""
+
+from itertools import cycle
+from random import Random
+
+from argosy.bench.scenarios.cost.meter import CostMeter
+from argosy.node.base.coroutine import Gather
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.txn.etcd.counts import RemainingCounts
+from tests.shortcuts.workloads.lab import run_in_client
+
+VALUE = bytes(100)
+
+
+def gets(lab):
+    keys = Random(1).sample(lab.stored, 500)
+    return lambda: list(map(lab.db.get, keys))
+
+
+def transaction_reads(lab):
+    keys = lab.stored[:300]
+    return lambda: lab.db.run(lambda transaction: list(map(transaction.get, keys)))
+
+
+def short_scans(lab):
+    return lambda: [list(lab.db.scan(key, limit=1)) for key in lab.stored[:100]]
+
+
+def long_scans(lab):
+    return lambda: len(list(lab.db.scan(lab.stored[0], lab.stored[8_000])))
+
+
+def counts(lab):
+    return lambda: lab.db.count(lab.stored[0], lab.stored[8_000])
+
+
+def long_keys(lab):
+    keys = lab.store(b"long/" * 200, 400)
+    return lambda: list(map(lab.db.get, keys))
+
+
+def large_neighbours(lab):
+    keys = lab.store(b"large/", 10, value_bytes=200_000)
+    return lambda: [lab.db.get(b"%s/%d" % (key, next(lab.numbers))) for key in keys]
+
+
+def updates(lab):
+    """Read and write keys that are on the disk, ten in a transaction."""
+    keys = cycle(lab.store(b"updated/", 20_000))
+
+    def update(transaction):
+        for _ in range(10):
+            key = next(keys)
+            transaction.put(key, transaction.get(key))
+
+    return lambda: [lab.db.run(update) for _ in range(5)]
+
+
+def hot_keys(lab):
+    """Write new keys, and read each several times."""
+
+    def step():
+        keys = [b"hot/%d" % next(lab.numbers) for _ in range(20)]
+        lab.db.run(lambda transaction: [transaction.put(key, VALUE) for key in keys])
+        return list(map(lab.db.get, keys * 10))
+
+    return step
+
+
+def batches(lab):
+    """Overwrite 500 neighbouring keys on the disk in one transaction."""
+    keys = lab.store(b"batched/", 20_000)
+    parts = cycle(keys[start : start + 500] for start in range(0, len(keys), 500))
+
+    def step():
+        lab.in_node(lab.state._head_cache.clear)  # A real load does not come back to its keys.
+        return lab.db.batch((key, VALUE) for key in next(parts))
+
+    return step
+
+
+def queue_heads(lab):
+    keys = lab.store(b"queue/", 1_000)
+    lab.db.delete_range(keys[0], keys[-1])
+    return lambda: [list(lab.db.scan(prefix=b"queue/", limit=1)) for _ in range(5)]
+
+
+def _refreshes(lab, length, disturb):
+    """Return a step that scans, and commits a write after `disturb` has pushed it."""
+
+    def write(transaction):
+        rows = list(transaction.scan(lab.stored[0], lab.stored[length]))
+        disturb(b"total")
+        transaction.put(b"total", VALUE)
+        return len(rows)
+
+    return lambda: lab.db.run(write)
+
+
+def busy_refreshes(lab):
+    return _refreshes(lab, 2_000, lambda key: lab.db.put(key, VALUE))
+
+
+def idle_refreshes(lab):
+    return _refreshes(lab, 500, lab.db.get)
+
+
+def etcd_listing(lab):
+    """Read pages of 500 keys, each with the number of the remaining ones."""
+    starts = lab.stored[:5_000:500]
+
+    def read():
+        remaining = RemainingCounts()
+        transaction = lab.db._core.begin()
+        found = []
+        for start in starts:
+            yield from transaction.scan(start, starts[-1], 500)
+            found.append((yield from remaining.count(transaction, start, starts[-1])))
+        return found
+
+    return lambda: lab.db.runner.run(read())
+
+
+def _concurrently(lab, operation):
+    def run():
+        yield from Gather(tuple(operation(b"key/%d" % each) for each in range(64)))
+
+    return lambda: lab.run_remotely(run())
+
+
+def concurrent_puts(lab):
+    return _concurrently(lab, lambda key: lab.meter.database.put(key, VALUE))
+
+
+def remote_gets(lab):
+    return _concurrently(lab, lab.meter.database.get)
+
+
+def timestamps(lab):
+    return _concurrently(lab, lambda key: lab.meter.database.router.get_timestamps())
+
+
+def remote_scans(lab):
+    """Scan many ranges. Only waits can be saved here, so the step has the simulated clock."""
+    meter = CostMeter()
+    database = meter.database
+    keys = [b"spread/%03d" % each for each in range(240)]
+    meter.run(database.bulk_load([(key, VALUE) for key in keys]))
+    for key in keys[::10]:
+        meter.run(database.router.call_pd(AdminSplit(USER_SPACE + key), 10.0))
+
+    def step():
+        return len(run_in_client(meter, database.begin().scan(keys[0], keys[-1])))
+
+    step.clock = lambda: meter._world.now
+    return step

@@ -163,15 +163,18 @@ class WatchService:
             message = waiting.message
             call = LeaderCall(message, partial(self._evaluate, waiting))
             read = Send(LOCAL_NODE, message.group_id, message.range_version, call, UNLEASED_READ_SECONDS)
-            if store.local_reader.leased_machine(message.group_id) is not None:
-                del subscription.due[waiting]
-                self._record_reply(waiting, store.local_reader.try_read(read))
-                if waiting in subscription.due:
-                    return True
-            elif subscription.unleased_reads < UNLEASED_READS_MAX:
-                del subscription.due[waiting]
+            has_lease = store.local_reader.leased_machine(message.group_id) is not None
+            if not has_lease and subscription.unleased_reads >= UNLEASED_READS_MAX:
+                continue
+            del subscription.due[waiting]
+            reply = store.local_reader.try_read(read)
+            if reply is None:
                 subscription.unleased_reads += 1
                 store.start_task(self._read_without_lease(waiting, read))
+                continue
+            self._record_reply(waiting, reply)
+            if waiting in subscription.due:
+                return True
         return False
 
     def _read_without_lease(self, waiting: _WaitingRequest, read: Send) -> Coro[None]:

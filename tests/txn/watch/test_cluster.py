@@ -19,6 +19,7 @@ from argosy.txn.requests.resolve import PutTxnRecord
 from argosy.txn.watch.client import KvWatch
 from argosy.txn.watch.limits import IDLE_SECONDS, POLL_ADDS_MAX, PROGRESS_SECONDS, WatchCounters, WatchLimits
 from argosy.txn.watch.messages import ChangesRequest, PollResponse, PollWatches
+from tests.shortcuts.selection import Selection
 
 
 @pytest.fixture
@@ -65,6 +66,12 @@ def test_watch_follows_split_crash_and_partition(cluster):
             db.run(lambda tx: (tx.put("a", "1"), tx.put("z", "1")))
             assert keys_of(wide.next_batch(2)) == [b"a", b"z"]
             assert keys_of(narrow.next_batch(2)) == [b"a"]
+
+
+def test_watch_takes_the_normal_path_if_a_local_read_is_declined(cluster):
+    with Selection(off=("local-reads",)).applied(), cluster.database.watch("a") as watch:
+        cluster.database.put("a", "1")
+        assert keys_of(watch.next_batch(2)) == [b"a"]
 
 
 def test_waiting_watch_follows_its_key_into_a_new_range(cluster):

@@ -11,7 +11,6 @@ block can be given back as long as the counter is as its reservation left it.
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import lru_cache
 from typing import NamedTuple, TypeVar
 
 from argosy.node.base.codec import decode_plain, encode_plain
@@ -93,7 +92,6 @@ class Counter:
         return range(first, first + step * min(count, (limit - first) // step + 1), step)
 
 
-@lru_cache(BLOCKS_MAX)
 def sequence_counter(sequence: Sequence) -> Counter:
     """Return the counter of a sequence."""
     return Counter(

@@ -5,7 +5,6 @@ every key that starts with it. A turn is a lock whose mode conflicts only with i
 """
 
 from enum import IntEnum
-from functools import cache
 from typing import Final, TypeAlias
 
 
@@ -60,7 +59,6 @@ _CONFLICTS: Final = {
 }
 
 
-@cache
 def conflicts(modes: Modes) -> Modes:
     """Return the modes that conflict with any of `modes`."""
     found = NO_MODES
@@ -69,7 +67,6 @@ def conflicts(modes: Modes) -> Modes:
     return found
 
 
-@cache
 def with_weaker(mode: Mode) -> Modes:
     """Return a mode together with those that it implies. Each mode of a key implies the ones before it."""
     return 2 * mode - 1 if mode & KEY_MODES else mode

@@ -2,7 +2,6 @@
 
 import struct
 from collections.abc import Iterable, Mapping, Sequence
-from functools import lru_cache
 from typing import Final
 
 from argosy.gateway.postgres.frontend_messages import PROTOCOL_3_0
@@ -63,7 +62,6 @@ def parameter_status(parameters: Mapping[str, str], encoding: Encoding) -> bytes
     return b"".join([message(b"S", _string(name) + _string(value, encoding)) for name, value in parameters.items()])
 
 
-@lru_cache(256)
 def command_complete(tag: str) -> bytes:
     """Return a CommandComplete."""
     return message(b"C", tag.encode() + b"\0")

@@ -2,7 +2,7 @@
 
 import struct
 from collections.abc import Callable
-from functools import lru_cache, wraps
+from functools import wraps
 from typing import Final, NamedTuple, TypeVar
 
 from argosy.sql.base.errors import SqlError
@@ -16,6 +16,7 @@ CANCEL_REQUEST: Final = 80877102
 PROTOCOL_3_0: Final = 3 << 16
 
 _UNNAMED: Final = b"\0"
+_CODES: Final = "!2x%dH"  # the layout of format codes, which follow their number
 _UINT16, _INT32 = struct.Struct("!H").unpack_from, struct.Struct("!i").unpack_from
 
 
@@ -59,18 +60,12 @@ def read_parse(body: bytes) -> tuple[bytes, bytes, tuple[int, ...]]:
     return name, text, struct.unpack(f"!{_UINT16(rest)[0]}I", rest[2:])
 
 
-@lru_cache(64)
-def _codes(count: int) -> struct.Struct:
-    """Return the layout of `count` format codes, which follow their number."""
-    return struct.Struct(f"!2x{count}H")
-
-
 def read_bind(body: bytes, encoding: Encoding) -> Bind:
     """Decode a Bind."""
     values: list[bytes | None] = []
     try:
         portal, statement, rest = body.split(b"\0", 2)
-        parameter_formats = _codes(*_UINT16(rest)).unpack_from(rest)
+        parameter_formats = struct.unpack_from(_CODES % _UINT16(rest), rest)
         position = 4 + 2 * len(parameter_formats)
         for _ in range(*_UINT16(rest, position - 2)):
             (size,) = _INT32(rest, position)
@@ -82,7 +77,7 @@ def read_bind(body: bytes, encoding: Encoding) -> Bind:
                 values.append(None)
             else:
                 raise _malformed()
-        result_formats = _codes(*_UINT16(rest, position)).unpack(rest[position:])
+        result_formats = struct.unpack(_CODES % _UINT16(rest, position), rest[position:])
     except (ValueError, struct.error):
         raise _malformed() from None
     portal_name = decode_text(portal, encoding) if portal else ""

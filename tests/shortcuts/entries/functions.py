@@ -64,7 +64,6 @@ SHORTCUTS = (
     ),
     memoized("leaf-layouts", "first-reads", "node.storage.state.cold.leaf_check:_uniform_layout"),
     memoized("marker-ids", "long-keys", "node.storage.state.long_keys:_node_id"),
-    memoized("lock-modes", "tpcb-like", "txn.contention.modes:conflicts txn.contention.modes:with_weaker"),
     memoized("catalog-keys", "migrations", "sql.storage.key_encoding:index_prefix sql.storage.key_encoding:table_key"),
     memoized(
         "table-attributes",
@@ -87,10 +86,7 @@ SHORTCUTS = (
         sql.postgres.settings.generation:PostgresSettings.statement_timeout
         sql.postgres.settings.generation:PostgresSettings.has_idle_timeout""",
     ),
-    memoized("command-tags", "select-only", "gateway.postgres.backend_messages:command_complete"),
-    memoized("format-codes", "select-only", "gateway.postgres.frontend_messages:_codes"),
     memoized("encoded-headers", "grpc-headers", "gateway.rpc.h2_state:_encode"),
-    memoized("counters", "orm-insert", "sql.storage.counters:sequence_counter"),
     memoized(
         "row-layouts", "new-statements", "sql.storage.row_encoding:row_layout sql.storage.statistics.records:_decoder"
     ),
@@ -157,7 +153,7 @@ SHORTCUTS = (
     ),
     memoized("decimal-units", "SELECT sum(o_custkey::numeric(12, 2)) FROM orders", "sql.base.values:_unit"),
     memoized("requirements", "upgrade-migrations", "sql.statements.schema.requirements:_stored_requirements"),
-    memoized("declared-types", "migrations", "sql.storage.descriptor_encoding:_read_declared"),
+    memoized("declared-types", "catalog-loads", "sql.storage.descriptor_encoding:_read_declared"),
     memoized(
         "catalog-lists",
         "reflection",

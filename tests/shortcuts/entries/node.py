@@ -14,7 +14,6 @@ from tests.shortcuts.hooks import (
 )
 
 READER = "node.storage.state.reader:StateReader"
-MEMTABLES = "node.storage.state.memtable:MemtableStack"
 SEARCH = "node.storage.disk.lmdb_search"
 
 
@@ -123,7 +122,10 @@ SHORTCUTS = (
         "first-suffixes",
         "The rows below a memtable do not change while it is active.",
         "hot-keys",
-        never(f"{MEMTABLES}.write", "self._last_lookup[0] == prefix"),
+        together(
+            never(f"{READER}.first_row", 'memtable.first_suffix_below.get(prefix, b"")', instead=b""),
+            never(f"{READER}.rows", "active.first_suffix_below.get(prefix)"),
+        ),
         together(checked(f"{READER}.first_row", _first_row), around(f"{READER}.rows", _audit_first_suffix)),
     ),
     Shortcut(

@@ -58,12 +58,15 @@ def updates(lab):
 
 
 def hot_keys(lab):
-    """Write new keys, and read each several times."""
+    """Read and sometimes write keys that a memtable has. They are more than `recent-rows` keeps."""
+    keys = lab.store(b"hot/", 400)
+    for key in keys:
+        lab.db.put(key, VALUE)
 
     def step():
-        keys = [b"hot/%d" % next(lab.numbers) for _ in range(20)]
-        lab.db.run(lambda transaction: [transaction.put(key, VALUE) for key in keys])
-        return list(map(lab.db.get, keys * 10))
+        for key in keys[::10]:
+            lab.db.put(key, VALUE)
+        return list(map(lab.db.get, keys))
 
     return step
 

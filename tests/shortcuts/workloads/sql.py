@@ -15,6 +15,7 @@ from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.splitter import Statement
 from argosy.sql.shell.shell import Shell
 from argosy.sql.statements.schema import requirements
+from argosy.sql.storage.catalog import all_tables
 
 COLUMNS = "id int PRIMARY KEY, kind int, price float, name varchar(20)"
 
@@ -107,7 +108,7 @@ def json_import(lab):
 
 def triggers(lab):
     _create(lab.remote, "watched")
-    lab.remote("""CREATE TABLE trail (id bigint);
+    lab.remote("""CREATE TABLE trail (id bigint PRIMARY KEY);
         CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ DECLARE noted bigint := NEW.id; BEGIN
             INSERT INTO trail VALUES (noted); RETURN NEW; END $$;
         CREATE TRIGGER note AFTER INSERT ON watched FOR EACH ROW WHEN (NEW.id > 0) EXECUTE FUNCTION note()""")
@@ -149,6 +150,13 @@ def upgrade_migrations(lab):
     return step
 
 
+def catalog_loads(lab):
+    """Read all descriptors, as a new connection of a tool does."""
+    for number in range(20):
+        _create(lab.pg, f"loaded{number}")
+    return lambda: len(lab.pg.wait(all_tables(lab.pg.engine.database.begin())))
+
+
 def prompts(lab):
     """Refresh the shell's completions."""
     return CatalogCache(lab.tpch.engine, lab.db.runner.run).refresh
@@ -170,7 +178,7 @@ def remote_filters(lab):
 
 def remote_sums(lab):
     _create(lab.remote, "summed", 2_000)
-    return lambda: lab.remote("SELECT kind, sum(price) FROM summed GROUP BY 1 ORDER BY 1")
+    return lambda: [lab.remote(f"SELECT {each} FROM summed") for each in ("count(*)", "sum(kind)")]
 
 
 def short_filters(lab):

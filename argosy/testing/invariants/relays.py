@@ -15,7 +15,8 @@ class RelayChecker:
     """A checker of all relays of a cluster. It is valid only while clocks stay within their drift bound."""
 
     def __init__(self) -> None:
-        self.relayed: dict[int, int] = {}  # timestamp -> the relay that passed it on
+        self.relayed: dict[int, list[int]] = {}  # timestamp -> the relays that passed it on
+        self._recipients: dict[int, int | None] = {}  # timestamp -> the node that got it last, if that was connected
         self._latest = TimestampsResponse(0)  # the oracle's latest reply
 
     def attach(self, store: Store) -> None:
@@ -30,25 +31,28 @@ class RelayChecker:
             return serve(request)
 
         def checked_reply(request: Request, reply: Dispatchable) -> None:
-            if self.relayed.get(request.ts) == node:
+            if node in self.relayed.get(request.ts, ()):
                 raise Violation(f"a relay passed on timestamp {request.ts}, and also used it itself")
             if isinstance(reply, TimestampsResponse):
                 if isinstance(request.message, GetTimestamps):
                     self._latest = reply
                 elif isinstance(request.message, RelayTimestamps):
-                    self._check(node, request, reply, latest_at_arrival.pop((request.conn_id, request.request_id)))
+                    self._check(store, request, reply, latest_at_arrival.pop((request.conn_id, request.request_id)))
             send_reply(request, reply)
 
         store.dispatcher._services[RelayTimestamps] = observed_serve
         store.reply = checked_reply  # type: ignore[method-assign]
 
-    def _check(self, node: int, request: Request, reply: TimestampsResponse, earlier: TimestampsResponse) -> None:
+    def _check(self, store: Store, request: Request, reply: TimestampsResponse, earlier: TimestampsResponse) -> None:
         if reply.first <= earlier.first:
             raise Violation(f"a relay passed on timestamp {reply.first}, which was issued before the request arrived")
         if reply.min_start_ts < earlier.min_start_ts:
             raise Violation(f"a relay passed on min_start_ts {reply.min_start_ts} instead of {earlier.min_start_ts}")
+        node = store.identity.node
         for position in range(cast(RelayTimestamps, request.message).count):
             timestamp = reply.first + position * TIMESTAMP_STEP
-            if timestamp in self.relayed:
+            # A relay that is given a relay of its own still answers the requests that it holds, through that one.
+            if self._recipients.get(timestamp, node) != node:
                 raise Violation(f"timestamp {timestamp} was relayed twice")
-            self.relayed[timestamp] = node
+            self.relayed.setdefault(timestamp, []).append(node)
+            self._recipients[timestamp] = store.outbox.node_by_connection.get(request.conn_id)

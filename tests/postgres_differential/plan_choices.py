@@ -48,12 +48,13 @@ _GRAMMAR = {
     "where": ["", "WHERE <test>"],
     "link": ["i.owner = o.id", "i.owner = o.<id|n>", "<number> <compare> o.<id|n>", "<link> AND <test>"],
     "first": [
+        "SELECT i.<a|day> FROM item i WHERE i.<owner|b> <compare> o.id ORDER BY 1<| DESC>",
         "SELECT <key1> FROM item i WHERE <link> ORDER BY <key1><direction>",
         "SELECT <key> FROM item i WHERE <link> ORDER BY <order>",
     ],
     "term": ["<a|b>", "<a|b>", "<a|b> <+|*|-> <a|b>", "coalesce(<a|b>, 0)"],
     "aggregate": ["<min|max|min|max|min|max|sum|count>(<term>)"],
-    "aggregates": ["<aggregate>", "<aggregate>, <aggregate>"],
+    "aggregates": ["<aggregate>", "<aggregate>, <aggregate>", "<min|max>(<a|b>), <min|max>(<term>)"],
     "guarded": [
         "CASE WHEN o.n > 0 THEN (<risky>) END",
         "CASE WHEN coalesce(o.n, 0) < 1 THEN <n> ELSE (<risky>) END",
@@ -72,11 +73,11 @@ _GRAMMAR = {
     ],
     # Each of these has one row, or an order that leaves only identical rows tied.
     "query": [
-        "SELECT <aggregates> FROM <pair|pair|item>",
-        "SELECT <aggregates> FROM <pair|pair|item> WHERE <term> <compare> <n>",
+        *["SELECT <aggregates> FROM pair", "SELECT <aggregates> FROM pair WHERE <term> <compare> <n>"] * 2,
+        "SELECT <aggregates> FROM item i <where>",
         "SELECT (SELECT <aggregate> FROM pair WHERE <term> <compare> o.n) FROM owner o ORDER BY id",
         "SELECT (SELECT <aggregate> FROM item i WHERE <link>) FROM owner o ORDER BY id",
-        "SELECT (<first> LIMIT 1) FROM owner o ORDER BY id",
+        *["SELECT (<first> LIMIT 1) FROM owner o ORDER BY id"] * 2,
         "SELECT ARRAY(<first> <limit>) FROM owner o ORDER BY id",
         "SELECT o.id, f.* FROM owner o <|LEFT> JOIN LATERAL (<first> <limit>) f ON true ORDER BY 1, 2",
         "SELECT sum((SELECT count(i.b) FROM item i WHERE i.<owner|a> = o.a)) FROM pair o",

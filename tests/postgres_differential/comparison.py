@@ -14,6 +14,7 @@ _ARRAYS = {kind.oid for name, kind in KINDS.items() if name.endswith("[]")}
 _FLOATS = {KINDS["float4"].oid: "!f", KINDS["float8"].oid: "!d"}
 _PADDED = {1042, 1014}  # bpchar and its array
 _FIRST_USER_OID = 16384  # Each server numbers the types that a user has created in its own way.
+_INTERVAL_YEARS_MAX = 2_700_000
 _ROWS_SHOWN = 12
 
 
@@ -102,9 +103,11 @@ def documented_difference(statement: Statement, ours: Answer, theirs: Answer, ve
 def _documented_value(sent: str, ours: Answer, theirs: Answer, version: int) -> str | None:
     text = " ".join(each.decode() for row in theirs.rows for each in row if each)
     is_far = re.search(r"\d{5}-\d\d-|infinity", text) or re.search("0001-01|9999-12", sent)
+    is_long_interval = any(int(each) > _INTERVAL_YEARS_MAX for each in re.findall(r"(\d+) years", text))
     if (
         " BC" in text
         or (is_far and ours.state in ("22008", "0A000"))
+        or (is_long_interval and ours.state in ("22008", "22015"))
         or (theirs.types == (TIME,) and text == "24:00:00")
     ):
         return "dates and times"

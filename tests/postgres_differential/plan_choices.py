@@ -103,6 +103,12 @@ _GRAMMAR = {
         " ORDER BY 1<direction> <limit>",
         "SELECT id FROM owner o WHERE <|NOT> EXISTS (SELECT FROM item i WHERE <link>) ORDER BY id",
         "SELECT i.id FROM item i WHERE <number> IN (SELECT <id|n> FROM owner WHERE id <compare> <n>) ORDER BY 1",
+        "SELECT relname::text FROM pg_class WHERE relname IN (${text?:owner|item|pair}, <'p'|'q'|NULL>) ORDER BY 1",
+        "SELECT count(x.indrelid) FROM pg_class c <|LEFT> JOIN pg_index x ON x.indrelid = c.oid"
+        " WHERE relname = ${text?:owner|item|pair}",
+        "SELECT i.id FROM item i WHERE i.tags && ARRAY[<n>, <n>] <AND|OR> <test> ORDER BY 1",
+        "SELECT (SELECT count(pair.b) FROM item i LEFT JOIN pair ON pair.a * 2 = i.b WHERE <link> AND i.b != <n>)"
+        " FROM owner o ORDER BY id",
         "SELECT attname::text FROM pg_class c JOIN pg_attribute ON attrelid = c.oid"
         " WHERE relname IN (${text?:owner|item|pair}, 'none') AND attnum > <n> ORDER BY 1",
     ],

@@ -12,10 +12,10 @@ import pytest
 import argosy
 from argosy.bench.harness.cluster import free_ports, wait_for
 from argosy.node.transport.certificates import create_ca, create_certificate
+from tests.live.gateway_support import cli
 from tests.live.postgres.cluster import DefaultsCluster
+from tests.live.postgres.logins_support import fails
 from tests.live.postgres.raw_requests import permitted, storage_of
-from tests.live.postgres.test_logins import fails
-from tests.live.test_gateway import cli
 
 TABLE_OF = {"django": "auth_user", "gitea": "issue"}  # Each has rows, a sequence and an index.
 STATEMENTS = ("SELECT * FROM {}", "DELETE FROM {}", "TRUNCATE {} CASCADE", "DROP TABLE {} CASCADE")

@@ -1,19 +1,10 @@
 """Tests of `import argosy`: name clashes, lazy imports and unsupported environments."""
 
 import os
-import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-
-
-def run_python(*arguments: str, path: str = "") -> subprocess.CompletedProcess[str]:
-    environment = {**os.environ, "PYTHONPATH": path} if path else dict(os.environ)
-    command = [sys.executable, *arguments]
-    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False, cwd="/")
+from tests.argosy.import_support import ROOT, run_python
 
 
 @pytest.mark.parametrize("file_name", ["{}.py", "{}/__init__.py"])

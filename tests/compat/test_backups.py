@@ -1,15 +1,12 @@
 """`backupN` is a full and an incremental backup in format N. Every release must restore them, so never rewrite one."""
 
 from contextlib import closing
-from pathlib import Path
 
 import argosy
 from argosy import dbapi
-from tests.argosy.backup.test_expiring_keys import ttls_in_hours
+from tests.argosy.backup.expiring_keys_support import ttls_in_hours
 from tests.compat import dataset8, dataset9, dataset10, dataset11, dataset12, dataset13, dataset14
-
-FIXTURE = Path(__file__).with_name("backup1")
-PASSPHRASE = "the passphrase of backup3"
+from tests.compat.backups_support import FIXTURE, PASSPHRASE
 
 
 def test_format_1_restores(tmp_path):

@@ -16,22 +16,15 @@ import re
 import socket
 from contextlib import ExitStack, closing
 from importlib.metadata import entry_points
-from pathlib import Path
 
 import pytest
 
 import argosy
 from argosy import dbapi
 from argosy.testing.workloads import WORKLOADS
+from tests.docs.examples_support import PAGES, PYTHON_BLOCK, ROOT, SHELL_BLOCK
 
-ROOT = Path(__file__).resolve().parents[2]
-PAGES = {
-    path.relative_to(ROOT).as_posix(): path.read_text(encoding="utf-8")
-    for path in [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
-}
-PYTHON_BLOCK = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 SQL_BLOCK = re.compile(r"^```sql\n(.*?)^```$(?:\n\n```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
-SHELL_BLOCK = re.compile(r"^ *```sh\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 LIVE_PAGES = ("docs/postgres.md", "docs/tutorial.md")
 LOCAL_CLUSTER = re.compile(r"127\.0\.0\.1:448\d")
 

@@ -13,10 +13,10 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
 from argosy.bench.harness.processes import free_ports
+from tests.argosy.gateway.alerts_support import GUIDE, promtool
 from tests.argosy.gateway.browser import open_browser
-from tests.argosy.gateway.test_alerts import GUIDE, promtool
+from tests.live.gateway_support import HOSTILE, fetch
 from tests.live.postgres.server import running_server
-from tests.live.test_gateway import HOSTILE, fetch
 
 LOCK = "SELECT pg_advisory_xact_lock(1)"
 

@@ -1,7 +1,5 @@
 """A cluster of three real processes: acknowledged writes survive kill -9, restarts and address changes."""
 
-import threading
-
 import pytest
 from click.testing import CliRunner
 
@@ -11,6 +9,7 @@ from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import ListRanges
+from tests.live.cluster_support import Writer, wait_for_progress
 
 WRITERS = 4
 
@@ -20,35 +19,6 @@ def cluster(tmp_path_factory):
     with ProcessCluster(str(tmp_path_factory.mktemp("cluster"))) as cluster:
         cluster.start(3)
         yield cluster
-
-
-class Writer(threading.Thread):
-    """A thread that writes rising numbers to its own key. `acknowledged` is the last value that was acknowledged."""
-
-    def __init__(self, address: str, name: bytes) -> None:
-        super().__init__()
-        self.address, self.key = address, name
-        self.acknowledged = self.sent = 0
-        self.stop = threading.Event()
-        self.progress = threading.Event()
-
-    def run(self) -> None:
-        with argosy.connect(self.address) as db:
-            while not self.stop.is_set():
-                self.sent += 1
-                try:
-                    db.put(self.key, b"%d" % self.sent)
-                except (argosy.OutcomeUnknown, argosy.Unavailable):
-                    continue
-                self.acknowledged = self.sent
-                self.progress.set()
-
-
-def wait_for_progress(writers: list[Writer]) -> None:
-    for each in writers:
-        each.progress.clear()
-    for each in writers:
-        assert each.progress.wait(30.0), f"the writer of {each.key!r} makes no progress"
 
 
 def leader_slot(cluster: ProcessCluster) -> int:

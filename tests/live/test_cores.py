@@ -20,8 +20,8 @@ import argosy
 from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
 from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
-from tests.live.test_dev import is_alive
-from tests.live.test_gateway import cli, fetch
+from tests.live.dev_support import is_alive
+from tests.live.gateway_support import cli, fetch
 
 KEYS = "abcd"
 

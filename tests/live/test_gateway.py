@@ -6,25 +6,20 @@ import os
 import re
 import signal
 import ssl
-from contextlib import closing
-from http.client import HTTPConnection, HTTPSConnection
+from http.client import HTTPSConnection
 
 import pytest
-from click.testing import CliRunner
-from prometheus_client.parser import text_string_to_metric_families
 
 import argosy
 from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
 from argosy.bench.harness.processes import free_ports
-from argosy.bench.scenarios.metrics import MonitoredCluster
-from argosy.cli import main
 from argosy.gateway.http.metrics import ALERT_RULES
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
+from tests.argosy.gateway.alerts_support import GUIDE, promtool
 from tests.argosy.gateway.browser import open_browser
-from tests.argosy.gateway.test_alerts import GUIDE, promtool
-from tests.live.test_dev import is_alive
+from tests.live.dev_support import is_alive
+from tests.live.gateway_support import HOSTILE, Cluster, cli, fetch
 
-HOSTILE = "<img src=x onerror=alert(1)></td><script>alert(2)</script>"
 # Replaces the cluster's ranges with 10,000 others.
 MANY_RANGES = """
 const original = fetch;
@@ -39,41 +34,6 @@ import("./static/ranges.js").then(({parseRanges, findChanges}) => findChanges(
   parseRanges([[1, "", 1, [1, 2, 3]], [2, "b", 1, [1, 2, 3]], [3, "c", 1, [1, 2, 3]], [4, "d", 1, [1, 2, 3]]]),
   parseRanges([[1, "", 1, [1, 2, 3]], [3, "c", 1, [1, 2, 4]], [4, "d", 2, [1, 2, 3]], [5, "e", 1, [1, 2, 3]]])))
 """
-
-
-class Cluster(MonitoredCluster):
-    def _spawn(self, slot, extra_args):
-        return super()._spawn(slot, [*extra_args, f"--label=note={HOSTILE}"])
-
-    def get(self, slot, path):
-        return fetch(HTTPConnection("127.0.0.1", self.ports[slot], timeout=START_SECONDS_MAX), path)
-
-    def metrics(self, slot):
-        families = text_string_to_metric_families(self.get(slot, "/metrics")[1])
-        return {(each.name, *each.labels.values()): each.value for family in families for each in family.samples}
-
-    def total(self, name, *labels):
-        return sum(self.metrics(slot).get((f"argosy_{name}", *labels), 0) for slot in self.ports)
-
-    def expect(self, slot, path, text):
-        wait_for(f"{text!r} at {path}", lambda: text in self.get(slot, path)[1])
-        return self.get(slot, path)[0]
-
-    def gateway_pids(self, slot):
-        return [int(each) for each in re.findall(r"gateway_pid=(\d+)", (self.directory / f"n{slot}.log").read_text())]
-
-
-def fetch(connection, path, **headers):
-    with closing(connection):
-        connection.request("GET", path, headers=headers)
-        response = connection.getresponse()
-        return response.status, response.read().decode()
-
-
-def cli(*arguments, stdin=None):
-    result = CliRunner().invoke(main, list(map(str, arguments)), input=stdin)
-    assert result.exit_code == 0, result.output
-    return result.stdout
 
 
 def contend(db):

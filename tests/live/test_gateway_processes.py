@@ -15,8 +15,8 @@ from click.testing import CliRunner
 from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
 from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
-from tests.live.test_dev import is_alive
-from tests.live.test_gateway import Cluster, fetch
+from tests.live.dev_support import is_alive
+from tests.live.gateway_support import Cluster, fetch
 
 # The command line, with a limit for hangs that a test can wait for.
 IMPATIENT_NODE = """

@@ -6,8 +6,8 @@ import time
 import pytest
 
 import argosy
-from tests.argosy.runtime.test_fork import exit_code, fork_child
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.fork_support import exit_code, fork_child
+from tests.argosy.runtime.remote_support import address_of
 
 TTL = 3.0  # long enough for a keep-alive to arrive on a busy machine
 

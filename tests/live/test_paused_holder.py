@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 import argosy
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.remote_support import address_of
 
 HOLDER = """
 import sys

@@ -13,7 +13,7 @@ from argosy.node.storage.disk.data_dir import open_stopped_data_dir
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.runtime import remote
-from tests.live.test_cluster import Writer, wait_for_progress
+from tests.live.cluster_support import Writer, wait_for_progress
 
 ROWS = {b"%04d" % number: b"value %d" % number for number in range(1000)}
 SURVIVOR, RETURNING = 2, 1

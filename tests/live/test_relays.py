@@ -9,7 +9,7 @@ import pytest
 
 import argosy
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
-from tests.live.test_tls import cert
+from tests.live.tls_support import cert
 
 KEYS = [bytes([each]) for each in b"abcdefghijkl"]
 

@@ -13,12 +13,7 @@ from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
 from argosy.node.base.errors import AddressError
 from argosy.node.transport.certificates import create_certificate, read_certificates
-
-
-def cert(*arguments: str, code: int = 0) -> str:
-    result = CliRunner().invoke(main, ["cert", *arguments])
-    assert result.exit_code == code, result.output
-    return result.output
+from tests.live.tls_support import cert
 
 
 def test_only_clients_with_valid_certificate_connect(tmp_path):

@@ -7,8 +7,8 @@ import signal
 import subprocess
 import sys
 
-from tests.docs.test_examples import PAGES
-from tests.live.test_dev import SECONDS, Dev
+from tests.docs.examples_support import PAGES
+from tests.live.dev_support import SECONDS, Dev
 
 BLOCK = re.compile(r"^```(python|sh)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 ADDRESSES = re.compile(r"127\.0\.0\.1:4480(,127\.0\.0\.1:448\d)*")

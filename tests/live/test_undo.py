@@ -5,27 +5,16 @@ import signal
 import subprocess
 import sys
 from contextlib import closing
-from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from argosy import dbapi
-from argosy.bench.harness.cluster import wait_for
-from tests.docs.test_examples import PAGES, SHELL_BLOCK
-from tests.live.test_dev import Dev
+from tests.docs.examples_support import PAGES, SHELL_BLOCK
+from tests.live.dev_support import Dev
+from tests.live.undo_support import time_with_all_writes
 
 GUIDE = PAGES["docs/undo.md"].partition("## Naming a time")[0].split("\n## ")[1:]
 SUMMARY = "SELECT count(*), sum(id * customer), sum(length(note)) FROM orders"
-
-
-def time_with_all_writes(db):
-    written = datetime.now(UTC)
-
-    def usable_time():
-        with db.snapshot(timedelta(0)) as snapshot:
-            return snapshot.time > written and datetime.now(UTC)
-
-    return wait_for("a time after the writes", usable_time)
 
 
 def command(line, time):

@@ -10,6 +10,7 @@ CHECKS = (
     imports.foreign_imports,
     imports.core_imports,
     imports.root_name_imports,
+    imports.imports_between_tests,
     dead.dead_code,
     caches.unlisted_caches,
     thresholds.unlisted_sizes,

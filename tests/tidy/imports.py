@@ -58,3 +58,13 @@ def root_name_imports(root: Path) -> list[str]:
         for line, module in imported(parse(path))
         if module.split(".")[0] in LINKED_FOLDERS
     ]
+
+
+def imports_between_tests(root: Path) -> list[str]:
+    """Find imports of test files. Only the runner of mutants may have them, because it runs those tests."""
+    return [
+        f"{name}:{line}: imports {module}: move what they share into a support module"
+        for name, path in modules(root, "tests")
+        for line, module in imported(parse(path))
+        if module.rpartition(".")[2].startswith("test_") and name != "tests/mutants/scenarios.py"
+    ]

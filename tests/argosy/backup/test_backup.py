@@ -12,7 +12,6 @@ from click.testing import CliRunner
 import argosy
 from argosy import dbapi
 from argosy.backup import merge, restore
-from argosy.backup.export import call_pd
 from argosy.cli import main
 from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.base.locality import Locality
@@ -23,7 +22,8 @@ from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.evaluation import export
 from argosy.txn.gc.holds import HoldMonitor
 from argosy.txn.gc.worker import GcWorker
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.backup.backup_support import ask
+from tests.argosy.runtime.remote_support import address_of
 
 
 class Interrupt(BaseException):
@@ -36,10 +36,6 @@ def interrupt_at(wanted):
             raise Interrupt
 
     return progress
-
-
-def ask(db, message):
-    return db.runner.run(call_pd(db._core, message))
 
 
 def hold_limit(db):

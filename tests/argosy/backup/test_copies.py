@@ -8,6 +8,7 @@ import pytest
 import argosy
 from argosy import dbapi
 from argosy.backup.copies import tables
+from argosy.bench.harness.cluster import wait_for
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.text_formats.points_in_time import read_point_in_time
@@ -18,7 +19,7 @@ from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.txn.client.reads import activity
 from argosy.txn.protocol.holds import ListHolds
 from tests.compat.dataset8 import PostgresClient, connect
-from tests.live.test_undo import time_with_all_writes, wait_for
+from tests.live.undo_support import time_with_all_writes
 
 SCHEMA = """
 CREATE TYPE mood AS ENUM ('sad', 'ok');

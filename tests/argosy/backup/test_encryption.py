@@ -13,8 +13,8 @@ from argosy.backup.encryption import Cipher
 from argosy.backup.repository import Repository
 from argosy.cli import main
 from argosy.ranges.placement.protocol.access import ADMIN, AccessRules, GetAccessRules, SetAccessRules, User
-from tests.argosy.backup.test_backup import ask
-from tests.compat.test_backups import FIXTURE, PASSPHRASE
+from tests.argosy.backup.backup_support import ask
+from tests.compat.backups_support import FIXTURE, PASSPHRASE
 
 
 @pytest.fixture

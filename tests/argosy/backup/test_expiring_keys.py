@@ -7,16 +7,8 @@ import argosy
 from argosy.backup import leases, manifest, merge
 from argosy.backup.repository import Repository
 from argosy.bench.harness.cluster import wait_for
-from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import LeaseRecord, record_range_key
-
-HOUR = 3_600
-
-
-def ttls_in_hours(db):
-    """Return the TTL of each key that expires."""
-    client = lease_client(db._core)
-    return {key[1:]: round(each.ttl / HOUR) for each in db.leases() for key in db.runner.run(client.keys(each.id))}
+from tests.argosy.backup.expiring_keys_support import HOUR, ttls_in_hours
 
 
 def restored_ttls(source, **options):

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 import argosy
 from argosy.cli import main
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.remote_support import address_of
 
 NOT_CLIENTS = {"init", "start", "dev", "recover", "cert", "bench", "demo", "compact", "backup list", "backup verify"}
 

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 import argosy
-from tests.argosy.cli.test_keys import run
+from tests.argosy.cli.keys_support import run
 
 
 @pytest.mark.parametrize("shared", [False, True])

@@ -10,7 +10,7 @@ from click.testing import CliRunner
 import argosy
 from argosy.bench.harness.cluster import wait_for
 from argosy.cli import main
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.remote_support import address_of
 
 
 def run(line, code=0, stdin=None):

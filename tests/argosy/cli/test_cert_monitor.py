@@ -9,10 +9,7 @@ from argosy.cli.support.cert_expiry import REMOVE_OLD_CA_HINT, RENEW_CA_HINT, RE
 from argosy.cli.support.monitors import CertificateMonitor
 from argosy.node.base.clock import days_from_now
 from argosy.node.transport.certificates import create_ca, create_certificate
-
-
-class FakeLog(list):
-    info = warning = list.append
+from tests.argosy.cli.cert_monitor_support import FakeLog
 
 
 @pytest.fixture

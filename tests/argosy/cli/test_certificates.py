@@ -14,8 +14,8 @@ from argosy.cli.support.monitors import CertificateMonitor
 from argosy.node.base.errors import Malformed
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.node.transport.tls import TlsContexts, TlsPipe
-from tests.argosy.cli.test_cert_monitor import FakeLog
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.cli.cert_monitor_support import FakeLog
+from tests.argosy.runtime.remote_support import address_of
 
 NOT_A_NODE_CERTIFICATE = "node.crt is not a node certificate"
 

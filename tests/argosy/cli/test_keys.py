@@ -8,15 +8,15 @@ import sys
 from contextlib import suppress
 
 import pytest
-from click.testing import CliRunner
 from hypothesis import example, given
 from hypothesis import strategies as st
 
 import argosy
-from argosy.cli import keys, main
+from argosy.cli import keys
 from argosy.cli.support import notation
 from argosy.ranges.base.config import VALUE_BYTES_MAX
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.cli.keys_support import run
+from tests.argosy.runtime.remote_support import address_of
 
 COMMAND = (sys.executable, "-m", "argosy")
 AWKWARD = [b"", b"-", b"-5", b" a", b"0x", b"0xab", b"a\tb", b"a\n", b"\x00", b"\xff", b"\x1b[2J", "é\x9b".encode()]
@@ -33,12 +33,6 @@ def db(node, monkeypatch):
     monkeypatch.setenv("ARGOSY_ADDRESS", address_of(node))
     node.run(lambda tx: [tx.delete(key) for key, _ in list(tx.scan())])
     return node
-
-
-def run(*arguments, stdin=None, status=0):
-    result = CliRunner().invoke(main, arguments, input=stdin, catch_exceptions=False)
-    assert result.exit_code == status, result.output
-    return result
 
 
 def on_terminal(*arguments):

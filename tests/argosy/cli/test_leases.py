@@ -5,8 +5,8 @@ import json
 import pytest
 
 import argosy
-from tests.argosy.cli.test_keys import run
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.cli.keys_support import run
+from tests.argosy.runtime.remote_support import address_of
 
 
 @pytest.fixture

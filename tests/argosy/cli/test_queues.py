@@ -3,8 +3,8 @@
 import json
 
 import argosy
-from tests.argosy.cli.test_keys import run
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.cli.keys_support import run
+from tests.argosy.runtime.remote_support import address_of
 
 
 def test_items_are_shown_and_requeued(tmp_path, monkeypatch):

@@ -6,7 +6,7 @@ never existed, is appended to its logs.
 
 import json
 import shutil
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +17,7 @@ import argosy
 from argosy.cli import main
 from argosy.node.base.codec import encode
 from argosy.node.base.errors import DirectoryError
-from argosy.node.protocol.events import GroupRecord, LogRecord, RecoveredLog
+from argosy.node.protocol.events import RecoveredLog
 from argosy.node.raft.membership import encode_configuration
 from argosy.node.raft.messages import Configuration, Entry, EntryKind, Member
 from argosy.node.storage.disk.data_dir import DataDir, open_data_dir
@@ -26,25 +26,11 @@ from argosy.node.storage.recovery import last_entry_id
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.state.split import Split
 from argosy.ranges.state.state_machine import pack_entry_header
-
-THREE_VOTERS = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
-ROWS = {b"%03d" % number: b"value %d" % number for number in range(100)}
-TERM = 50
+from tests.argosy.cli.recover_support import ROWS, TERM, append, create_survivor
 
 
 class PowerLoss(Exception):
     """A simulated power failure."""
-
-
-def create_survivor(data: Path) -> Path:
-    """Create the data directory of the only survivor of three nodes. Its latest rows are only in its log."""
-    with argosy.open(data.parent / "open") as db:
-        for key, value in ROWS.items():
-            db[key] = value
-        # Copy the directory as a power failure would leave it, before the rows are flushed to the state store.
-        shutil.copytree(data.parent / "open", data)
-    append(data, {0: [configuration()], 1: [configuration()]})
-    return data
 
 
 @pytest.fixture(scope="module")
@@ -57,27 +43,12 @@ def data(survivor: Path, tmp_path: Path) -> Path:
     return Path(shutil.copytree(survivor, tmp_path / "data"))
 
 
-def configuration() -> Entry:
-    return Entry(TERM, EntryKind.CONFIGURATION, encode_configuration(THREE_VOTERS))
-
-
 def logs_of(data: Path) -> dict[int, RecoveredLog]:
     log_store = LogStore(data / "journal", print)
     try:
         return log_store.recover()
     finally:
         log_store.close()
-
-
-def append(data: Path, added: dict[int, Sequence[Entry]]) -> None:
-    log_store = LogStore(data / "journal", lambda _: None)
-    logs = log_store.recover()
-    records = [
-        GroupRecord(group, (TERM, 0, logs[group].hard_state[2]), last_entry_id(logs[group]).index + 1, entries)
-        for group, entries in added.items()
-    ]
-    log_store.submit(LogRecord(1, records))
-    log_store.close()
 
 
 def recover(*arguments: object, typed: str = "") -> Result:

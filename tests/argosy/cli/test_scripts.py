@@ -26,10 +26,10 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.recovery.collect import RecoveryReplicaInfo
 from argosy.txn.protocol.config import RETENTION_SECONDS
-from tests.argosy.cli.test_recover import create_survivor
+from tests.argosy.cli.recover_support import create_survivor
 from tests.golden import Command, Verb, run_script, scripts
-from tests.ranges.placement.controller.test_controller import Cluster, call_service
-from tests.ranges.placement.recovery.test_plan import catalog, node, replica_info, voters_on
+from tests.ranges.placement.controller.controller_support import Cluster, call_service
+from tests.ranges.placement.recovery.plan_support import catalog, node, replica_info, voters_on
 
 SCRIPTS_DIR = Path(__file__).parent / "scripts"
 

@@ -14,7 +14,7 @@ import argosy
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.processes import free_ports
 from argosy.gateway.base.log import node_log
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.remote_support import address_of
 
 COMMAND = (sys.executable, "-m", "argosy")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in ("PYTHONUNBUFFERED", "NO_COLOR")}

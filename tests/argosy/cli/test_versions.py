@@ -7,8 +7,8 @@ import pytest
 import argosy
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.ticket import Ticket
-from tests.argosy.cli.test_keys import run
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.cli.keys_support import run
+from tests.argosy.runtime.remote_support import address_of
 
 
 @pytest.fixture

@@ -1,24 +1,12 @@
 """The alert rules, and the documentation of alerts and metrics."""
 
 import re
-import shutil
-import subprocess
 from pathlib import Path
 
-import pytest
-
 from argosy.gateway.http.metrics import ALERT_RULES, COUNTERS, GAUGES
+from tests.argosy.gateway.alerts_support import GUIDE, promtool
 
 RULE_TESTS = Path(__file__).with_name("alerts_test.yml")
-DOCS = Path(__file__).parents[3] / "docs"
-GUIDE = (DOCS / "operations.md").read_text() + (DOCS / "reference/metrics.md").read_text()
-
-
-def promtool(*arguments, stdin=""):
-    if shutil.which("promtool") is None:
-        pytest.skip("promtool is not on the PATH")
-    done = subprocess.run(["promtool", *arguments], input=stdin, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_rules_pass_their_unit_tests():

@@ -40,9 +40,9 @@ from argosy.txn.watch.buffer import ChangeBuffer
 from argosy.txn.watch.client import KvWatch
 from argosy.txn.watch.hub import WatchHub
 from tests.argosy.gateway.postgres import wire
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.remote_support import address_of
 from tests.live.etcd.grpc_client import GrpcClient, GrpcError
-from tests.live.test_gateway import fetch
+from tests.live.gateway_support import fetch
 
 SERVERS = {"pg": postgres_server, "etcd": etcd_server, "http": http_server}
 INTERNAL = 13

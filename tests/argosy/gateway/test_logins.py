@@ -17,7 +17,7 @@ from argosy.gateway.base.asgi import Request, Response
 from argosy.gateway.base.context import open_gateway
 from argosy.txn.access import editing
 from argosy.txn.access.passwords import derive_verifier
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.remote_support import address_of
 from tests.txn.access.support import RULES
 
 

@@ -16,7 +16,7 @@ from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.runtime import join
 from argosy.runtime.join import JoinPending, JoinRetries
 from tests.argosy.event_loops import on_each_loop
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.remote_support import address_of
 
 ANY_PORT = "127.0.0.1:0"
 

@@ -19,16 +19,13 @@ from argosy.node.protocol.events import Connected, Hello, PeerRole
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.ranges.placement.protocol.messages import GetTimestamps, TimestampsResponse
 from argosy.runtime.remote import ClusterConnection
+from tests.argosy.runtime.remote_support import address_of
 
 
 @pytest.fixture
 def node(tmp_path):
     with argosy.open(tmp_path / "data", listen="127.0.0.1:0") as db:
         yield db
-
-
-def address_of(db):
-    return db._runner.loop.transport._listener.address
 
 
 def test_one_live_seed_is_enough(node):

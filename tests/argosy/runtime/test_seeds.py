@@ -15,7 +15,7 @@ from argosy.cli import main
 from argosy.node.protocol.events import Connected, Disconnected, Frame, FrameKind, Hello, PeerRole
 from argosy.runtime import remote, seeds
 from argosy.runtime.seeds import GRACE_SECONDS, SeedCheck
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.remote_support import address_of
 
 
 @pytest.fixture(scope="module")

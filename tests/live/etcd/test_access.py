@@ -5,10 +5,10 @@ import ssl
 
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.processes import free_ports
+from tests.live.etcd.clients_support import failure
 from tests.live.etcd.cluster import EtcdCluster, Etcdctl, require_program
 from tests.live.etcd.grpc_client import GrpcClient, GrpcError
-from tests.live.etcd.test_clients import failure
-from tests.live.test_gateway import cli
+from tests.live.gateway_support import cli
 
 DENIED = (7, "etcdserver: permission denied")
 INVALID_TOKEN = (16, "etcdserver: invalid auth token")

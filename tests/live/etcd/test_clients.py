@@ -11,20 +11,13 @@ from base64 import b64encode
 from contextlib import closing
 from http.client import HTTPConnection
 
-import pytest
-
 from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
 from argosy.gateway.etcd.schema import pb
 from argosy.gateway.etcd.watches import STALL_SECONDS
 from tests.conftest import ROOT
+from tests.live.etcd.clients_support import failure
 from tests.live.etcd.cluster import Etcdctl, require_program
-from tests.live.etcd.grpc_client import GrpcClient, GrpcError, frame
-
-
-def failure(function, *arguments, **fields):
-    with pytest.raises(GrpcError) as caught:
-        function(*arguments, **fields)
-    return caught.value.args
+from tests.live.etcd.grpc_client import GrpcClient, frame
 
 
 def lines(process, count):

@@ -8,9 +8,9 @@ from argosy.bench.harness.cluster import wait_for
 from argosy.cli import main
 from argosy.ranges.placement.protocol.access import Grant
 from argosy.txn.access import editing
-from tests.argosy.runtime.test_remote import address_of
-from tests.live.postgres.test_logins import VERIFIER, access_control, fails, node  # noqa: F401
-from tests.live.test_gateway import cli
+from tests.argosy.runtime.remote_support import address_of
+from tests.live.gateway_support import cli
+from tests.live.postgres.logins_support import VERIFIER, access_control, fails, node  # noqa: F401
 
 
 def column(connection, query):

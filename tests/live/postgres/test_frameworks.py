@@ -8,7 +8,7 @@ import sqlalchemy
 from sqlalchemy import ForeignKey, String, func, select
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, relationship
 
-from tests.docs.test_examples import PAGES, PYTHON_BLOCK
+from tests.docs.examples_support import PAGES, PYTHON_BLOCK
 
 # It follows the page's examples. Each loop meets a conflict in its first attempt.
 CONFLICTS = """

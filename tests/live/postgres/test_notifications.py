@@ -8,7 +8,7 @@ import pytest
 from argosy.ranges.placement.protocol.access import Grant
 from argosy.txn.access import editing
 from tests.argosy.gateway.postgres import wire
-from tests.live.postgres.test_logins import VERIFIER, access_control, fails, node  # noqa: F401
+from tests.live.postgres.logins_support import VERIFIER, access_control, fails, node  # noqa: F401
 
 WAIT_SECONDS = 60
 

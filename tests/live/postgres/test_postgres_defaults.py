@@ -10,7 +10,7 @@ import pytest
 
 import argosy
 from argosy.bench.harness.cluster import wait_for
-from tests.argosy.cli.test_keys import run
+from tests.argosy.cli.keys_support import run
 from tests.argosy.gateway.postgres import wire
 from tests.live.postgres.server import running_server
 

@@ -18,10 +18,10 @@ from argosy.sql.storage.key_encoding import NOTIFICATIONS_PREFIX
 from argosy.sql.watch.lookup import sql_database
 from argosy.txn.access import editing
 from argosy.txn.recipes.names import BACKUP_LOCK
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.remote_support import address_of
+from tests.live.gateway_support import cli
+from tests.live.postgres.logins_support import PASSWORD, VERIFIER, Node, access_control, fails, node, postgres_defaults  # noqa: F401
 from tests.live.postgres.raw_requests import permitted, storage_of
-from tests.live.postgres.test_logins import PASSWORD, VERIFIER, Node, access_control, fails, node, postgres_defaults  # noqa: F401
-from tests.live.test_gateway import cli
 from tests.postgres_differential import privileges as script
 
 SETUP = """

@@ -28,7 +28,7 @@ from argosy.node.transport.descriptor_limits import HANDSHAKES_MIN, DescriptorBu
 from argosy.txn.protocol.replies import ReadResponse
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.resolve import ResolveIntents
-from tests.node.raftstore.test_local_reads import COMMAND, GROUP, TIMED_READ, UNTIMED_READ, SingleNode
+from tests.node.raftstore.local_reads_support import COMMAND, GROUP, TIMED_READ, UNTIMED_READ, SingleNode
 from tests.node.support.loopback import LoopbackNetwork, client_hello, node_hello
 
 MIB = 1 << 20

@@ -14,7 +14,6 @@ from argosy.node.base.coroutine import (
     LOCAL_NODE,
     TIMER_SWEEP_MIN,
     Coro,
-    CoroutineRunner,
     Gather,
     Send,
     Sleep,
@@ -22,22 +21,8 @@ from argosy.node.base.coroutine import (
 )
 from argosy.node.replica import log_writes
 from argosy.txn.requests.put import Put
-from tests.node.raftstore.test_store import GROUP, Node
-
-
-class Harness:
-    """A runner that records requests and results. Messages in `local_replies` are answered immediately."""
-
-    def __init__(self) -> None:
-        self.sent: dict[int, Send] = {}
-        self.results: list[Any] = []
-        self.local_replies: dict[object, object] = {}
-        self.runner = CoroutineRunner(
-            self.sent.__setitem__, lambda instruction: self.local_replies.get(instruction.message)
-        )
-
-    def start(self, coroutine: Coro[Any]) -> None:
-        self.runner.start(coroutine, lambda value, error: self.results.append(value if error is None else error))
+from tests.node.base.coroutine_support import Harness, yield_all
+from tests.node.raftstore.store_support import GROUP, Node
 
 
 @pytest.fixture
@@ -47,14 +32,6 @@ def harness() -> Harness:
 
 def send(node: int = 1, seconds: float = 5.0, message: object = "m") -> Send:
     return Send(node, 7, 3, message, seconds)
-
-
-def yield_all(*instructions: Any) -> Coro[list[Any]]:
-    """Yield each instruction in turn, and return the values that resumed the coroutine."""
-    results = []
-    for instruction in instructions:
-        results.append((yield instruction))
-    return results
 
 
 def test_reply_resumes_its_own_request_once(harness: Harness) -> None:

@@ -3,7 +3,7 @@
 from math import inf
 
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Wait
-from tests.node.base.test_coroutine import Harness, yield_all
+from tests.node.base.coroutine_support import Harness, yield_all
 
 
 def wait_for(signal: Signal, timeout: float | None = None) -> Coro[bool]:

@@ -15,7 +15,7 @@ from argosy.node.protocol.versions import Unsupported, VersionGate, VersionRange
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from tests.compat.message_formats import message_classes
-from tests.node.raftstore.test_store import CONN_ID, GROUP, Node, sent_replies
+from tests.node.raftstore.store_support import CONN_ID, GROUP, Node, sent_replies
 
 UNKNOWN_TAG = encode((59_999, b"key"))
 

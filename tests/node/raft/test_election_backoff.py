@@ -14,7 +14,7 @@ from tests.node.raft.single_replica import (
     take_ready,
     withdraw_support,
 )
-from tests.node.raft.test_support_rules import make_fortifying_follower, make_quiesced_leader
+from tests.node.raft.support_rules_support import make_fortifying_follower, make_quiesced_leader
 
 
 def test_unanswered_candidate_backs_off_exponentially() -> None:

@@ -11,9 +11,9 @@ from argosy.node.raft.core import Raft
 from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.membership import encode_configuration
 from argosy.node.raft.messages import Configuration, Entry, EntryId, EntryKind, HardState, Role
+from tests.node.raft.safety_support import Schedule
 from tests.node.raft.single_replica import THREE_VOTERS
 from tests.node.raft.support_cluster import SUPPORT_SECONDS, SupportCluster
-from tests.node.raft.test_safety import Schedule
 
 STEPS = 1_200
 SETTINGS = RaftSettings(support_seconds=SUPPORT_SECONDS)

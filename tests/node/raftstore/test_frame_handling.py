@@ -19,7 +19,7 @@ from argosy.node.raft.messages import (
     SnapshotOffer,
 )
 from argosy.node.raftstore import inbox
-from tests.node.raftstore.test_store import CONN_ID, GROUP, TWO_VOTERS, Node
+from tests.node.raftstore.store_support import CONN_ID, GROUP, TWO_VOTERS, Node
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import GetProgress, NotLeader, ProgressResponse, Refused
 from argosy.node.raftstore.proxy import ProxyRequest
-from tests.node.raftstore.test_dispatcher import DispatcherStore, request
+from tests.node.raftstore.dispatcher_support import DispatcherStore, request
 
 
 class ConnectedStore(DispatcherStore):

@@ -11,7 +11,7 @@ from argosy.node.protocol.replica_state import encode_replica_state
 from argosy.node.raft.messages import Campaign, Configuration, Entry, EntryKind, Member, SnapshotOffer, SnapshotSent
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.node.storage.disk.space import DiskSpaceMonitor
-from tests.node.raftstore.test_store import GROUP, TWO_VOTERS, Node, await_snapshot, sent_raft_messages
+from tests.node.raftstore.store_support import GROUP, TWO_VOTERS, Node, await_snapshot, sent_raft_messages
 
 
 class RecordingRaft:

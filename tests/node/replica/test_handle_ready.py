@@ -2,7 +2,6 @@
 
 from argosy.node.protocol.messages import Busy, Done, NotLeader, Refused
 from argosy.node.protocol.state_machine import ApplyResult, Wait
-from argosy.node.raft.membership import encode_configuration
 from argosy.node.raft.messages import (
     Append,
     AppendReject,
@@ -20,6 +19,7 @@ from argosy.node.raft.messages import (
     VoteReply,
     VoteRequest,
 )
+from tests.node.replica.handle_ready_support import WITHOUT_REPLICA_1, append_committed, configuration_entry, entry
 from tests.node.support.replica_harness import (
     GROUP,
     INITIAL_ENTRY_ID,
@@ -32,21 +32,6 @@ from tests.node.support.replica_harness import (
 )
 
 NO_LEADER = NotLeader(GROUP, 0, "")
-WITHOUT_REPLICA_1 = Configuration(2, 4, (Member(2, 12), Member(3, 13)))
-
-
-def entry(body: bytes, term: int = 3) -> Entry:
-    return Entry(term, EntryKind.COMMAND, body)
-
-
-def configuration_entry(configuration: Configuration) -> Entry:
-    return Entry(3, EntryKind.CONFIGURATION, encode_configuration(configuration))
-
-
-def append_committed(harness: ReplicaHarness, *entries: Entry) -> None:
-    """Append committed entries from replica 3 after the initial entry, and sync them."""
-    harness.receive(3, Append(3, INITIAL_ENTRY_ID, entries, 1 + len(entries)))
-    harness.sync()
 
 
 def call_names(harness: ReplicaHarness) -> list[str]:

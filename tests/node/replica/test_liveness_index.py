@@ -31,7 +31,7 @@ from argosy.node.raft.messages import (
 )
 from argosy.node.replica.liveness import ReplicaLiveness
 from argosy.node.replica.replica import Replica
-from tests.node.raftstore.test_store import CONN_ID, GROUP, TWO_VOTERS, Node
+from tests.node.raftstore.store_support import CONN_ID, GROUP, TWO_VOTERS, Node
 from tests.node.support.replica_harness import INITIAL_ENTRY_ID, FakeStore, ScriptedMachine
 
 NODE_ID, INCARNATION = 11, 1

@@ -6,7 +6,7 @@ from argosy.node.protocol.messages import GroupNotFound
 from argosy.node.raft.messages import Entry, EntryId, EntryKind
 from argosy.node.replica.log_writes import RECORDS_IN_FLIGHT_MAX
 from argosy.txn.requests.put import Put
-from tests.node.raftstore.test_store import GROUP, Node, sent_replies
+from tests.node.raftstore.store_support import GROUP, Node, sent_replies
 
 
 def test_commands_wait_when_too_many_records_are_in_flight():

@@ -26,8 +26,8 @@ from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.testing.sim.disk import MemoryLogStore, SimDisk
 from argosy.testing.sim.state_store import MemoryStateStore
-from tests.node.raftstore.test_store import CONN_ID, TWO_VOTERS, EchoMachine, FakeRoutes, sent_replies
-from tests.node.replica.test_handle_ready import append_committed, entry
+from tests.node.raftstore.store_support import CONN_ID, TWO_VOTERS, EchoMachine, FakeRoutes, sent_replies
+from tests.node.replica.handle_ready_support import append_committed, entry
 from tests.node.support.replica_harness import ReplicaHarness
 
 LEFT, RIGHT, MERGE_ID = 5, 7, 3

@@ -6,7 +6,7 @@ from argosy.node.protocol.state_machine import StartGroup
 from argosy.node.raft.membership import EMPTY_CONFIGURATION, encode_configuration
 from argosy.node.raft.messages import AppendReply, Configuration, Entry, EntryId, EntryKind, Member
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
-from tests.node.raftstore.test_store import GROUP, TWO_VOTERS, Node, sent_raft_messages
+from tests.node.raftstore.store_support import GROUP, TWO_VOTERS, Node, sent_raft_messages
 
 
 def test_term_taken_from_log_base_is_persisted_before_replying():

@@ -16,7 +16,7 @@ from argosy.node.raft.progress import ProgressState
 from argosy.node.replica import lifecycle
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.ranges.state.state_machine import unpack_range_state
-from tests.node.raftstore.test_store import (
+from tests.node.raftstore.store_support import (
     CONN_ID,
     GROUP,
     TWO_VOTERS,

@@ -24,8 +24,8 @@ from argosy.node.storage.state import writer_client
 from argosy.node.storage.state.snapshot_export import DISK_FULL_STATUS, SnapshotExport
 from argosy.node.storage.state.store import StateStore
 from argosy.node.storage.state.writer_process import StateCommitter, WriterCommand, WriterResponse, encode_chunk
-from tests.node.storage.log.test_log_store import LogHarness, entries, record_numbers
-from tests.node.storage.state.test_writer_process import rows_command, stored_rows
+from tests.node.storage.log.log_store_support import LogHarness, entries, record_numbers
+from tests.node.storage.state.writer_process_support import rows_command, stored_rows
 from tests.node.support.full_disk import disk_full, limit_file_size
 from tests.node.support.state_helpers import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
 

@@ -16,7 +16,7 @@ from argosy.node.storage.state.reader import FULL_SPAN
 from argosy.node.storage.state.snapshot_export import write_fast_export
 from argosy.node.storage.state.store import StateStore
 from argosy.node.storage.state.writer_process import StateCommitter, WriterCommand, encode_pipe_frame
-from tests.node.storage.log.test_log_store import LogHarness
+from tests.node.storage.log.log_store_support import LogHarness
 
 SIZE = 4 << 20
 

@@ -17,7 +17,7 @@ from argosy.txn.requests.etcd import EtcdWrite
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest
 from argosy.txn.watch.client import KvWatch
-from tests.txn.client.connection.test_client import ClientHarness
+from tests.txn.client.connection.client_support import ClientHarness
 
 LONG = bytes(200) + b"z"
 EARLIER = VersionRange(1, 5)

@@ -15,7 +15,7 @@ from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.placement.scheduler.operators import SplitBySize
 from argosy.ranges.state.split import FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
-from tests.ranges.placement.controller.test_controller import Cluster, start
+from tests.ranges.placement.controller.controller_support import Cluster, start
 from tests.ranges.support.fakes import FakeView
 
 THREE_VOTERS = Configuration(4, 9, (Member(1, 10), Member(2, 20), Member(5, 50)))

@@ -9,8 +9,8 @@ from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.unsafe_recovery import UnsafeRecoverRange
-from tests.ranges.state.test_merge import MERGE_ID, Pair, ReplicatedRange
-from tests.ranges.state.test_state_machine import TXN_ID, PointWrite, key
+from tests.ranges.state.merge_support import MERGE_ID, Pair, ReplicatedRange
+from tests.ranges.state.state_machine_support import TXN_ID, PointWrite, key
 from tests.ranges.support.fakes import FakeView
 
 

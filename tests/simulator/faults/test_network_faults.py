@@ -35,7 +35,7 @@ from argosy.testing.sim.world import SimProcess
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.replies import PrewriteResponse, TimestampPushed
-from tests.argosy.testing.sim.test_world import ScriptedProcess, connected_pair, send
+from tests.argosy.testing.sim.world_support import ScriptedProcess, connected_pair, send
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
 
 

@@ -3,7 +3,7 @@
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader
-from tests.simulator.replication.test_merges import TIMEOUT_SECONDS, SplitCluster, non_leader
+from tests.simulator.replication.merges_support import TIMEOUT_SECONDS, SplitCluster, non_leader
 
 SPLIT_KEY, LEFT, RIGHT = b"t", 2, 3
 

@@ -8,7 +8,7 @@ import pytest
 from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
 from argosy.txn.client.reads.spans import scan_pages
-from tests.simulator.test_counts import CountWorkload
+from tests.simulator.counts_support import CountWorkload
 
 
 class SpansWorkload(CountWorkload):

@@ -13,7 +13,7 @@ from click.testing import CliRunner
 import argosy
 from argosy import dbapi
 from argosy.cli import main
-from tests.argosy.runtime.test_remote import address_of
+from tests.argosy.runtime.remote_support import address_of
 
 
 @pytest.fixture(scope="module")

@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
+from tests.sql.differential.against_sqlite_support import STATEFUL_QUERIES, DatabasePair, run_random_workload
 from tests.sql.differential.analytic_generator import NAMES, TABLE, AnalyticGenerator
 from tests.sql.differential.expression_generator import MODERN_SQLITE
-from tests.sql.differential.test_against_sqlite import STATEFUL_QUERIES, DatabasePair, run_random_workload
 from tests.sql.support.distortion import distort_plans
 
 KINDS = ("window_query", "join_query", "comma_join_query", "row_value_query", "recursive_query")

@@ -6,7 +6,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.txn.access.acting import act_as
 from tests.sql.support.postgres_client import PostgresClient
-from tests.txn.access.test_cluster import cluster  # noqa: F401
+from tests.txn.access.cluster_support import cluster  # noqa: F401
 
 
 def test_roles_limit_queries_writes_and_advisory_locks(cluster):  # noqa: F811

@@ -5,7 +5,7 @@ import pytest
 from argosy.sql.postgres import engine
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.templates import Templates
-from tests.sql.postgres.parser.test_statements import answer_lines
+from tests.sql.postgres.parser.statements_support import answer_lines
 from tests.sql.support.postgres_client import PostgresClient
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from argosy.sql.shell.script import run_script
-from tests.sql.shell.test_repl import type_input
+from tests.sql.shell.repl_support import type_input
 
 
 def output_of(shell, script):

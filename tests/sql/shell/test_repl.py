@@ -6,8 +6,6 @@ import re
 import pytest
 from prompt_toolkit.completion import CompleteEvent
 from prompt_toolkit.document import Document
-from prompt_toolkit.input import create_pipe_input
-from prompt_toolkit.output import DummyOutput
 
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.shell import repl
@@ -15,6 +13,7 @@ from argosy.sql.shell.completion import SqlCompleter
 from argosy.sql.shell.console import progress
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.shell import Shell
+from tests.sql.shell.repl_support import type_input
 
 
 @pytest.fixture
@@ -22,14 +21,6 @@ def shell(database, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setenv("PAGER", "")
     return Shell(SqlEngine(database.router), database.runner, Screen(io.StringIO(), io.StringIO(), interactive=True))
-
-
-def type_input(shell, text):
-    """Type `text` at the prompt, and return everything written to standard output and standard error so far."""
-    with create_pipe_input() as keys:
-        keys.send_text(text)
-        repl.run(shell, "welcome", input=keys, output=DummyOutput())
-    return shell.screen.out.getvalue(), shell.screen.err.getvalue()
 
 
 def test_multi_line_statements_and_meta_commands(shell):

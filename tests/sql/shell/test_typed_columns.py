@@ -3,7 +3,7 @@
 import pytest
 
 from argosy.sql.shell.console.splitter import read_lines, split_statements
-from tests.sql.functions.test_column_types import VALUES
+from tests.sql.functions.column_types_support import VALUES
 from tests.sql.support.sync_session import SyncSession
 
 COLUMNS = ", ".join(f"c{position} {name}" for position, name in enumerate(VALUES))

@@ -18,14 +18,8 @@ from argosy.txn.access import editing
 from argosy.txn.access.acting import act_as
 from argosy.txn.access.follower import VALID_SECONDS
 from argosy.txn.protocol.errors import OPERATION_ERRORS
+from tests.txn.access.cluster_support import cluster as cluster
 from tests.txn.access.support import ROLES, RULES, change, database_of
-
-
-@pytest.fixture
-def cluster(calm_network):
-    with argosy.testing.cluster(nodes=3, seed=1) as opened:
-        change(opened, lambda _: RULES)
-        yield opened
 
 
 @pytest.fixture

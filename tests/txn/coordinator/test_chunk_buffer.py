@@ -18,7 +18,7 @@ from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.replies import Committed, PrewriteResponse
 from argosy.txn.requests.write import Prewrite
-from tests.txn.coordinator.test_coordinator import COMMIT_TS, START_TS, TXN_ID, A, B, CoordinatorHarness, Z
+from tests.txn.coordinator.coordinator_support import COMMIT_TS, START_TS, TXN_ID, A, B, CoordinatorHarness, Z
 
 
 def chunk(index: int, *keys: bytes) -> CommitChunk:

@@ -2,15 +2,12 @@
 
 import pytest
 
-from argosy.node.base.codec import encode
 from argosy.node.protocol.messages import Done
-from argosy.node.protocol.state_machine import Request
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.routing.batching import FIRST_BATCH_DELAY_SECONDS, KEYS_IN_FLIGHT
 from argosy.txn.coordinator import coordinator
-from argosy.txn.coordinator.coordinator import TxnCoordinator
-from argosy.txn.coordinator.intent_resolver import QUERY_INTENT_CONCURRENCY, IntentResolver
-from argosy.txn.protocol.commit_request import AmbiguousCommit, CommitRequest, GetConflictKey
+from argosy.txn.coordinator.intent_resolver import QUERY_INTENT_CONCURRENCY
+from argosy.txn.protocol.commit_request import AmbiguousCommit, GetConflictKey
 from argosy.txn.protocol.replies import (
     Committed,
     IntentMissing,
@@ -27,62 +24,8 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.requests.read import CheckTxnStatus, Refresh
 from argosy.txn.requests.resolve import PutTxnRecord, ResolveIntents
 from argosy.txn.requests.write import Prewrite
-from tests.ranges.support.router_harness import RouterHarness, make_range
-
-START_TS, COMMIT_TS = 20 << 16, (20 << 16) + 7
-A, B, Z = b"\x10a", b"\x10b", b"\x10z"
-TXN_ID = b"n" * 16
-RANGES = (make_range(1, end=b"\x10m"), make_range(2, b"\x10m"))
-
-
-class CoordinatorHarness:
-    """A coordinator with two fake ranges that reply by message class name.
-
-    A Prewrite whose first key is A or Z is looked up as PrewriteA or PrewriteZ, and a PutTxnRecord as CommitRecord or
-    AbortRecord. A reply may be None (no reply), a function of the Send, or a list of replies to use in order.
-    """
-
-    leaders_known = True
-
-    def __init__(self, **replies) -> None:
-        self.replies = {
-            "ResolveIntents": Done(),
-            "Refresh": Done(),
-            "CheckTxnStatus": TxnStatusResponse(None, None),
-            "CommitRecord": TxnRecordResponse(COMMIT_TS),
-            "AbortRecord": TxnRecordResponse(0),
-            **replies,
-        }
-        self.network = RouterHarness(self.respond, *RANGES)
-        for each in RANGES if self.leaders_known else ():
-            self.network.range_cache.set_leader(each.group_id, 1)
-        self.coordinator = TxnCoordinator(self.network.router, IntentResolver(self.network.router))
-
-    def respond(self, send):
-        message, name = send.message, type(send.message).__name__
-        key = message.writes[0][0] if name == "Prewrite" else b""
-        name += {A: "A", Z: "Z"}.get(key, "")
-        if name == "PutTxnRecord":
-            name = "CommitRecord" if message.commit_ts else "AbortRecord"
-        reply = self.replies.get(name)
-        if isinstance(reply, list):
-            reply = reply.pop(0)
-        return reply(send) if callable(reply) else reply
-
-    def serve(self, message):
-        service = self.coordinator.services()[type(message)]
-        body = encode(message)
-        return self.network.run(service(Request(1, 1, 0, 0, body, message, 0.0)))
-
-    def commit(
-        self, reads=(), spans=(), keys=(A, Z), start_ts: int = START_TS, seconds: float = 8.0, txn_id: bytes = TXN_ID
-    ):
-        return self.serve(
-            CommitRequest(txn_id, start_ts, start_ts, seconds, 0, reads, spans, tuple((key, b"v") for key in keys))
-        )
-
-    def sent(self, kind):
-        return self.network.messages(kind)
+from tests.ranges.support.router_harness import make_range
+from tests.txn.coordinator.coordinator_support import COMMIT_TS, RANGES, START_TS, TXN_ID, A, B, CoordinatorHarness, Z
 
 
 def prewrite_replies(first: int = START_TS, second: int = COMMIT_TS) -> dict[str, object]:

@@ -9,7 +9,7 @@ from argosy.txn.etcd import errors
 from argosy.txn.etcd import model as m
 from argosy.txn.etcd.paging import PagedRange
 from argosy.txn.protocol.replies import CountResponse, VersionedResponse
-from tests.txn.etcd.test_store import branch, intercepted
+from tests.txn.etcd.store_support import branch, intercepted
 
 KEYS = [bytes([letter]) for letter in b"abdefxy"]
 VALUE = bytes(100_000)

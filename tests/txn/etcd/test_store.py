@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from argosy.node.base.coroutine import Gather, Send, Sleep
+from argosy.node.base.coroutine import Gather, Sleep
 from argosy.txn.access.acting import act_as
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.etcd import errors, selection
@@ -15,21 +15,9 @@ from argosy.txn.protocol.errors import PermissionDenied
 from argosy.txn.protocol.replies import OnePhaseRejected
 from argosy.txn.requests.etcd import ETCD_VALUE_BYTES_MAX, EtcdWrite
 from tests.txn.access.support import RULES, change
+from tests.txn.etcd.store_support import branch, intercepted
 
 EVERYTHING = m.RangeRequest(b"\0", b"\0")
-
-
-def intercepted(coroutine, sent, answer=lambda message: None):
-    """Run a coroutine, and collect the class names of its requests. `answer` may reply in place of the cluster."""
-    reply = None
-    while True:
-        try:
-            instruction = coroutine.send(reply)
-        except StopIteration as end:
-            return end.value
-        message = instruction.message if isinstance(instruction, Send) else instruction
-        sent.append(type(message).__name__)
-        reply = answer(message) or (yield instruction)
 
 
 def swap(key, revision, value):
@@ -107,10 +95,6 @@ def test_deletion_of_a_range_is_not_starved_by_puts(run, store, is_leased):
 
     run(race())
     assert seconds[0] < 1.5  # in virtual time
-
-
-def branch(*operations):
-    return m.TxnRequest([], list(operations), [])
 
 
 @pytest.mark.parametrize(

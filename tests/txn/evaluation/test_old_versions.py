@@ -12,7 +12,7 @@ from argosy.txn.evaluation import read
 from argosy.txn.evaluation.export import ExportPage
 from argosy.txn.evaluation.values import scan_values
 from tests.ranges.support.fakes import standalone_range
-from tests.txn.evaluation.test_skipped_spans import FIRST, LAST, TXN, count_whole_spans, key, scan
+from tests.txn.evaluation.skipped_spans_support import FIRST, LAST, TXN, count_whole_spans, key, scan
 
 
 @pytest.fixture

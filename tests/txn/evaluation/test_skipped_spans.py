@@ -5,24 +5,15 @@ from random import Random
 import pytest
 
 import argosy
-from argosy.ranges.base.keys import USER_SPACE, encode_key
+from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state import span_cache
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.txn.evaluation import read, values
-from argosy.txn.evaluation.values import count_span, scan_values
+from argosy.txn.evaluation.values import scan_values
 from argosy.txn.requests.read import ScanRequest
 from tests.ranges.support.fakes import standalone_range
-
-FIRST, LAST, TXN = USER_SPACE, USER_SPACE + b"z", b"t" * 16
-
-
-def key(number):
-    return USER_SPACE + b"%05d" % number
-
-
-def scan(machine, read_ts, reverse=False, limit=0, first=FIRST, last=LAST):
-    return read.scan_span(machine, first, last, read_ts, limit, 0, reverse)
+from tests.txn.evaluation.skipped_spans_support import FIRST, LAST, TXN, count_whole_spans, key, scan
 
 
 def write_at_random(rng, mvcc, ts):
@@ -72,17 +63,6 @@ def count(machine, first, last, read_ts, limit):
         if page.intent is not None:
             return page.intent, visited
     return total, visited
-
-
-def count_whole_spans(machine, first, last, read_ts):
-    """Return the number of values or the intent in the way, and the number of steps."""
-    total = steps = 0
-    while first is not None:
-        found, page = count_span(machine, first, last, read_ts)
-        first, total, steps = page.resume_key, total + found, steps + 1
-        if page.intent is not None:
-            return page.intent, steps
-    return total, steps
 
 
 def test_count_of_large_values_is_bounded_by_their_bytes_and_remembered():

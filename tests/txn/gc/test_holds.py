@@ -16,7 +16,7 @@ from argosy.txn.gc.holds import HOLDS_END, HOLDS_START, Hold, HoldMonitor
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.protocol.config import Retention
 from argosy.txn.protocol.holds import HOLDER_BYTES_MAX, ReleaseHold, RenewHold
-from tests.txn.gc.test_safe_point import FakeGcWorker
+from tests.txn.gc.safe_point_support import FakeGcWorker
 from tests.txn.support.in_memory_cluster import InMemoryCluster
 
 

@@ -2,29 +2,13 @@
 
 import pytest
 
-from argosy.node.base.coroutine import Sleep
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.gc.safe_point import CHECKPOINT_SECONDS, SafePointTracker
+from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import GC_START, GcProgress
 from argosy.txn.protocol.config import Retention
 from argosy.txn.protocol.errors import Unavailable
+from tests.txn.gc.safe_point_support import FakeGcWorker
 from tests.txn.support.in_memory_cluster import InMemoryCluster
-
-
-class FakeGcWorker:
-    """A fake GC worker that records its safe points and start position, with scripted progress and result."""
-
-    def __init__(self) -> None:
-        self.safe_points, self.finishes = [], True
-        self.resumed_from, self.position = GC_START, GC_START
-
-    def advance(self, safe_point, resume_from, on_progress):
-        self.safe_points.append(safe_point)
-        self.resumed_from = resume_from
-        if self.position != GC_START:
-            yield Sleep(2 * CHECKPOINT_SECONDS)
-            yield from on_progress(self.position)
-        return self.finishes
 
 
 @pytest.fixture

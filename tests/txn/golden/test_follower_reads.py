@@ -19,9 +19,9 @@ from argosy.txn.protocol import replies
 from argosy.txn.requests.follower_read import FollowerQuery, FollowerReadIndex
 from argosy.txn.requests.read import ReadRequest
 from tests.golden import run_script, scripts
+from tests.txn.snapshot_reads_support import finish
 from tests.txn.support.follower_read_harness import FollowerReadHarness
 from tests.txn.support.script_harness import parse_key
-from tests.txn.test_snapshot_reads import finish
 
 TXNS, KEYS = ["T1", "T2", "T3", "T4"], ["b", "d", "n", "p"]
 SCRIPTS = 300

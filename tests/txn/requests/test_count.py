@@ -11,7 +11,7 @@ from argosy.txn.protocol.config import COUNT_EXCLUDED_KEYS_MAX
 from argosy.txn.protocol.replies import BelowSafePoint, CountResponse
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.follower_read import FollowerCount
-from tests.txn.requests.test_read import NOW, key, leader, query
+from tests.txn.requests.read_support import NOW, key, leader, query
 from tests.txn.support.range_leader import TXN_1
 
 COUNT = CountRequest(key("a"), key("y"), (), NOW)

@@ -7,9 +7,9 @@ import pytest
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import Done
-from argosy.node.protocol.state_machine import Answer, Request, Wait
+from argosy.node.protocol.state_machine import Request, Wait
 from argosy.ranges.base import config
-from argosy.ranges.base.keys import USER_SPACE, encode_key
+from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -29,28 +29,9 @@ from argosy.txn.requests.read import (
     ScanRequest,
 )
 from argosy.txn.requests.shapes import SHORT_READ_KEYS_MAX
-from tests.ranges.support.fakes import FakeView, standalone_range
+from tests.ranges.support.fakes import FakeView
+from tests.txn.requests.read_support import NOW, key, leader, query
 from tests.txn.support.range_leader import TXN_1, TXN_2, class_tag, make_request
-
-NOW = 9 * TIMESTAMP_STEP
-
-
-def key(text: str) -> bytes:
-    return USER_SPACE + text.encode()
-
-
-def leader(texts: str = "", start: str = "a", end: str = "z") -> RangeStateMachine:
-    """Return a range leader with one key per letter of `texts`, whose value is that letter."""
-    machine = standalone_range(key(start), key(end))
-    machine.on_become_leader(1)
-    for text in texts:
-        machine.mvcc.put_version(encode_key(key(text)), TIMESTAMP_STEP, TXN_2, text.encode())
-    return machine
-
-
-def query(machine: RangeStateMachine, message: Any, now: float = 0.0, request_ts: int = NOW) -> Any:
-    outcome = machine.read(Request(0, 1, 1, machine.range_version, encode(message), message, 0.0, request_ts), now)
-    return outcome.reply if type(outcome) is Answer else outcome
 
 
 def scan(machine: RangeStateMachine, start: str, end: str, limit: int = 0, size: int = 0, reverse: bool = False) -> Any:

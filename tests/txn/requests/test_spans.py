@@ -9,7 +9,7 @@ from argosy.ranges.base.messages import Intent
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.requests import spans
 from argosy.txn.requests.follower_read import FollowerScanSpans
-from tests.txn.requests.test_read import NOW, key, leader, query
+from tests.txn.requests.read_support import NOW, key, leader, query
 from tests.txn.support.range_leader import TXN_1
 
 SPANS = tuple((key(start), key(end)) for start, end in ("ac", "eg", "kp", "rt"))

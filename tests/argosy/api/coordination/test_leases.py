@@ -10,7 +10,7 @@ import argosy
 import argosy.testing
 from argosy.txn.leases.client import lease_client
 from tests.argosy.event_loops import on_each_loop
-from tests.argosy.test_import import ROOT, run_python
+from tests.argosy.import_support import ROOT, run_python
 
 
 def test_a_lease_block_deletes_its_keys(opener):

@@ -9,20 +9,12 @@ from argosy.sql.base.system.backend import Backend
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.txn.activity.messages import ResetStatements
-from tests.argosy.gateway.postgres.test_backend import ADD, COPY, Peer, data, database  # noqa: F401
+from tests.argosy.gateway.postgres.activity_support import counted
+from tests.argosy.gateway.postgres.activity_support import peer as peer
+from tests.argosy.gateway.postgres.backend_support import ADD, COPY, Peer, data, database  # noqa: F401
 from tests.argosy.gateway.postgres.wire import COPY_DONE, FLUSH, SYNC, bind, execute, parse, query, run
 
 NORMAL_ADD = "UPDATE t SET n = n + $1 WHERE id = $2"
-
-
-@pytest.fixture
-def peer(database):  # noqa: F811
-    Peer(*database)(query("DELETE FROM t; INSERT INTO t VALUES (1, 0), (2, 0)"))
-    return Peer(*database)
-
-
-def counted(peer):
-    return {each.query: each for each in peer.monitor.statements.listing(0).statements}
 
 
 def state(peer):

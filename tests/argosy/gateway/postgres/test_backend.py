@@ -1,80 +1,16 @@
 """The protocol state of a connection, without sockets. Answers are written as the types of their messages."""
 
-from itertools import count
-from types import SimpleNamespace
-
 import pytest
 
-import argosy
-from argosy.gateway.postgres.activity.monitor import Monitor
-from argosy.gateway.postgres.activity.tracker import Tracker
-from argosy.gateway.postgres.backend import OUTPUT_BYTES, Backend
+from argosy.gateway.postgres.backend import OUTPUT_BYTES
 from argosy.sql.base.errors import SqlError
-from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from tests.argosy.gateway.postgres import wire
+from tests.argosy.gateway.postgres.backend_support import ADD, COPY, Peer, data
+from tests.argosy.gateway.postgres.backend_support import database as database
 from tests.argosy.gateway.postgres.wire import COPY_DONE, FLUSH, SYNC, bind, close, describe, execute, parse, query, run
 
-ADD = "UPDATE t SET n = n + 1 WHERE id = 1"
 INSERT = "INSERT INTO t VALUES ($1, 0)"
-COPY = "COPY t FROM STDIN"
-
-
-class Peer:
-    """A backend and its link. `writes` has what the last call has sent."""
-
-    def __init__(self, db, engine):
-        self.db, self.writes, self.internal_errors = db, [], []
-        self.session = PostgresSession(engine, "user", "argosy", 1, {})
-        self.lines, log = [], SimpleNamespace(info=lambda _, **facts: self.lines.append(facts))
-        self.monitor = Monitor(1, log, map(float, count(1)).__next__, float)
-        self.monitor.epoch, self.tracker = float, Tracker(self.monitor, self.session)
-        self.backend, self.log_internal_error = Backend(self.session, self, self.tracker), self.internal_errors.append
-        self.backend.greeting(bytes(8))
-
-    def send(self, data):
-        self.writes.append(bytes(data))
-        yield from ()
-
-    def run_in_thread(self, function):
-        yield from ()
-        return function()
-
-    def set_statement_timer(self, seconds):
-        pass
-
-    def _observed(self, coroutine):
-        resume, value = coroutine.send, None
-        while True:
-            try:
-                instruction = self.tracker.observe(resume(value))
-            except StopIteration:
-                return
-            try:
-                resume, value = coroutine.send, (yield instruction)
-            except Exception as error:
-                resume, value = coroutine.throw, error
-
-    def __call__(self, *messages):
-        self.writes.clear()
-        self.backend.input.feed(b"".join(messages))
-        self.db.runner.run(self._observed(self.backend.process()))
-        self.messages = wire.split(b"".join(self.writes))
-        return wire.summary(self.messages)
-
-    def values(self, text=None):
-        """Return the only column of the last answer, or of a query."""
-        if text is not None:
-            self(query(text))
-        return [body[6:].decode() for kind, body in self.messages if kind == "D"]
-
-
-@pytest.fixture(scope="module")
-def database():
-    with argosy.open(":memory:") as db:
-        engine = PostgresEngine(db.router)
-        assert Peer(db, engine)(query("CREATE TABLE t (id integer PRIMARY KEY, n integer)")) == "CZ"
-        yield db, engine
 
 
 @pytest.fixture
@@ -82,10 +18,6 @@ def peer(database):
     opened = Peer(*database)
     assert opened(query("DELETE FROM t; INSERT INTO t VALUES (1, 0), (2, 0)")) == "CCZ"
     return opened
-
-
-def data(text):
-    return wire.message("d", text.encode())
 
 
 @pytest.mark.parametrize(

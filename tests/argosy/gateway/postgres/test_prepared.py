@@ -4,8 +4,8 @@ import pytest
 
 from argosy.gateway.postgres import formats
 from argosy.txn.activity.messages import ResetStatements
-from tests.argosy.gateway.postgres.test_activity import counted, peer  # noqa: F401
-from tests.argosy.gateway.postgres.test_backend import ADD, Peer, database  # noqa: F401
+from tests.argosy.gateway.postgres.activity_support import counted, peer  # noqa: F401
+from tests.argosy.gateway.postgres.backend_support import ADD, Peer, database  # noqa: F401
 from tests.argosy.gateway.postgres.wire import SYNC, bind, describe, execute, parse, query
 
 # ruff: noqa: F811

@@ -20,7 +20,7 @@ from argosy.node.protocol.events import FrameKind
 from argosy.node.transport.transport import Transport
 from argosy.runtime.aio import lifetime
 from tests.argosy.event_loops import on_asyncio, on_each_loop, run_under, start_sleeping_call
-from tests.argosy.runtime.test_fork import fork_child
+from tests.argosy.runtime.fork_support import fork_child
 
 
 def test_asyncio_program_does_not_import_trio(tmp_path, served_node):

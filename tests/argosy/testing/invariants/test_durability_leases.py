@@ -11,7 +11,7 @@ from argosy.node.raft.progress import Progress
 from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker
 from argosy.txn.protocol.replies import ReadResponse
-from tests.argosy.testing.sim.test_raft_safety import disk_with
+from tests.argosy.testing.sim.raft_safety_support import disk_with
 
 
 class FakeNode:

@@ -13,6 +13,7 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import SimDisk
 from argosy.testing.sim.raft_safety import CheckedLogStore, CheckedStateStore, RaftSafetyChecker
 from argosy.testing.sim.state_store import MemoryStateStore
+from tests.argosy.testing.sim.raft_safety_support import disk_with
 
 
 def never(seconds, callback):
@@ -29,12 +30,6 @@ def replica(number=7, replica=1, term=3, applied=4, machine_state=b"m", members=
     return SimpleNamespace(
         group_id=number, replica_id=replica, raft=raft, machine=machine, configuration=configuration, restoring=False
     )
-
-
-def disk_with(*terms):
-    disk = SimDisk()
-    disk.apply_record(LogRecord(1, [GroupRecord(7, None, 1, [Entry(term, 0, b"%d" % term) for term in terms])]))
-    return disk
 
 
 def state_store(number, safety, disk):

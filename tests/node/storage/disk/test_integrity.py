@@ -20,7 +20,7 @@ from argosy.node.storage.disk.lmdb_pages import BRANCH, HEADER_BYTES, LEAF, Corr
 from argosy.node.storage.integrity.inspection import inspect_state
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.store import StateStore
-from tests.node.storage.log.test_log_store import LogHarness, entries
+from tests.node.storage.log.log_store_support import LogHarness, entries
 from tests.node.support.state_helpers import apply_entry, scan_all
 
 PAGE = 4096

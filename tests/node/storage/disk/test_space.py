@@ -9,7 +9,7 @@ import pytest
 from argosy.node.base.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN
 from argosy.node.protocol.requests import CommandRequest
 from argosy.node.storage.disk.space import DiskFullGuard, DiskSpaceMonitor, LmdbUsage, command_rejection_reason
-from tests.node.raftstore.test_store import Node
+from tests.node.raftstore.store_support import Node
 from tests.node.support.full_disk import disk_full
 
 

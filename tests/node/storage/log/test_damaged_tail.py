@@ -11,8 +11,8 @@ from argosy.node.base.errors import DiskError
 from argosy.node.protocol.events import GroupRecord
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.log.wal import PAGE_BYTES
-from tests.node.storage.log.test_log_store import LogHarness, entries
-from tests.node.storage.log.test_wal import SMALL_WAL_BYTES, crash_copy, open_wal, overwrite, write_three_batches
+from tests.node.storage.log.log_store_support import LogHarness, entries
+from tests.node.storage.log.wal_support import SMALL_WAL_BYTES, crash_copy, open_wal, overwrite, write_three_batches
 
 LAST_BATCH_AT = 4 * PAGE_BYTES
 LAST_BATCH_BYTES = 40 + 4 + len(b"eight")

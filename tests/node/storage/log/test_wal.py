@@ -13,26 +13,16 @@ from argosy.node.base.errors import DiskError
 from argosy.node.protocol.events import GroupRecord, LogSynced, RecoveredLog
 from argosy.node.storage.log import wal as wal_module
 from argosy.node.storage.log.store import LogStore
-from argosy.node.storage.log.wal import PAGE_BYTES, WriteAheadLog
-from tests.node.storage.log.test_log_store import LogHarness, entries, record_numbers
+from argosy.node.storage.log.wal import PAGE_BYTES
+from tests.node.storage.log.log_store_support import LogHarness, entries, record_numbers
+from tests.node.storage.log.wal_support import SMALL_WAL_BYTES, crash_copy, open_wal, overwrite, write_three_batches
 from tests.node.support.full_disk import disk_full
-
-ID = b"i" * 16
-SMALL_WAL_BYTES = 8 * PAGE_BYTES
 
 
 def recover_logs(path: Path) -> dict[int, RecoveredLog]:
     harness = LogHarness(path)
     harness.log_store.close()
     return harness.logs
-
-
-def crash_copy(path: Path, number: int) -> Path:
-    """Copy the log store's directory in its current state, which is what a restart after a kill would find."""
-    copy = path.with_name(f"killed-{number}")
-    shutil.copytree(path, copy)
-    shutil.copy(path.with_name("journal.id"), copy.with_name(f"{copy.name}.id"))
-    return copy
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -142,26 +132,6 @@ def test_failed_resync_during_recovery_is_reported(tmp_path: Path, monkeypatch: 
     with pytest.raises(DiskError, match=r"front: .* Input/output error"):
         log_store.recover()
     log_store.close()
-
-
-def open_wal(path: Path, must_exist: bool = True) -> WriteAheadLog:
-    return WriteAheadLog(path, ID, SMALL_WAL_BYTES, must_exist)
-
-
-def write_three_batches(path: Path) -> Path:
-    """Write three batches, one of which spans two pages, and return the path of the WAL file."""
-    wal = open_wal(path, must_exist=False)
-    assert not list(wal.read(0))
-    assert wal.append(2, [b"two", b"four"])
-    assert wal.append(6, [b"6" * PAGE_BYTES])
-    assert wal.append(8, [b"eight"])
-    wal.close()
-    return path / "front"
-
-
-def overwrite(file: Path, offset: int, content: bytes) -> None:
-    with file.open("r+b") as stream:
-        os.pwrite(stream.fileno(), content, offset)
 
 
 def test_read_returns_only_records_after_the_checkpoint(tmp_path: Path) -> None:

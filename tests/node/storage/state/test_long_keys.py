@@ -22,7 +22,7 @@ from argosy.node.storage.state.digests import compute_digest
 from argosy.node.storage.state.format import ROWS_TREE, encode_row
 from argosy.node.storage.state.long_keys import LongKeyCursor, _entry_keys
 from argosy.node.storage.state.store import StateStore
-from tests.node.storage.state.test_digests import Store
+from tests.node.storage.state.digests_support import Store
 from tests.node.support import corruption
 
 # The lengths lie around the ends of the first chunks, and the keys share all but their last bytes.

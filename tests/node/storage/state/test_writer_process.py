@@ -10,7 +10,6 @@ import pytest
 
 from argosy.node.base.errors import DiskError, Malformed
 from argosy.node.storage.state import writer_process
-from argosy.node.storage.state.format import decode_row
 from argosy.node.storage.state.writer_process import (
     PipeFrameDecoder,
     StateCommitter,
@@ -20,6 +19,7 @@ from argosy.node.storage.state.writer_process import (
     encode_chunk,
     encode_pipe_frame,
 )
+from tests.node.storage.state.writer_process_support import rows_command, stored_rows
 from tests.node.support.failing_fsync import run_with_failing_fsync, supported
 
 
@@ -34,28 +34,6 @@ def committer(path: Path) -> Iterator[StateCommitter]:
     committer = StateCommitter(path)
     yield committer
     committer.close()
-
-
-def rows_command(
-    sequence: int, rows: dict[bytes, bytes | None], replica_states: dict[int, tuple[int, bytes | None]]
-) -> tuple[object, ...]:
-    """Return a ROWS command whose keys have one-byte suffixes."""
-    indexes, values = zip(*replica_states.values(), strict=True)
-    return (
-        WriterCommand.ROWS,
-        sequence,
-        tuple(replica_states),
-        indexes,
-        values,
-        b"\1" * len(rows),
-        tuple(rows),
-        tuple(rows.values()),
-    )
-
-
-def stored_rows(committer: StateCommitter) -> dict[bytes, bytes]:
-    with committer._environment.begin(db=committer._trees.rows) as transaction:
-        return {key: stored[:1] + decode_row(key, stored, "here") for key, stored in transaction.cursor()}
 
 
 def test_rows_are_invisible_until_the_commit(committer: StateCommitter) -> None:

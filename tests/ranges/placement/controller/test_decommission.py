@@ -13,7 +13,7 @@ from argosy.ranges.placement.protocol.decommission import (
     NodeRemoved,
 )
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat, PutNode, SetNodeState
-from tests.ranges.placement.controller.test_controller import Cluster, call_service
+from tests.ranges.placement.controller.controller_support import Cluster, call_service
 
 TRANSFER_SECONDS = 5
 MOVE_SECONDS = 8

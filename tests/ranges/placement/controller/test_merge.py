@@ -1,53 +1,20 @@
 """Tests of merges in the placement driver: ids, the controller's steps, leader changes, and scheduling."""
 
-from typing import Any
-
 import pytest
 
 from argosy.node.protocol.messages import Done, Refused
-from argosy.node.raft.messages import Configuration, Member
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
-from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS, FAILURE_COOLDOWN_SECONDS, MERGE_IDLE_SECONDS
 from argosy.ranges.placement.protocol.merge import AdminMerge, BeginMerge, BeginMergeResponse, EndMerge
-from argosy.ranges.placement.protocol.messages import ClusterSettings, GetRoutes, NodeHeartbeat
+from argosy.ranges.placement.protocol.messages import ClusterSettings, NodeHeartbeat
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.operators import MergeRanges
 from argosy.ranges.placement.scheduler.policy import schedule
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 from argosy.ranges.state.merge import AbortMerge, CommitMerge, PrepareMerge, RollbackMerge
-from tests.ranges.placement.controller.test_controller import WHOLE_KEYSPACE, Cluster
-from tests.ranges.support.catalog_harness import FakeGroup
+from tests.ranges.placement.controller.merge_support import BOUNDARY, Pair
 from tests.ranges.support.scheduler_harness import SchedulerHarness
-
-BOUNDARY = b"\x10m"
-
-
-class Pair(Cluster):
-    """A cluster with ranges 1 and 2, adjacent at `BOUNDARY`, with voters on the given nodes."""
-
-    def __init__(self, left: tuple[int, ...] = (1, 2, 3), right: tuple[int, ...] = (1, 2, 3), nodes: int = 3) -> None:
-        super().__init__(nodes, *left, scheduling=False)
-        self.controller._context = LeaderContext(self.catalog, 1, self)
-        self.sides = (
-            WHOLE_KEYSPACE.replace(end=BOUNDARY, range_version=2),
-            WHOLE_KEYSPACE.replace(group_id=2, start=BOUNDARY, range_version=2),
-        )
-        for group, side, voters in zip((1, 2), self.sides, (left, right), strict=True):
-            members = tuple(Member(node, node) for node in voters)
-            self.groups[group] = FakeGroup(side, Configuration(2, 10, members), voters[0])
-        self.report_all()
-
-    def merge(self) -> list[Any]:
-        return self.serve(AdminMerge(BOUNDARY))
-
-    def spans(self) -> list[tuple[int, bytes, bytes]]:
-        return [(each.group_id, each.start, each.end) for each in self.call(GetRoutes(b"\x01", 9)).descriptors]
-
-    def received(self, group: int) -> list[str]:
-        return [each for each in self.sent_requests(group) if not each.startswith(("members", "leader"))]
-
 
 UNMERGED = [(1, b"\x01", BOUNDARY), (2, BOUNDARY, b"\xff")]
 MERGED = [(1, b"\x01", b"\xff")]

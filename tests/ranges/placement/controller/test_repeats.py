@@ -8,7 +8,7 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.placement.protocol.admin import MoveLeader, MoveReplica
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS, PLAN_OPERATORS_PER_STEP, REPEAT_WAIT_SECONDS
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
-from tests.ranges.placement.controller.test_controller import Cluster
+from tests.ranges.placement.controller.controller_support import Cluster
 
 
 def test_repeat_of_a_slow_move_gets_its_result() -> None:

@@ -20,7 +20,7 @@ from argosy.ranges.placement.scheduler.operators import ChangeReplicas
 from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
 from argosy.ranges.placement.scheduler.range_info import RangeInfo
 from argosy.ranges.placement.scheduler.topology import Topology
-from tests.ranges.placement.controller.test_controller import Cluster, start
+from tests.ranges.placement.controller.controller_support import Cluster, start
 from tests.ranges.support.catalog_harness import CatalogHarness, make_descriptor
 from tests.ranges.support.scheduler_harness import SchedulerHarness
 

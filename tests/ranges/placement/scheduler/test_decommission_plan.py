@@ -8,23 +8,16 @@ from hypothesis import strategies as st
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS, PLAN_OPERATORS_PER_STEP
-from argosy.ranges.placement.protocol.decommission import TARGET_STATES, NodePlanResponse
+from argosy.ranges.placement.protocol.decommission import TARGET_STATES
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.decommission_plan import check_transition, plan_node_operation
 from argosy.ranges.placement.scheduler.health import alive_nodes, spare_voters
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.policy import schedule
-from tests.ranges.placement.scheduler.test_policy_convergence import random_clusters
+from tests.ranges.placement.scheduler.decommission_plan_support import make_plan
+from tests.ranges.placement.scheduler.policy_convergence_support import random_clusters
 from tests.ranges.support.scheduler_harness import SchedulerHarness
-
-
-def make_plan(harness: SchedulerHarness, node: int, operation: str) -> NodePlanResponse:
-    before = dict(harness.cluster_view.groups_by_placement)
-    *steps, plan = plan_node_operation(harness.cluster_view, node, operation)
-    assert not any(steps) and plan is not None
-    assert harness.cluster_view.groups_by_placement == before, "planning must not modify the cluster view"
-    return plan
 
 
 def balanced_cluster(nodes: int, ranges: int = 4, cluster_settings: ClusterSettings | None = None) -> SchedulerHarness:

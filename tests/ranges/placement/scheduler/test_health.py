@@ -9,8 +9,8 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings, RangeRepo
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.state.merge import CommitMerge
-from tests.ranges.placement.controller.test_controller import Cluster
-from tests.ranges.placement.controller.test_merge import Pair
+from tests.ranges.placement.controller.controller_support import Cluster
+from tests.ranges.placement.controller.merge_support import Pair
 from tests.ranges.support.catalog_harness import FULL_RANGE, CatalogHarness, join_nodes
 
 

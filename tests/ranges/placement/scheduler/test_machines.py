@@ -5,7 +5,7 @@ from dataclasses import replace
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.scheduler.cluster_view import NodeView
 from argosy.ranges.placement.scheduler.decommission_plan import changing_nodes
-from tests.ranges.placement.scheduler.test_decommission_plan import make_plan
+from tests.ranges.placement.scheduler.decommission_plan_support import make_plan
 from tests.ranges.support.scheduler_harness import SchedulerHarness
 
 RANGES = 80

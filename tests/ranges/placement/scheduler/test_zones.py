@@ -14,7 +14,7 @@ from argosy.ranges.placement.scheduler.health import cluster_status
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas
 from argosy.ranges.placement.scheduler.policy import merge_idle, schedule
 from argosy.ranges.placement.scheduler.projection import ProjectedView
-from tests.ranges.placement.scheduler.test_decommission_plan import make_plan
+from tests.ranges.placement.scheduler.decommission_plan_support import make_plan
 from tests.ranges.support.scheduler_harness import SchedulerHarness
 from tests.work import lines_of
 

@@ -4,18 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from argosy.sql.base.errors import SqlError
 from argosy.sql.planner import insert_rows
-
-
-def answer_lines(pg, text: str, *parameters) -> list[str]:
-    """Return a statement's answer in the form of statements.txt."""
-    try:
-        answer = pg.answer(text, *parameters)
-    except SqlError as error:
-        return [f"error {error.state}"]
-    rows = [] if answer.columns is None else [answer.columns, *answer.texts]
-    return ["[" + " | ".join("NULL" if each is None else each for each in row) + "]" for row in rows]
+from tests.sql.postgres.parser.statements_support import answer_lines
 
 
 def test_answers_are_those_of_postgresql(pg):

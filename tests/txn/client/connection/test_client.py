@@ -4,7 +4,7 @@ import pytest
 
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import LOCAL_NODE, Gather, Send
-from argosy.node.protocol.events import Connected, Disconnected, Effects, Frame, FrameKind, Hello, PeerRole
+from argosy.node.protocol.events import Disconnected, Effects, Frame, FrameKind, PeerRole
 from argosy.node.protocol.messages import Done, NotLeader
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.transport.heartbeat import HEARTBEAT_INTERVAL_SECONDS
@@ -20,37 +20,7 @@ from argosy.txn.client.connection.client import (
 )
 from argosy.txn.protocol.replies import ReadResponse
 from argosy.txn.requests.put import Put
-from argosy.txn.requests.read import ReadRequest
-
-ROUTES = ((1, "one"), (2, "two"))
-READ = ReadRequest((b"\x10k",), 7)
-
-
-class ClientHarness:
-    def __init__(self) -> None:
-        self.client = Client(["seed", "other"], lambda: 0.5)
-        self.outcomes: list[object] = []
-        self.now = 0.0
-
-    def send(self, *nodes: int, seconds: float = 5.0, message: object = READ) -> None:
-        def request(node: int):
-            return (yield Send(node, 4, 2, message, seconds))
-
-        def task():
-            return (yield from Gather(tuple(request(node) for node in nodes)))
-
-        self.client.start_task(task(), lambda result, error: self.outcomes.append(error or result))
-
-    def step(self, *events, after: float = 0.0) -> Effects:
-        self.now += after
-        return self.client.step(self.now, events)
-
-    def connect(self, node: int, conn_id: int, cluster: bytes = b"") -> Effects:
-        return self.step(Connected(conn_id, Hello(PeerRole.NODE, cluster, node, 1, dict(ROUTES)[node], ROUTES)))
-
-
-def reply(conn_id: int, *rows) -> Frame:
-    return Frame(conn_id, FrameKind.REPLIES, tuple((request_id, encode(message)) for request_id, message in rows))
+from tests.txn.client.connection.client_support import READ, ROUTES, ClientHarness, reply
 
 
 def test_step_sends_one_frame_per_connection():

@@ -20,7 +20,7 @@ from argosy.txn.client.connection.flow_control import (
     WINDOW_REQUESTS_MAX,
 )
 from argosy.txn.requests.put import Put
-from tests.txn.client.connection.test_client import READ, ClientHarness, reply
+from tests.txn.client.connection.client_support import READ, ClientHarness, reply
 
 MIB = 1 << 20
 

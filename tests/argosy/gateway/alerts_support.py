@@ -1,0 +1,17 @@
+"""The helpers that test_alerts.py shares with other tests."""
+
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+DOCS = Path(__file__).parents[3] / "docs"
+GUIDE = (DOCS / "operations.md").read_text() + (DOCS / "reference/metrics.md").read_text()
+
+
+def promtool(*arguments, stdin=""):
+    if shutil.which("promtool") is None:
+        pytest.skip("promtool is not on the PATH")
+    done = subprocess.run(["promtool", *arguments], input=stdin, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr

@@ -97,10 +97,16 @@ class TableEvents:
         for positions in dict.fromkeys(link.parent_positions for link in self._links.to_children) if old_rows else ():
             new_values = map(tuple_getter(positions), new_rows) if new_rows else [()] * len(old_rows)
             pairs = zip(_old_values(positions, old_positions, old_rows), new_values, strict=False)
-            # As in PostgreSQL, a change from 1.0 to 1.00 reaches the children.
-            changed = [(old, new) for old, new in pairs if old != new or not is_same_value(old, new)]
+            changed = [(old, new) for old, new in pairs if old != new or self._cascades_form(positions, old, new)]
             if removed := [old + new for old, new in changed if None not in old]:
                 self.removed[Removal(positions, is_delete=not new_rows)].add(removed)
+
+    def _cascades_form(self, positions: tuple[int, ...], old: Row, new: Row) -> bool:
+        """Return whether children must follow a key to an equal value, as from 1.0 to 1.00. Only CASCADE does."""
+        if is_same_value(old, new):
+            return False
+        actions = {each.action(False) for each in self._links.to_children if each.parent_positions == positions}
+        return actions - {"no action"} == {"cascade"}
 
     def add_firings(self, event: str, old_rows: Sequence[Row], new_rows: Sequence[Row]) -> Coro[None]:
         """Record the AFTER triggers whose WHEN holds now, given the visible columns of the rows."""

@@ -12,6 +12,7 @@ from argosy.sql.base.limits import QUERY_DEPTH_MAX
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import qualified_name, schema_of, written_name
 from argosy.sql.base.system.relations import PUBLIC, find_system_relation
+from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
 from argosy.sql.parser.stored import parse_postgres_query, postgres_source
@@ -55,9 +56,16 @@ def relation_literal(node: object) -> tuple[str, int] | None:
 
 
 def relation_literals(tree: object) -> dict[int, str]:
-    """Return the stored name of each `relation_literal` in the tree of a stored text, by its location."""
-    literals = map(relation_literal, (*find_nodes(tree, ast.Call), *find_nodes(tree, ast.Cast)))
-    return {location: name.removeprefix(written_name(PUBLIC, "")) for name, location in filter(None, literals)}
+    """Return the stored name of each `relation_literal` in the tree of a stored text, by its location.
+
+    One that is cast to text is left out, because `nextval('s'::text)` asks for whatever has that name when it runs.
+    """
+    casts = find_nodes(tree, ast.Cast)
+    late = {each.argument.location for each in casts if each.type is Type.TEXT and type(each.argument) is ast.Constant}
+    literals = filter(None, map(relation_literal, (*find_nodes(tree, ast.Call), *casts)))
+    return {
+        location: name.removeprefix(written_name(PUBLIC, "")) for name, location in literals if location not in late
+    }
 
 
 def with_relation_literal(node: T, stored: str) -> T:

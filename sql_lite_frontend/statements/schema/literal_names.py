@@ -11,7 +11,7 @@ from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor
 from argosy.sql.planner.stored.defaults import relations_in_defaults
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.views import parse_view_query, relation_literals
-from argosy.sql.statements.schema.source_text import rename_sequence
+from argosy.sql.statements.schema.source_text import rename_relation
 from argosy.sql.storage.catalog import Column, Table, View
 from argosy.sql.storage.catalog_dependency import find_by_term
 from argosy.sql.storage.catalog_writes import Rng, put_table, put_view
@@ -27,7 +27,7 @@ def follow_in_literals(old: str, new: str, transaction: KvTransaction, rng: Rng)
         columns = tuple(_renamed_in_column(each, old, new) for each in table.columns)
         put_table(replace(table, columns=columns), transaction, rng)
     for view in (yield from find_by_term(transaction, VIEWS, _named_by_view, old)):
-        put_view(replace(view, text=rename_sequence(view.text, old, new, is_query=True)), transaction, rng)
+        put_view(replace(view, text=rename_relation(view.text, old, new, is_query=True)), transaction, rng)
     for descriptor in (yield from find_by_term(transaction, USER_TYPES, _named_by_type, old)):
         assert isinstance(descriptor.declared, Domain), "no other type has a default"
         renamed = replace(descriptor, declared=_renamed_in_domain(descriptor.declared, old, new))
@@ -36,11 +36,11 @@ def follow_in_literals(old: str, new: str, transaction: KvTransaction, rng: Rng)
 
 def _renamed_in_column(column: Column, old: str, new: str) -> Column:
     domain = _renamed_in_domain(column.domain, old, new) if isinstance(column.domain, Domain) else None
-    return replace(column, default_text=rename_sequence(column.default_text, old, new), domain=domain)
+    return replace(column, default_text=rename_relation(column.default_text, old, new), domain=domain)
 
 
 def _renamed_in_domain(domain: Domain, old: str, new: str) -> Domain:
-    return replace(domain, default=rename_sequence(domain.default, old, new))
+    return replace(domain, default=rename_relation(domain.default, old, new))
 
 
 def _named_by_table(table: Table) -> Iterable[str]:

@@ -82,14 +82,24 @@ def sequence_names(text: str) -> list[str]:
     return list(filter(None, map(nextval_sequence, calls)))
 
 
-def rename_sequence(text: str, old: str, new: str, is_query: bool = False) -> str:
-    """Rename a sequence or another relation in the literals of a stored expression or query, which may be empty."""
-    if not text:
+def rename_sequence(text: str, old: str, new: str) -> str:
+    """Make a stored expression, which may be empty, draw from another sequence."""
+    calls = find_nodes(parse_stored_expression(text), ast.Call) if text else []
+    literals = find_nodes(tuple(each for each in calls if nextval_sequence(each) == old), ast.Constant)
+    return _replace_literals(text, [each.location for each in literals], new, is_query=False)
+
+
+def rename_relation(text: str, old: str, new: str, is_query: bool = False) -> str:
+    """Rename a relation in the `relation_literals` of a stored expression or query, which may be empty."""
+    literals = relation_literals(text and (parse_view_query(text) if is_query else parse_stored_expression(text)))
+    return _replace_literals(text, [location for location, name in literals.items() if name == old], new, is_query)
+
+
+def _replace_literals(text: str, locations: list[int], name: str, is_query: bool) -> str:
+    if not locations:
         return text
     prefix = len(EXPRESSION_PREFIX) if postgres_source(text) is None and not is_query else 0
-    literals = relation_literals(parse_view_query(text) if is_query else parse_stored_expression(text))
-    offsets = [location - prefix for location, name in literals.items() if name == old]
-    return replace_whole_names(text, dict.fromkeys(offsets, quote_text(quote_unless_plain(new)))) if offsets else text
+    return replace_whole_names(text, {each - prefix: quote_text(quote_unless_plain(name)) for each in locations})
 
 
 def without_qualifiers(text: str) -> str:

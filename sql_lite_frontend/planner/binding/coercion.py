@@ -7,7 +7,7 @@ from operator import itemgetter
 
 from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.builtin.enums import enum_of, reference_of
-from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.datatypes.builtin.text import Char, padded_length, with_padding
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.registry import CASTS, PLAIN_TYPES, TEXT_FORM_TYPES, can_cast, to_text
@@ -125,12 +125,18 @@ def to_inner_result(expression: Expression) -> Expression:
     return expression if expression.type is Type.ANY else to_client_type(expression)
 
 
+def may_hide_padding(value: Expression) -> bool:
+    """Return whether a value may be a `PaddedText`. No constant or column of a table is one."""
+    is_stored = isinstance(value, Constant) or (isinstance(value, Field) and value.position >= 0)
+    return isinstance(value.declared, Char) and value.declared.length is None and not is_stored
+
+
 def to_result(expression: Expression) -> Expression:
     """Return the expression as the client receives it: CHAR(n) is padded, and ANY is a plain number or text."""
     if expression.type is Type.ANY:
         return strict("any_value", (expression,), Type.ANY, itemgetter(1))
-    if length := padded_length(expression.declared):
-        pad = elementwise(lambda text: text.ljust(length), expression.type)
+    if (length := padded_length(expression.declared)) or may_hide_padding(expression):
+        pad = elementwise((lambda text: text.ljust(length)) if length else with_padding, expression.type)
         padded = strict(f"pad_{length}", (expression,), expression.type, pad)
         return replace(padded, declared=expression.declared)
     return to_client_type(expression)

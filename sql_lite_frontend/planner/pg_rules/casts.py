@@ -23,11 +23,11 @@ from argosy.sql.base.text_formats import dates
 from argosy.sql.base.text_formats.numbers import fit_precision, read_numeric
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, Typed, TypeInfo
 from argosy.sql.base.values import normalize_numeric, too_many_digits
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, is_literal
+from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
 from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.pg_library.conversions import find_conversion, from_string, is_implicit, over_elements
 from argosy.sql.planner.binding.clock import transaction_time
-from argosy.sql.planner.binding.coercion import bind_parameter, strict, to_client_type, to_result
+from argosy.sql.planner.binding.coercion import bind_parameter, may_hide_padding, strict, to_client_type, to_result
 from argosy.sql.planner.binding.composites import field_at, is_row_constructor, make_row
 from argosy.sql.planner.binding.session import call_system_function
 from argosy.sql.planner.binding.site import Site, UntypedParameter
@@ -82,12 +82,6 @@ def _apply(
     source = arguments[-1].declared
     is_hidden = source != conversion.arguments[-1].declared  # `real::text` and `real::float8::text` differ.
     return replace(conversion, declared=result.declared, variant=(source,) if is_hidden else None)
-
-
-def may_hide_padding(value: Expression) -> bool:
-    """Return whether a value may be a `PaddedText`. No constant or column of a table is one."""
-    is_stored = isinstance(value, Constant) or (isinstance(value, Field) and value.position >= 0)
-    return isinstance(value.declared, Char) and value.declared.length is None and not is_stored
 
 
 def keeping_padding(value: Expression, target: Typed) -> Expression:
@@ -239,7 +233,7 @@ def _to_base_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -
         return _convert(value, from_string(read_as), read_as, site)
     if (conversion := find_conversion(pg_type_of(value), kind)) is None or conversion.mode > mode:
         raise _cast_error(pg_type_of(value), kind, mode, site)
-    reads_spaces = padded_length(value.declared) and kind.type in (Type.BLOB, Type.JSON)
+    reads_spaces = isinstance(value.declared, Char) and kind.type in (Type.BLOB, Type.JSON)
     return _convert(to_result(value) if reads_spaces else value, conversion, kind.info, site)
 
 

@@ -170,7 +170,8 @@ def _json_element(args: Arguments, site: Site) -> Expression:
 def _member(args: Arguments, site: Site) -> Expression:
     if args[0].type in JSON_TYPES or args[0].type.element:
         raise SqlError("22023", "key value must be scalar, not array, composite, or json", site.location)
-    parts = coerce(args[0], TEXT, Mode.EXPLICIT, site), _element(args[1], site)
+    key = padded(args[0]) if isinstance(args[0].declared, Char) else args[0]
+    parts = coerce(key, TEXT, Mode.EXPLICIT, site), _element(args[1], site)
     return Operation("json_member", parts, Type.JSON, False, documents.member, strict=False)
 
 

@@ -8,7 +8,7 @@ from functools import partial
 from itertools import chain, compress
 
 from argosy.sql.base.datatypes.builtin.records import RECORD
-from argosy.sql.base.datatypes.builtin.text import Char, padded_length, with_padding
+from argosy.sql.base.datatypes.builtin.text import Char
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, named_type
 from argosy.sql.base.datatypes.registry import CASTS
@@ -32,7 +32,6 @@ from argosy.sql.planner.pg_rules.casts import (
     common_type,
     implicit,
     is_untyped,
-    may_hide_padding,
     type_of,
     unify,
 )
@@ -256,9 +255,7 @@ def _extreme(args: Arguments, site: Site) -> Expression | None:
 
 def padded(value: Expression) -> Expression:
     """Return a value with its type, and with the trailing spaces that char(n) has for patterns and for output."""
-    if value.type is Type.TEXT and may_hide_padding(value):
-        return strict("with_padding", (value,), Type.TEXT, with_padding)
-    return to_result(value) if padded_length(value.declared) else typed(value)
+    return to_result(value) if isinstance(value.declared, Char) else typed(value)
 
 
 def _like(args: Arguments, site: Site) -> Expression | None:

@@ -130,7 +130,7 @@ def _with_written_default(context: SchemaContext, old: Column, new: Column) -> C
         return None
     written = parse_stored_expression(text)
     if isinstance(written, ast.Constant) and written.type is Type.UNKNOWN:  # It has the old type, without a modifier.
-        if (old.type.element or old.type) in (Type.INTERVAL, Type.TEXT):
+        if (old.type.element or old.type) in (Type.INTERVAL, Type.TEXT) and pg_type_of(old).name != "varchar":
             return None
         text = embed_postgres(f"{postgres_source(text)}::{pg_type_of(old).sql_name}")
     with suppress(SqlError):

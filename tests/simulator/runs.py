@@ -2,18 +2,23 @@
 
 import re
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
+
+import pytest
 
 from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.zones import random_layout
+from argosy.txn.protocol.config import TXN_LIVENESS_SECONDS
 from tests.shortcuts.selection import AuditFailed
 from tests.shortcuts.variation import RELEASED, Variation
 
 DEFAULT_SECONDS = 30.0
-KEY_WEIGHTS = {"long-keys": 70}  # One key of these workloads counts as many, and even a tiny limit must hold it.
+# These workloads need larger tiny limits: a long key counts as many, and etcd's keys have no large transactions.
+TINY_FACTORS = {"long-keys": 70, "etcd": 10}
 PROJECT_ROOT = Path(__file__).resolve().parents[2]
 # Matches the bytes and numbers in a message, which vary between failures of the same kind.
 VARIABLE_PARTS = re.compile(r"b'(?:[^'\\]|\\.)*'|\d+(?:[.,:@ ]+\d+)*")
@@ -37,13 +42,23 @@ class RunConfig:
     def execute(self, prepare: Callable[[Simulation], object] | None = None) -> "tuple[Simulation, RunFailure | None]":
         """Create a simulation under the variation, pass it to `prepare`, and run it. Returns it and its failure."""
         try:
-            with self.variation._replace(tiny=self.variation.tiny * KEY_WEIGHTS.get(self.workload, 1)).applied():
+            with self._varied():
                 simulation = self.create_simulation()
                 if prepare:
                     prepare(simulation)
                 return simulation, run_simulation(simulation)
         except AuditFailed as error:
             return simulation, RunFailure(str(error).partition("\n")[0], str(error), simulation.world.now)
+
+    @contextmanager
+    def _varied(self) -> Iterator[None]:
+        tiny = self.variation.tiny * TINY_FACTORS.get(self.workload, 1)
+        with self.variation._replace(tiny=tiny).applied(), pytest.MonkeyPatch.context() as patch:
+            if (
+                tiny
+            ):  # Impatient nodes abort a large transaction between two heartbeats, and now all clients have those.
+                patch.setattr("argosy.testing.runner.simulation.INTENT_WAIT_SECONDS", (TXN_LIVENESS_SECONDS,))
+            yield
 
     def create_simulation(self) -> Simulation:
         """Return a simulation with these parameters that has not run yet. The caller applies the variation."""

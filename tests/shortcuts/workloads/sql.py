@@ -176,11 +176,6 @@ def remote_filters(lab):
     return lambda: lab.remote("SELECT id FROM filtered WHERE kind = 3 AND price > 1")
 
 
-def remote_sums(lab):
-    _create(lab.remote, "summed", 2_000)
-    return lambda: [lab.remote(f"SELECT {each} FROM summed") for each in ("count(*)", "sum(kind)")]
-
-
 def short_filters(lab):
     return lambda: [lab.tpch("SELECT n_name FROM nation WHERE n_regionkey = 1") for _ in range(10)]
 

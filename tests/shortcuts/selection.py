@@ -35,7 +35,7 @@ class Selection:
         """Derive from a seed whatever is None. A new shortcut does not change the choice for the others."""
         if off is None:
             share = Random(f"shortcuts of {seed}").choice(OFF_SHARES)
-            off = tuple(name for name in SHORTCUTS if Random(f"{name} of {seed}").random() < share)
+            off = tuple(name for name in SHORTCUTS if share and Random(f"{name} of {seed}").random() < share)
         return cls(off, Random(f"audit of {seed}").random() < AUDITED_SHARE if audit is None else audit)
 
     def options(self) -> str:

@@ -60,6 +60,7 @@ def skip_ids(transaction: KvTransaction, next_id: int) -> Coro[None]:
     def advance(own: KvTransaction) -> Coro[None]:
         if int.from_bytes((yield from own.get(NEXT_ID_KEY)) or b"") < next_id:
             own.put(NEXT_ID_KEY, next_id.to_bytes(ID_BYTES, "big"))
+            own.delete(lease_key(b""))  # DROP INDEX must work on a full disk.
 
     return transaction.database.run(advance)
 

@@ -49,7 +49,10 @@ def empty_table(context: SchemaContext, table: Table) -> Coro[Table]:
 
 def reserve_index_ids(context: SchemaContext, table: Table) -> Coro[None]:
     """Move the cluster's counter past the ids of a table's indexes, which another cluster may have allocated."""
-    highest = max((each.id for each in table.indexes), default=0)
+    return _reserve_up_to(context, max((each.id for each in table.indexes), default=0))
+
+
+def _reserve_up_to(context: SchemaContext, highest: int) -> Coro[None]:
     if highest > UNPUBLISHED_INDEX_IDS:
         yield from skip_ids(context.transaction, highest - UNPUBLISHED_INDEX_IDS + 1)
 
@@ -77,6 +80,7 @@ def with_rebuilt_indexes(context: SchemaContext, table: Table, index_id: int) ->
             *indexes, rebuilt = table.indexes
             indexes[position] = rebuilt
             table = replace(table, indexes=tuple(indexes))
+    yield from _reserve_up_to(context, index_id)  # Backups keep the entries for longer than the marker lasts.
     discard_storage(context, index_prefix(table.storage_id, index_id))
     return table
 

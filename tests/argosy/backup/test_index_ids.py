@@ -9,8 +9,11 @@ from argosy.sql.integrity.check import check_databases
 from argosy.sql.statements.schema.storage import UNPUBLISHED_INDEX_IDS
 from argosy.sql.storage.catalog import all_tables
 from argosy.sql.storage.catalog_writes import ID_BYTES, put_table
-from argosy.sql.storage.key_encoding import NEXT_ID_KEY
+from argosy.sql.storage.key_encoding import DROPPED_PREFIX, NEXT_ID_KEY, prefix_end
 from argosy.sql.storage.unpublished.storage import LoadLimits
+from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc.dropped_tables import DroppedTableCleaner
+from argosy.txn.gc.worker import GcWorker
 from tests.compat.dataset8 import connect
 
 LIMITS = LoadLimits(inline_index_rows=5)
@@ -98,3 +101,19 @@ def test_table_with_shared_storage_can_be_restored(db, pg, tmp_path):
     db.backup(tmp_path)
     (note,) = db.restore_copy(table="t", to="u", source=tmp_path).notes
     assert "run REINDEX TABLE" in note
+
+
+def test_chain_of_backups_does_not_mix_a_cleared_index_with_a_later_one(db, pg, tmp_path):
+    database = pg.engine.database
+    pg.wait(database.put(NEXT_ID_KEY, (index_ids(pg)["by_a"] - UNPUBLISHED_INDEX_IDS).to_bytes(ID_BYTES)))
+    db.backup(tmp_path)
+    pg("DROP INDEX by_a")
+    safe_point = db.backup(tmp_path).timestamp
+    assert pg.wait(GcWorker(database.router, IntentResolver(database.router)).advance(safe_point))
+    pg.wait(DroppedTableCleaner(database).resume(safe_point))
+    assert not pg.wait(database.scan(DROPPED_PREFIX, prefix_end(DROPPED_PREFIX)))
+    pg(BUILD)
+    db.backup(tmp_path)
+    with argosy.open(":memory:") as other, connect(other, "argosy") as restored:
+        other.restore_copy(table="t", to="t", source=tmp_path)
+        assert not damage(restored)

@@ -11,7 +11,7 @@ from argosy.node.protocol.events import Connected, Disconnected, Frame, FrameKin
 from argosy.node.protocol.messages import NotLeader
 from argosy.node.protocol.replica_state import encode_replica_state
 from argosy.node.raft.membership import EMPTY_CONFIGURATION
-from argosy.node.raft.messages import Entry, Member
+from argosy.node.raft.messages import Compact, Entry, Member
 from argosy.node.raft.progress import ProgressState
 from argosy.node.replica import lifecycle
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
@@ -111,6 +111,16 @@ def test_fully_compacted_log_takes_no_retention_budget(monkeypatch: pytest.Monke
     raft.commit = raft.applied = raft.log.stable = raft.log.submitted = last = raft.log.last_index
     node.store.replicas.on_state_flushed(GROUP, last)
     assert raft.log.base.index == last and not any(node.store.replicas._lagging.values())
+
+
+def test_compaction_past_the_durable_rows_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Node()
+    raft = become_leader(node).raft
+    raft.log.extend([Entry(raft.term, 0, b"x")] * 3)
+    raft.commit = raft.applied = raft.log.stable = raft.log.submitted = last = raft.log.last_index
+    monkeypatch.setattr(lifecycle, "Compact", lambda index: Compact(index + 1))
+    with pytest.raises(AssertionError, match="rows are not durable"):
+        node.store.replicas.on_state_flushed(GROUP, last - 1)
 
 
 def test_small_retained_log_takes_no_retention_budget() -> None:

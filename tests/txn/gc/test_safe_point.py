@@ -3,7 +3,8 @@
 import pytest
 
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.gc.safe_point import SafePointTracker
+from argosy.txn.gc.holds import HoldMonitor
+from argosy.txn.gc.safe_point import GcSample, SafePointTracker
 from argosy.txn.gc.worker import GC_START, GcProgress
 from argosy.txn.protocol.config import Retention
 from argosy.txn.protocol.errors import Unavailable
@@ -41,6 +42,22 @@ def test_sample_from_an_earlier_run_is_collected_after_retention(run_tracker):
     (second,), _ = run_tracker(1_199.0)
     assert second > after, "the safe point is the second run's sample"
     assert run_tracker(1_199.5)[0] == [], "each sample is collected only once"
+
+
+@pytest.mark.parametrize(
+    ("target", "problem"), [(GcSample(1_001.0, 5), "retention period"), (GcSample(1_000.0, 6), "pass a hold")]
+)
+def test_wrong_target_fails_before_the_safe_point_moves(run_tracker, monkeypatch, target, problem):
+    def limit(monitor):
+        yield from ()
+        return 5
+
+    run_tracker(1_000.0)
+    monkeypatch.setattr(HoldMonitor, "limit", limit)
+    monkeypatch.setattr(SafePointTracker, "_choose_target", lambda tracker, candidates: target)
+    with pytest.raises(AssertionError, match=problem):
+        run_tracker(1_100.0)
+    assert run_tracker.worker.safe_points == []
 
 
 def test_checks_in_quick_succession_take_one_sample(run_tracker):

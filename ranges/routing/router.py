@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any, TypeVar
 
+from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Send
 from argosy.node.protocol.access import Denied
@@ -383,6 +384,11 @@ class Router:
         message.check()
         return (yield from self._call_with_retry(PD_GROUP_ID, 0, None, message, timeout, result))
 
+    def call_pd_once(self, message: Message, timeout: float) -> Coro[object]:
+        """Like `call_pd`, but return None as soon as an attempt may have been executed without a reply."""
+        message.check()
+        return (yield from self._call_with_retry(PD_GROUP_ID, 0, None, message, timeout, at_most_once=True))
+
     def get_timestamps(self, count: int = 1, timeout: float = RPC_TIMEOUT_SECONDS_MAX) -> Coro[int | None]:
         """Allocate `count` timestamps, `TIMESTAMP_STEP` apart, and return the first, or None on timeout.
 
@@ -434,6 +440,7 @@ class Router:
         message: Any,
         timeout: float,
         result: SendResult | None = None,
+        at_most_once: bool = False,
     ) -> Coro[Any]:
         range_cache, deadline = self.range_cache, self.now() + timeout
         retry = self._new_retry_state()
@@ -446,13 +453,16 @@ class Router:
             # All cached members of the placement driver may be gone. Any other node, or a client's seed, may know the
             # current ones. LOCAL_NODE alone is not enough, because its information may be just as stale.
             fallback_nodes = range_cache.nodes if nodes is None and members else None
-            node, rpc_timeout = retry.next_node(hint, members, fallback_nodes), retry.timeout
+            node = retry.next_node(hint, members, fallback_nodes)
+            rpc_timeout = remaining if at_most_once else retry.timeout
             reply = yield Send(node, group_id, range_version, message, min(rpc_timeout, remaining))
             deadline += self._stall_seconds(deadline - remaining + min(rpc_timeout, remaining))
             kind = type(reply)
             if reply is not None and (kind not in ROUTING_ERRORS or kind is EpochNotMatch):
                 self._record_success(group_id, node)
                 return reply
+            if reply is None and at_most_once:
+                return None
             if reply is None:
                 retry.record_timeout(node)
                 if result is not None:

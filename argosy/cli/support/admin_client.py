@@ -13,13 +13,20 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.drivers.blocking import BlockingDriver
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import MIN_KEY
-from argosy.ranges.placement.protocol.admin import ListRanges, RangeStatus
+from argosy.ranges.placement.protocol.admin import ListNodes, ListRanges, RangeStatus
+from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
+from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetSettings
+from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, HoldUpgrade
 from argosy.runtime import remote
+from argosy.txn.protocol.errors import OutcomeUnknown
 
 RANGES_PER_PAGE = 256
 RETRY_TIMEOUT_SECONDS = 60.0  # The longest wait for another change to the same range to finish.
 RETRY_INTERVAL_SECONDS = 0.5
+UNCONFIRMED_MESSAGE = "the cluster did not reply, but may have made the change; check that before you repeat it"
 
+# These overwrite a stored choice. Repeating one after a lost reply could undo the change that has followed it.
+_Overwrite = SetSettings | SetLeaderPreferences | AdminNodeOperation | HoldUpgrade | FinalizeUpgrade
 RequestFn = Callable[[Any], Any]  # Sends a request to the placement driver and returns the response.
 
 
@@ -40,7 +47,7 @@ class AdminSession:
         """Send a request to the placement driver and return its response.
 
         A temporary refusal is retried for up to `RETRY_TIMEOUT_SECONDS`. Raises `Unavailable` if there is no response,
-        and `ClickException` if the request is refused.
+        `OutcomeUnknown` if a change may have been made, and `ClickException` if the request is refused.
         """
         with self.connect() as (connection, driver):
             reply = driver.run(self._request_with_retries(connection, message))
@@ -49,13 +56,13 @@ class AdminSession:
         return reply
 
     def _request_with_retries(self, connection: remote.ClusterConnection, message: Any) -> Coro[Any]:
-        reply = yield from connection.admin_request(message, remote.ADMIN_TIMEOUT_SECONDS)
+        reply = yield from _send(connection, message)
         if _is_retryable(reply):
             deadline = connection.clock.now() + RETRY_TIMEOUT_SECONDS
             with self._spinner():
                 while _is_retryable(reply) and connection.clock.now() < deadline:
                     yield Sleep(RETRY_INTERVAL_SECONDS)
-                    reply = yield from connection.admin_request(message, remote.ADMIN_TIMEOUT_SECONDS)
+                    reply = yield from _send(connection, message)
         return reply
 
     def _spinner(self) -> AbstractContextManager[object]:
@@ -70,6 +77,17 @@ class AdminSession:
             output.print_json({"done": text})
         else:
             click.echo(text)
+
+
+def _send(connection: remote.ClusterConnection, message: object) -> Coro[object]:
+    timeout = remote.ADMIN_TIMEOUT_SECONDS
+    if not isinstance(message, _Overwrite):
+        return (yield from connection.admin_request(message, timeout))
+    yield from connection.admin_request(ListNodes(), timeout)  # This finds a leader that answers.
+    reply = yield from connection.core.router.call_pd_once(message, timeout)
+    if reply is None:
+        raise OutcomeUnknown(UNCONFIRMED_MESSAGE)
+    return reply
 
 
 def _is_retryable(reply: Any) -> bool:

@@ -5,14 +5,14 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
 from argosy.sql.planner.context import Tables
 from argosy.sql.planner.query.locking import locked_names
 from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX
-from argosy.sql.planner.stored.views import parse_view_query
+from argosy.sql.planner.stored.views import parse_view_query, relation_literals
 from argosy.sql.storage.catalog import Column, Schema, Sequence, Table
 from argosy.sql.storage.mirror.change_log import own_writes
 from argosy.sql.storage.mirror.sections import PRIVILEGES
@@ -134,6 +134,9 @@ def check_statement(statement: object, schema: Schema, state: TransactionState) 
         return None
     for name, letter in dict.fromkeys(_needs(statement)):
         yield from check_relation(name, letter, access, schema, state)
+    for name in relation_literals(statement).values():  # as in `nextval('hidden.s')`
+        if SEPARATOR in name and (sequence := (yield from schema.sequence(state.transaction, name))):
+            access.require(access.schema(access.record("sequence", sequence).schema_id), p.USAGE)
     return access
 
 

@@ -15,6 +15,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces, routines
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX
+from argosy.sql.planner.stored.views import relation_literals
 from argosy.sql.statements.namespaces.creation import schema_exists
 from argosy.sql.statements.privileges.acl import new_acl
 from argosy.sql.statements.privileges.objects import (
@@ -121,7 +122,8 @@ class Tracker:
 
     def _require_usage(self, query: ast.Query) -> Coro[None]:
         """Check USAGE on the schema of each relation that a new view names. Its later reads do not check it."""
-        for name in dict.fromkeys(each.name for each in find_nodes(query, ast.TableName)):
+        names = [each.name for each in find_nodes(query, ast.TableName)]
+        for name in dict.fromkeys((*names, *relation_literals(query).values())):
             relation = (yield from self._relation(name)) or (
                 yield from self._relation(name.removesuffix(ROW_KEY_SUFFIX))
             )

@@ -120,6 +120,8 @@ def _convert(cells: Sequence[ast.Constant], target: Type) -> list[Value]:
 
 
 def _convert_postgres(cells: Sequence[ast.Constant], column: Column, state: TransactionState) -> list[Value]:
+    if column.type.element is Type.INTERVAL and column.declared is not None:
+        raise SqlError("42804", "an array literal is read without the fields of its intervals, which needs a plan")
     read = text_decoder(column, state.session.settings.zone)
     target = value_type(column)
     return [

@@ -217,7 +217,7 @@ def _parameter_type(kind: PgType) -> TypeInfo:
 
 def modifier_affects_reading(target: Typed) -> bool:
     """Return whether a literal must be read with the type's modifier, as '30' must for INTERVAL DAY."""
-    return isinstance(target.declared, IntervalType)
+    return target.type is Type.INTERVAL and isinstance(target.declared, IntervalType)
 
 
 def _to_base_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expression:
@@ -233,7 +233,8 @@ def _to_base_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -
         return _convert(value, from_string(read_as), read_as, site)
     if (conversion := find_conversion(pg_type_of(value), kind)) is None or conversion.mode > mode:
         raise _cast_error(pg_type_of(value), kind, mode, site)
-    reads_spaces = isinstance(value.declared, Char) and kind.type in (Type.BLOB, Type.JSON)
+    is_written = kind.type in (Type.BLOB, Type.JSON) or (value.type.element is not None and kind.element is None)
+    reads_spaces = is_written and isinstance(value.declared, Char)
     return _convert(to_result(value) if reads_spaces else value, conversion, kind.info, site)
 
 

@@ -3,13 +3,12 @@
 The text never qualifies a column, so it can be bound to the fields of a table under any alias.
 """
 
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Hashable, Iterable, Sequence
 
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.rows import Rows
 from argosy.sql.expression.compiler import compile_filter, compile_projection
-from argosy.sql.expression.nodes import Expression, Field, Operation, split_conjuncts
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.plan import table_fields
@@ -45,26 +44,27 @@ def inferred_indexes(table: Table, target: Sequence[ast.Expression], where: ast.
     """
     fields = table_fields(table, table.name)
     binder = row_binder(fields)
-    wanted = set(_without_variants(to_client_type(binder.bind(each)) for each in target))
-    terms = set(_without_variants(split_conjuncts(None if where is None else binder.bind_condition(where))))
+    wanted = set(_outlines(to_client_type(binder.bind(each)) for each in target))
+    terms = set(_outlines(split_conjuncts(None if where is None else binder.bind_condition(where))))
     return tuple(
         each
         for each in table.unique_indexes
         if each.is_key
         and not each.building
-        and set(_without_variants(key_expressions(each, fields)[: len(each.columns)])) == wanted
-        and terms.issuperset(_without_variants(split_conjuncts(bind_index_predicate(each, fields))))
+        and set(_outlines(key_expressions(each, fields)[: len(each.columns)])) == wanted
+        and terms.issuperset(_outlines(split_conjuncts(bind_index_predicate(each, fields))))
     )
 
 
-def _without_variants(expressions: Iterable[Expression]) -> tuple[Expression, ...]:
-    """Return expressions that equal their text in the other dialect. A conflict target is never evaluated."""
-    return tuple(
-        replace(each, arguments=_without_variants(each.arguments), variant=None)
-        if isinstance(each, Operation)
-        else each
-        for each in expressions
-    )
+def _outlines(expressions: Iterable[Expression]) -> tuple[Hashable, ...]:
+    """Return keys that ignore variants and the forms of equal constants. A conflict target only names an index."""
+    return tuple(map(_outline, expressions))
+
+
+def _outline(expression: Expression) -> Hashable:
+    if isinstance(expression, Operation):
+        return expression.name, expression.type, _outlines(expression.arguments)
+    return (expression.type, expression.value) if isinstance(expression, Constant) else expression
 
 
 def compile_entries(table: Table, index: Index, positions: Sequence[int] | None = None) -> Callable[[Rows], Rows]:

@@ -65,7 +65,7 @@ SHORTCUTS = (
     Shortcut(
         "pushed-aggregates",
         "Partial aggregates combine to the whole one.",
-        "SELECT l_returnflag, count(*), sum(l_quantity) FROM lineitem GROUP BY 1",
+        "SELECT count(*) FROM lineitem",
         declining("sql.executor.pushed.translation:push_aggregation"),
     ),
     Shortcut(

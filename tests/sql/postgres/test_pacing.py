@@ -14,6 +14,7 @@ from argosy.sql.executor.pushed import operators as pushed_operators
 from argosy.sql.executor.spill.workspace import FIRST_SLICE_ROWS, TURN_SECONDS, Workspace
 from argosy.sql.postgres.engine import KEPT_LITERAL_CHARS
 from argosy.txn.client.spill import writes
+from tests.shortcuts.patching import set_global
 from tests.sql.support.postgres_client import simple_query
 
 
@@ -135,6 +136,7 @@ def test_ordered_aggregate_in_runs_sorts_like_order_by(pg, monkeypatch, order):
 @pytest.mark.parametrize("condition", ["v = -1", "reverse(v::text) = 'x'"], ids=["at the ranges", "in the client"])
 @pytest.mark.parametrize("batch_size", [1], indirect=True)
 def test_limit_of_a_page_stays_encodable_however_many_pages_have_no_match(pg, batch_size, monkeypatch, condition):
+    set_global(monkeypatch, "sql.base.limits:PAGE_ROWS_MAX", PAGE_ROWS_MAX)  # The limit must grow to its real end.
     pg("CREATE TABLE t AS SELECT n AS v FROM generate_series(1, 50) n")
     monkeypatch.setattr(pg.engine.workspace, "pool", MemoryPool(1 << 40))
     limits, sizes = [], scan.page_sizes

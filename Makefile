@@ -10,13 +10,15 @@ WITH := $(VENV)/.with
 PYTEST := -m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p hypothesispytest -p argosy.plugin
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo docs test test-long test-system stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
+.PHONY: help demo docs test test-all test-extended test-store test-sql test-gateways test-long test-system stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
 .DEFAULT_GOAL := help
 
 help:
 	@echo "make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
-	@echo "make test           Run the tests, with warnings as errors. TESTS=path runs a subset."
-	@echo "make test-long      Run the long tests that make test leaves out: more seeds, slow cluster faults and benchmarks."
+	@echo "make test           Run the quick tests of every layer (about 3 minutes). TESTS=path runs that path's tests instead."
+	@echo "make test-all       Run the quick and the extended tests (about 13 minutes). make test-extended runs only the latter."
+	@echo "make test-store     Run the tests of nodes, ranges and transactions. Likewise: test-sql, test-gateways."
+	@echo "make test-long      Run the long tests that make test-all leaves out: more seeds, slow cluster faults and benchmarks."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
 	@echo "make fix            Format the code and apply automatic lint fixes."
 	@echo "make docs           Build the manual as a searchable site in build/site. Broken links fail the build."
@@ -63,11 +65,29 @@ docs: $(WITH)-docs
 	@echo "Open build/site/docs/index.html"
 
 # Three workers suit two cores, because some tests mostly wait for node processes while others are CPU-bound.
-test: $(WITH)-test
-	$(BIN)/python $(PYTEST) --numprocesses 3 --dist worksteal -m 'not long' $(TESTS)
+RUN_TESTS := $(BIN)/python $(PYTEST) --numprocesses 3 --dist worksteal
+RUN_ALL := $(RUN_TESTS) --tier quick --tier extended
 
-test-long: $(WITH)-test
-	$(BIN)/python $(PYTEST) --numprocesses 3 --dist worksteal -m long $(TESTS)
+test: $(WITH)-test
+	$(if $(TESTS),$(RUN_ALL) $(TESTS),$(RUN_TESTS) --tier quick --durations 10)
+	@echo "Run make test-all for the whole suite."
+
+test-all: $(WITH)-test
+	$(RUN_ALL) $(TESTS)
+
+test-extended test-long: test-%: $(WITH)-test
+	$(RUN_TESTS) --tier $* $(TESTS)
+
+# Each of these tests a layer and its direct users. A change cannot affect the layers below its own.
+test-store: $(WITH)-test
+	$(RUN_ALL) tests/node tests/ranges tests/txn tests/simulator tests/compat tests/argosy/api tests/argosy/runtime tests/argosy/backup
+
+test-sql: $(WITH)-test
+	$(RUN_ALL) tests/sql tests/shortcuts tests/compat tests/argosy/backup tests/argosy/gateway/postgres tests/live/postgres \
+		$(wildcard tests/simulator/test_*.py)
+
+test-gateways: $(WITH)-test
+	$(RUN_ALL) tests/argosy/gateway tests/argosy/cli tests/live
 
 # SQLAlchemy's pytest plugin takes over collection, so its suite has a run and a configuration of its own.
 test-sqlalchemy: $(WITH)-test

@@ -32,6 +32,7 @@ gc.set_threshold(20_000)
 def pytest_configure(config: pytest.Config) -> None:
     # The xdist controller does not load the conftest files of subdirectories.
     config.pluginmanager.import_plugin("tests.simulator.totals")
+    config.pluginmanager.import_plugin("tests.tiers")
     if redraw := config.getoption("--redraw"):
         from argosy.testing.sim import world
 
@@ -46,6 +47,7 @@ def pytest_collection_finish() -> None:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--tier", choices=("quick", "extended", "long"), action="append", help="run only these tiers")
     parser.addoption("--rewrite", action="store_true", help="write the current output into the golden scripts")
     parser.addoption("--examples", type=int, help="run this many random examples, different ones each time")
     parser.addoption("--redraw", type=int, help="draw other latencies in every simulation, the same for each number")

@@ -2,11 +2,15 @@
 
 from contextlib import closing
 
+import pytest
+
 import argosy
 from argosy import dbapi
 from tests.argosy.backup.expiring_keys_support import ttls_in_hours
 from tests.compat import dataset8, dataset9, dataset10, dataset11, dataset12, dataset13, dataset14
 from tests.compat.backups_support import FIXTURE, PASSPHRASE
+
+pytestmark = pytest.mark.quick
 
 
 def test_format_1_restores(tmp_path):

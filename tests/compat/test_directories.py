@@ -21,7 +21,7 @@ from tests.compat import (
 from tests.compat.cluster import NODES, Cluster
 
 every_format = pytest.mark.parametrize("version", archives.recorded_formats())
-every_ending = pytest.mark.parametrize("ending", ["stopped", "killed"])
+every_ending = pytest.mark.parametrize("ending", ["stopped", pytest.param("killed", marks=pytest.mark.quick)])
 
 
 def test_every_format_since_the_first_release_has_archives() -> None:

@@ -1,7 +1,7 @@
 """Fixed seeds of the whole cluster under faults. A failure prints its replay command.
 
-`make test` runs the first seed of a workload, or a short run of a slow one, and `make test-long` the rest. For more,
-run `make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
+`make test-all` runs the first seed of a workload, or a short run of a slow one, and `make test-long` the rest. For
+more, run `make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
 import os
@@ -58,6 +58,7 @@ def run(config, record_totals):
     record_totals(totals)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("workload", "seed"),
     [
@@ -74,11 +75,14 @@ def test_guarantees_hold_under_faults(workload, seed, record_totals):
     assert reached or not probes
 
 
-@pytest.mark.parametrize("workload", SLOWEST)
+@pytest.mark.parametrize(
+    "workload", [pytest.param(each, marks=[pytest.mark.quick] * (each in ("sql", "sql-rows"))) for each in SLOWEST]
+)
 def test_guarantees_hold_in_a_short_run(workload, record_totals):
     run(RunConfig(0, workload, SHORT_SECONDS), record_totals)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "workload", [pytest.param(each, marks=[pytest.mark.long] * (each != "bank")) for each in sorted(WORKLOADS)]
 )

@@ -87,6 +87,7 @@ RULES = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("rule", RULES)
 def test_schedules_detect_each_disabled_rule(monkeypatch, rule):
     disable_rule(monkeypatch, *RULES[rule])

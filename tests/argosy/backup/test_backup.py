@@ -25,6 +25,8 @@ from argosy.txn.gc.worker import GcWorker
 from tests.argosy.backup.backup_support import ask
 from tests.argosy.runtime.remote_support import address_of
 
+pytestmark = pytest.mark.quick
+
 
 class Interrupt(BaseException):
     pass

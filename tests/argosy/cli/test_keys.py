@@ -18,6 +18,8 @@ from argosy.ranges.base.config import VALUE_BYTES_MAX
 from tests.argosy.cli.keys_support import run
 from tests.argosy.runtime.remote_support import address_of
 
+pytestmark = pytest.mark.quick
+
 COMMAND = (sys.executable, "-m", "argosy")
 AWKWARD = [b"", b"-", b"-5", b" a", b"0x", b"0xab", b"a\tb", b"a\n", b"\x00", b"\xff", b"\x1b[2J", "é\x9b".encode()]
 

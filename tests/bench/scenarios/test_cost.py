@@ -4,10 +4,14 @@ Lower a budget when a count has fallen. Raise one only for work that the operati
 not use must cost nothing. The calls have a few percent of room, because Python's versions differ slightly.
 """
 
+import pytest
+
 from argosy.bench.results.environment import IS_COMPILED
 from argosy.bench.scenarios.cost.load import LoadCost
 from argosy.bench.scenarios.cost.meter import Cost
 from argosy.bench.scenarios.cost.run import run
+
+pytestmark = pytest.mark.quick
 
 BUDGETS = {
     "put": Cost(client_calls=36, node_calls=129, requests=1, log_entries=1, syncs=1),

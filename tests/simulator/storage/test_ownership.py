@@ -24,6 +24,8 @@ from argosy.testing.workloads.drops import expect_false_markers
 from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, GatewayWorkload, query
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 
+pytestmark = pytest.mark.quick
+
 LIMITS = LoadLimits(inline_bytes=0, inline_index_rows=1)
 LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 TABLES = ("marked", "first", "second")

@@ -21,6 +21,8 @@ from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
 from argosy.sql.session.session import SqlEngine
 
+pytestmark = pytest.mark.quick
+
 
 def address_of(database) -> str:
     return database.runner.loop.transport._listener.address

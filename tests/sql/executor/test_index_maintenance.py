@@ -8,6 +8,8 @@ from argosy.sql.base import limits
 from tests.sql.support.sync_session import expect_error
 from tests.txn.support.write_limit import limit_writes
 
+pytestmark = pytest.mark.quick
+
 
 @pytest.fixture
 def table(run):

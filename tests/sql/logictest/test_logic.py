@@ -11,7 +11,7 @@ from tests.sql.support.distortion import DISTORTIONS
 FILES = sorted(Path(__file__).with_name("scripts").glob("*.test"))
 
 
-@pytest.mark.parametrize("batch_size", [None, 1, 2], indirect=True)
+@pytest.mark.parametrize("batch_size", [pytest.param(None, marks=pytest.mark.quick), 1, 2], indirect=True)
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
 def test_logic_script_passes(run, file, batch_size):
     run_script(file.read_text(), run, SqlError)

@@ -7,6 +7,8 @@ import pytest
 from argosy.sql.postgres.engine import PostgresEngine
 from tests.sql.support.postgres_client import PostgresClient
 
+pytestmark = pytest.mark.quick
+
 SECTIONS = Path(__file__).with_name("answers.txt").read_text().split("\n== ")[1:]
 
 

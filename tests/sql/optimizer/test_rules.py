@@ -18,6 +18,8 @@ from argosy.sql.statements.explain.text import format_plan
 from tests.golden import Command, run_script, scripts
 from tests.sql.support.sync_session import SyncSession
 
+pytestmark = pytest.mark.quick
+
 
 class OptimizerHarness:
     """The verbs of the scripts. Each takes one statement in double quotes."""

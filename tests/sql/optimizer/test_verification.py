@@ -14,6 +14,8 @@ from argosy.sql.optimizer.visitor import transform_up
 from argosy.sql.planner import plan
 from tests.work import lines_of
 
+pytestmark = pytest.mark.quick
+
 STRAY = Field("stray", Type.BOOLEAN, False)
 TEXT = Constant("a", Type.TEXT)
 

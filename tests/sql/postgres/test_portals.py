@@ -6,6 +6,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres import cursors
 from argosy.sql.postgres.portals import PORTALS_MAX
 
+pytestmark = pytest.mark.quick
+
 
 @pytest.fixture
 def pg(pg):

@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.quick
+
 SECTIONS = Path(__file__).with_name("same_values.txt").read_text().split("\n== ")[1:]
 
 

@@ -11,6 +11,8 @@ from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.storage.key_encoding import table_key
 from argosy.txn.client import cluster_version
 
+pytestmark = pytest.mark.quick
+
 SECTIONS = Path(__file__).with_name("schema_changes.txt").read_text().split("\n== ")[1:]
 SCHEMA = """
 CREATE TABLE t (

@@ -8,6 +8,8 @@ from argosy.sql.postgres.templates import Templates
 from tests.sql.postgres.parser.statements_support import answer_lines
 from tests.sql.support.postgres_client import PostgresClient
 
+pytestmark = pytest.mark.quick
+
 
 def match(text: str):
     templates = Templates()

@@ -9,6 +9,8 @@ from argosy.txn.client.commit.committer import TxnCommitter
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 from tests.sql.support.postgres_client import exchange, run_portal, simple_query
 
+pytestmark = pytest.mark.quick
+
 CANCELLED = SqlError("57014", "canceling statement due to user request")
 
 

@@ -157,6 +157,7 @@ DAMAGE = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kind", DAMAGE)
 def test_damage_is_never_served_and_is_located_and_repaired(path, kind):
     DAMAGE[kind](path, _entry_keys(prefix(100) + b"\3"))
@@ -171,6 +172,7 @@ def test_damage_is_never_served_and_is_located_and_repaired(path, kind):
     assert all(lost.containing(row[0] + row[1]) for row in missing)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kind", ["value", "chunk", "node id", "marker"])
 @pytest.mark.parametrize("read", ["get", "forward", "reverse"])
 def test_damage_after_the_verification_does_not_hide_a_row(path, kind, read):

@@ -23,6 +23,8 @@ from argosy.txn.client.context import MemoryLimits
 from tests.sql.shell.conftest import ShellHarness
 from tests.sql.support.postgres_client import PostgresClient
 
+pytestmark = pytest.mark.quick
+
 AUDITED = """
 CREATE TABLE t (id int PRIMARY KEY, s text NOT NULL);
 CREATE TABLE log (line text);

@@ -92,6 +92,6 @@ def test_shared_plan_gives_the_rows_and_errors_of_a_plan_of_its_own(shell, monke
 def test_statements_with_different_values_are_planned_once(shell, monkeypatch):
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT)")
     shell.rows("INSERT INTO t VALUES (1, 'a')")
-    for name in ("resources.parse", "planned.prepare", "literal_insert.prepare"):
+    for name in ("resources.parse", "planning.prepare", "literal_insert.prepare"):
         monkeypatch.setattr(f"argosy.sql.session.{name}", lambda *_: pytest.fail("the statement took the slow path"))
     shell.rows("INSERT INTO t VALUES (2, NULL), (3, 'c')")

@@ -140,7 +140,7 @@ def test_a_seek_takes_the_same_steps_however_many_keys_share_its_prefix(path):
 
 
 def test_a_compaction_keeps_long_keys(path):
-    _compact_state(path, len(ROWS), lambda *_: None)
+    _compact_state(path, inspect_state(path), lambda *_: None)
     inspection = inspect_state(path)
     assert (inspection.problem, inspection.rows) == ("", len(ROWS))
     assert read_all(path) == ROWS

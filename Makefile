@@ -38,7 +38,7 @@ help:
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
 	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (3 minutes). Options: SEED=, COUNT=, DURATION=."
 	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
-	@echo "make release-check  Run all long checks, or resume them, and print one table (3 hours or more). ONLY=soak repeats one."
+	@echo "make release-check  Run all long checks, or resume them, and print one table (2.5 hours). Options: ONLY=soak, FULL=1."
 	@echo "make release-figures  Take all measurements of the manual, or resume them (about 3 hours)."
 	@echo "make lock           Update the locked versions after a change to pyproject.toml. UPGRADE=1 takes the newest."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
@@ -190,7 +190,7 @@ mutants: $(WITH)-test
 
 # These record each result in release-report/, and skip the steps that have passed. ONLY=soak,fuzz repeats those.
 release-check: $(WITH)-test
-	$(BIN)/python -m tests.release check $(if $(ONLY),--only '$(ONLY)')
+	$(BIN)/python -m tests.release $(if $(FULL),full,check) $(if $(ONLY),--only '$(ONLY)')
 
 release-figures: $(WITH)-test
 	$(BIN)/python -m tests.release figures $(if $(ONLY),--only '$(ONLY)')

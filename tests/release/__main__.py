@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import click
@@ -16,10 +17,11 @@ from argosy.bench.harness.cluster import wait_for
 from argosy.bench.results.errors import BenchFailed
 from tests.mutants.seeds import SEEDS_FILE
 from tests.release.journal import PASSED, REPORTS, Journal, Result
-from tests.release.steps import PROGRAMS, PYTHONS, Step, checks, measurements
+from tests.release.steps import DEBIAN_PYTHON, PROGRAMS, PYTHONS, Step, checks, measurements
 
-LISTS = {"check": checks, "figures": measurements}
-NEEDED_PROGRAMS = {"check": PROGRAMS + PYTHONS, "figures": ("etcd", "h2load", "pgbench")}
+LISTS = {"check": checks, "full": partial(checks, is_full=True), "figures": measurements}
+CHECK_PROGRAMS = (*PROGRAMS, *PYTHONS, DEBIAN_PYTHON, "micromamba")
+NEEDED_PROGRAMS = {"check": CHECK_PROGRAMS, "full": CHECK_PROGRAMS, "figures": ("etcd", "h2load", "pgbench")}
 CLEANUP_SECONDS = 60.0
 EXIT_INTERRUPTED = 130
 # make exports its variables. These would narrow a step, which would then pass in place of the whole.
@@ -88,7 +90,8 @@ def run_step(step: Step, journal: Journal) -> None:
         raise click.ClickException(f"a result is recorded with its commit, so commit these changes first:\n{changes}")
     commit = head()
     directory = journal.begin(step.name)
-    click.echo(f"{time.strftime('%H:%M')} {step.name} is running; its log is {directory / 'log'}", err=True)
+    plan = f" for about {step.planned_minutes:g} minutes" if step.planned_minutes else ""
+    click.echo(f"{time.strftime('%H:%M')} {step.name} is running{plan}; its log is {directory / 'log'}", err=True)
     started_at = time.monotonic()
     outcome = execute(step, directory)
     if head() != commit or uncommitted_changes():

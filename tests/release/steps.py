@@ -5,6 +5,12 @@ from typing import NamedTuple
 from argosy.bench.suite.sections import SECTION_NAMES
 
 PYTHONS = ("python3.11", "python3.15")  # The oldest and the newest that Argosy supports.
+DEBIAN_PYTHON = "/usr/bin/python3"
+# conda-forge's build is portable, and so lacks some system calls.
+CREATE_CONDA = 'micromamba create --yes --prefix "$OUTPUT/conda" --channel conda-forge python=3.14'
+CONDA_PYTHON = '"$OUTPUT/conda/bin/python"'
+LAST_RELEASE = "6ada34d7"
+CHECK_MINUTES_MAX = 150
 BUILDS = {"plain": "ARGOSY_BENCH_PLAIN=1 python -m argosy.bench", "compiled": "python -m argosy.bench"}
 # Tests and faults are skipped without these.
 PROGRAMS = ("chromium", "etcd", "etcdctl", "h2load", "ip", "nft", "npm", "pgbench", "promtool", "psql", "sysbench")
@@ -31,27 +37,51 @@ class Step(NamedTuple):
     command: str
     minutes_max: float = 60
     omission: str = ""
+    planned_minutes: float = 0  # an estimate for two cores on which `make test-all` takes 12 minutes
 
 
-def checks() -> list[Step]:
-    """Return the checks, with the quick ones first."""
+def checks(is_full: bool = False) -> list[Step]:
+    """Return the checks, with the quick ones first. The full ones have the largest sizes and all mutants."""
+
+    def make(target, minutes):
+        return Step(target, f"make {target}", planned_minutes=minutes)
+
+    def sized(name, command, option, minutes):
+        if is_full:
+            return Step(f"{name}-full", command, minutes_max=120)
+        return Step(name, f"{command} {option}", planned_minutes=minutes)
+
     return [
-        *(Step(target, f"make {target}") for target in ("check", "docs", "demo")),
+        make("check", 2),
+        make("docs", 1),
+        make("demo", 2),
         *(
-            Step(f"{source}-{python}", f"python -m tests.release.install {python} {source}")
+            Step(f"{source}-{python}", f"python -m tests.release.install {python} {source}", planned_minutes=1.5)
             for python in PYTHONS
             for source in ("wheel", "git")
         ),
-        *(Step(target, f"make {target}") for target in ("test-sqlalchemy", "fuzz", "test-postgres", "chaos")),
-        Step("chaos-etcd", "make chaos FAULTS=etcd"),
-        Step("bench-keys", "python -m tests.compat check-bench"),
-        *(Step(target, f"make {target}") for target in ("test", "test-long", "test-compiled")),
-        Step("test-apps", "make test-apps", omission="^SKIPPED .*"),
-        Step("stress", "python -m tests.stress"),  # The parts of `make stress` are long, so each is repeated alone.
-        *(Step(f"stress-{part}", f"python -m tests.stress.{part}") for part in ("memory", "plans", "large")),
-        Step("test-system", "make test-system DURATION=1200"),
-        Step("soak", "make soak"),
-        Step("mutants", "make mutants", minutes_max=120),
+        Step("test-debian", f'make test PYTHON={DEBIAN_PYTHON} VENV="$OUTPUT/venv"', planned_minutes=4),
+        Step("test-conda", f'{CREATE_CONDA} && make test PYTHON={CONDA_PYTHON} VENV="$OUTPUT/venv"', planned_minutes=4),
+        make("test-sqlalchemy", 1),
+        make("fuzz", 2),
+        make("test-postgres", 8),
+        make("chaos", 7),
+        Step("chaos-etcd", "make chaos FAULTS=etcd", planned_minutes=2),
+        Step("bench-keys", "python -m tests.compat check-bench", planned_minutes=4),
+        make("test-all", 12),
+        make("test-long", 15),
+        make("test-compiled", 10),
+        Step("test-apps", "make test-apps", omission="^SKIPPED .*", planned_minutes=10),
+        make("test-system", 7),
+        # At four times the small size, a quadratic cost exceeds the threefold allowance over a linear one.
+        sized("stress", "python -m tests.stress", "--rows 400000", 8),
+        # The load is a large transaction, and its distinct values outgrow the memory of an operator at that budget.
+        sized("stress-memory", "python -m tests.stress.memory", "--rows 300000", 5),
+        Step("stress-plans", "python -m tests.stress.plans", planned_minutes=2),
+        # Both sizes spill, and memory that grew with the rows would triple.
+        sized("stress-large", "python -m tests.stress.large", "--rows 1500000", 4),
+        make("soak", 10),
+        sized("mutants", "python -m tests.mutants", f"--since {LAST_RELEASE}", 24),
     ]
 
 

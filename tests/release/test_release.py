@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.release import __main__ as runner
-from tests.release.steps import Step
+from tests.release.steps import CHECK_MINUTES_MAX, Step, checks
 
 
 def commit():
@@ -82,3 +82,8 @@ def test_step_that_leaves_something_out_does_not_pass(run):
     assert "| all | passed |" in result.stdout
     runner.NEEDED_PROGRAMS["check"].append("absent-program")
     assert "PATH first: absent-program" in run(steps).stderr
+
+
+def test_the_plan_of_the_checks_fits_its_limit():
+    minutes = [each.planned_minutes for each in checks()]
+    assert all(minutes) and sum(minutes) <= CHECK_MINUTES_MAX

@@ -59,7 +59,7 @@ def record_messages() -> None:
 
 @main.command()
 def check_bench() -> None:
-    """Run every benchmark, including those too slow for `make test`, and check its JSON keys."""
+    """Run every benchmark, including those too slow for `make test-all`, and check its JSON keys."""
     _check("bench_json", _run_benchmarks())
     click.echo("all recorded keys are present")
 

@@ -12,6 +12,7 @@ from types import BuiltinMethodType, FunctionType, MethodType, ModuleType
 import regex
 
 from argosy.sql.base.identity import value_identity
+from argosy.sql.executor.spill.row_index import RowSet, ValueSet
 
 SHOWN_CHARS_MAX = 300
 
@@ -28,6 +29,8 @@ def find_difference(cached: object, fresh: object) -> str:
         if left is right or (id(left), id(right)) in seen:
             continue
         seen[id(left), id(right)] = left, right
+        if isinstance(left, RowSet | ValueSet) or isinstance(right, RowSet | ValueSet):  # Either one may have spilled.
+            left, right = frozenset(left), frozenset(right)
         left_parts, right_parts = _parts(left), _parts(right)
         if type(left) is not type(right) or not _same_surface(left, right, left_parts, right_parts):
             return f"value{path} is {left!r:.{SHOWN_CHARS_MAX}}, but should be {right!r:.{SHOWN_CHARS_MAX}}"

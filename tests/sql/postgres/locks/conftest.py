@@ -7,7 +7,12 @@ from tests.sql.support.interleavings import SETUP, SimulatedConnections, lock_ta
 
 @pytest.fixture(scope="module")
 def cluster():
-    return steady_cluster()
+    cluster = steady_cluster()
+    first = SimulatedConnections(cluster)  # A node creates its lock table for the first lock.
+    assert first.send("setup", SETUP, 10.0) == "INSERT 0 2"
+    assert first.send("setup", "DELETE FROM t WHERE id = 1", 10.0) == "DELETE 1"
+    first.close()
+    return cluster
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 help:
 	@echo "make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
 	@echo "make test           Run the quick tests of every layer (about 3 minutes). TESTS=path runs that path's tests instead."
-	@echo "make test-all       Run the quick and the extended tests (about 13 minutes). make test-extended runs only the latter."
+	@echo "make test-all       Run the quick and the extended tests (about 12 minutes). make test-extended runs only the latter."
 	@echo "make test-store     Run the tests of nodes, ranges and transactions. Likewise: test-sql, test-gateways."
 	@echo "make test-long      Run the long tests that make test-all leaves out: more seeds, slow cluster faults and benchmarks."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
@@ -36,7 +36,7 @@ help:
 	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
-	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (3 minutes). Options: SEED=, COUNT=, DURATION=."
+	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (8 minutes). Options: SEED=, COUNT=, DURATION=."
 	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
 	@echo "make release-check  Run all long checks, or resume them, and print one table (2.5 hours). Options: ONLY=soak, FULL=1."
 	@echo "make release-figures  Take all measurements of the manual, or resume them (about 3 hours)."

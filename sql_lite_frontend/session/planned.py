@@ -132,11 +132,6 @@ def _run(
         returned = outcome.rows if columns or compiled.writer is None else None
         return Result(columns, outcome.row_count, returned, None, compiled.column_types, outcome.last_row_id)
     reader = reader or state.transaction
-    if compiled.point_plan is not None and (key := compiled.first_key(params)) is not None:
-        for table in prepared.tables:
-            state.catalog.open(table)
-        found = compiled.point_plan.decode_row(key, (yield from reader.get(key)), params)
-        return Result(columns, first_batch=found, column_types=compiled.column_types)
     execution = yield from compiled.start(reader, params, state)
     source = compiled.factory(execution)
     if compiled.prepared.takes_locks:  # The statement may have to start again until it has its last lock.

@@ -14,7 +14,6 @@ leading columns form one span.
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from functools import lru_cache
 from itertools import repeat
 from operator import itemgetter
 
@@ -108,7 +107,6 @@ def _encode_column(values: list[Value]) -> list[bytes]:
     return [ENCODERS[type(value)](value) for value in values]
 
 
-@lru_cache(4_096)
 def index_prefix(table_id: int, index_id: int) -> bytes:
     """Return the prefix of all keys of an index."""
     return encode_integer(table_id) + encode_integer(index_id)
@@ -167,7 +165,6 @@ def new_version(rng: Callable[[], float]) -> bytes:
     return (int(rng() * 2**32) << 32 | int(rng() * 2**32)).to_bytes(VERSION_BYTES, "big")
 
 
-@lru_cache(4_096)
 def table_key(name: str) -> bytes:
     """Return the key of a table's descriptor."""
     return TABLES_PREFIX + encode_value(name)

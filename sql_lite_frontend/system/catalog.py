@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import replace
-from functools import cached_property, lru_cache
+from functools import cached_property
 from typing import Generic, NamedTuple, TypeVar
 
 from argosy.sql.base.datatypes.builtin.enums import EnumType
@@ -33,7 +33,6 @@ from argosy.sql.system.terms import (
 
 T = TypeVar("T")
 Owner = Entry[Descriptor]
-SECTIONS_KEPT = 8  # A listing of schemas or functions outlives the catalog versions that do not change it.
 
 
 class Sections(NamedTuple):
@@ -80,7 +79,7 @@ class CatalogObjects:
         self.sections = sections
         self.namespaces: Mapping[str, int] = _namespace_oids(sections.schemas)
         self.routines = _routines(sections.overloads)
-        self.public_routines = _public_routines(sections.overloads)
+        self.public_routines = frozenset(each.name for each in self.routines.values() if schema_of(each.name) == PUBLIC)
         self.extensions = sorted(each.descriptor for each in sections.extensions.entries())
         self.relations = ByOid(self, lambda group: group.relations)
         self.constraints = ByOid(self, lambda group: group.constraints)
@@ -241,17 +240,10 @@ def _link_foreign_key(constraint: Constraint, parent: Relation) -> None:
     constraint.index = next((each for each in unique if sorted(each.source.columns) == sorted(positions)), None)
 
 
-@lru_cache(SECTIONS_KEPT)
 def _namespace_oids(schemas: Section[Namespace]) -> Mapping[str, int]:
     return NAMESPACES | {each.descriptor.name: FIRST_OBJECT_OID + each.descriptor.id for each in schemas.entries()}
 
 
-@lru_cache(SECTIONS_KEPT)
 def _routines(overloads: Section[Overloads]) -> Mapping[int, Routine]:
     routines = (each for entry in overloads.entries() for each in entry.descriptor.routines)
     return {FIRST_OBJECT_OID + each.id: each for each in sorted(routines, key=lambda each: each.id)}
-
-
-@lru_cache(SECTIONS_KEPT)
-def _public_routines(overloads: Section[Overloads]) -> frozenset[str]:
-    return frozenset(each.name for each in _routines(overloads).values() if schema_of(each.name) == PUBLIC)

@@ -43,7 +43,6 @@ LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only 
 SEEKS_PER_SAMPLE: Final = 32  # The page faults are counted after this many seeks that were not cached.
 LARGE_ROWS_MAX: Final = 4096
 SEEK_CACHE_MAX: Final = 32_768  # About 5 MiB with short keys.
-RECENT_ROWS_MAX: Final = 256  # Enough for the rows of the transactions that are in progress.
 HEAD_CACHE_MAX: Final = 65_536
 LONG_KEYS_CACHED_MAX: Final = 1024  # A long key enters a cache only while that has fewer entries.
 ROWS_PER_MARKER: Final = 4  # In a bulk read, each marker of a long key counts as this many rows.
@@ -99,8 +98,6 @@ class StateReader(MemtableStack):
         self._large_rows: set[bytes] = set()
         self._seek_cache: dict[bytes, bytes] = {}  # The key at which each checked seek of this transaction landed.
         self._head_cache: dict[bytes, bytes] = {}  # The results of `_disk_heads` in this transaction.
-        # The first rows on disk of the latest prefixes. A write looks up its key to read, lock, admit and apply it.
-        self._recent_rows: dict[bytes, tuple[bytes, bytes] | None] = {}
         self.is_corrupt = False
 
     def _begin_read(self) -> Any:
@@ -125,7 +122,6 @@ class StateReader(MemtableStack):
             self._large_rows.clear()
             self._seek_cache.clear()
             self._head_cache.clear()
-            self._recent_rows.clear()
             self._verifier = None
             self._search = None
 
@@ -384,11 +380,6 @@ class StateReader(MemtableStack):
 
     def _first_disk_row(self, prefix: bytes, start: bytes) -> tuple[bytes, bytes] | None:
         """Return a prefix's first row on disk at or after the suffix `start`. Most callers need only that row."""
-        recent = self._recent_rows
-        if prefix in recent:
-            first = recent[prefix]
-            if first is None or first[0] >= start:
-                return first
         row: tuple[bytes, bytes] | None = None
         try:
             cursor = self._cursor or self._begin_read()
@@ -401,10 +392,6 @@ class StateReader(MemtableStack):
                 self._check_row(cursor, key)
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
-        if not start and (row is None or len(row[1]) <= LARGE_ROW_BYTES):
-            if len(recent) >= RECENT_ROWS_MAX:
-                recent.clear()
-            recent[prefix] = row
         return row
 
     def _disk_rows_after(self, prefix: bytes, suffix: bytes) -> Iterator[tuple[bytes, bytes]]:

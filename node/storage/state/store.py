@@ -524,9 +524,8 @@ class StateStore(StateReader):
     def _missing_extents(self, footprint: Footprint) -> list[Extent]:
         """Return the pages that are known to be missing. Damage is left to the read that follows."""
         self._probed_keys += min(len(footprint.keys), COUNTED_KEYS_MAX) + len(footprint.windows)
-        # The keys that were looked up a moment ago are answered from memory.
-        unread = filterfalse(self._recent_rows.__contains__, footprint.keys[:PROBED_KEYS_MAX])
-        keys = list(filterfalse(self._active.first_suffix_below.__contains__, unread))
+        # The keys that were written a moment ago are answered from memory.
+        keys = list(filterfalse(self._active.first_suffix_below.__contains__, footprint.keys[:PROBED_KEYS_MAX]))
         if not (keys or footprint.windows):
             return []
         missing: list[Extent] = []
@@ -668,7 +667,6 @@ class StateStore(StateReader):
         self._failure = f"this process is a fork of the node that owns {self._path}, and must not access it"
         self._transaction = self._cursor = self._trees = None
         self._memtables = ()
-        self._recent_rows.clear()
         self._first_pass = None
         self._fetcher = None
         self._writer.close_in_child()

@@ -7,7 +7,6 @@ from operator import methodcaller
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.executor.locks import announce_write, escalate, is_escalated, is_lockable, lock_current, locks_writes
 from argosy.sql.executor.privileges import without_hidden_key
 from argosy.sql.executor.references.uniqueness import unique_violation
@@ -57,11 +56,6 @@ class RowStore:
             raise SqlError("54000", f"row size of {size} bytes exceeds the limit of {VALUE_BYTES_MAX} bytes")
         if are_new:
             self._new_keys.update(dict.fromkeys(keys))
-        if len(keys) >= COLUMN_ROWS_MIN:
-            puts = dict(zip(keys, values, strict=True))
-            if len(puts) == len(keys) and self._puts.keys().isdisjoint(keys):
-                self._puts.update(puts)
-                return
         for key, value in zip(keys, values, strict=True):
             if key in self._puts:
                 raise self._violation(key, value)

@@ -62,7 +62,6 @@ class Site(NamedTuple):
     types: list[TypeInfo]
     parsed: CachedStatement
     scalar: Scalar | None
-    is_blind: bool  # as in `execute_inside`
 
 
 def info_of(typed: Typed) -> TypeInfo:
@@ -133,7 +132,6 @@ class Evaluator:
         self.values: list[Value] = [None] * program.slots
         self.types = [UNASSIGNED] * program.slots
         self.records, self.required = set[int](), dict[int, str]()
-        self._has_seen_changes = False
         self.schema = schema
 
     def find_type(self, text: str) -> Coro[TypeInfo]:
@@ -157,16 +155,7 @@ class Evaluator:
             prepared = yield from self._prepare(parsed)
             if (value := _only_expression(prepared)) is not None and not prepared.calls_stable_reader:
                 scalar = Scalar(compile_scalar(value), info_of(value), not prepared.extra_params, prepared)
-        is_blind = False
-        if (
-            isinstance(statement, ast.Insert)
-            and statement.rows
-            and statement.conflict is None
-            and not self._has_seen_changes
-        ):
-            prepared = yield from self._prepare(parsed)
-            is_blind = not (prepared.init_plans or prepared.calls_routines)
-        return Site(slots, types, parsed, scalar, is_blind)
+        return Site(slots, types, parsed, scalar)
 
     def _prepare(self, parsed: CachedStatement) -> Coro[plan.PreparedPlan]:
         """Plan a statement. It needs the schema of the snapshot at which descriptors are now read."""
@@ -230,13 +219,9 @@ class Evaluator:
         if site.scalar is not None:
             value, kind = yield from self.evaluate(source)
             return Output(site.scalar.prepared.columns, (kind,), [(value,)], 1)
-        return (
-            yield from self._execute(
-                site.parsed, tuple([self.values[each] for each in site.slots]), limit, site.is_blind
-            )
-        )
+        return (yield from self._execute(site.parsed, tuple([self.values[each] for each in site.slots]), limit))
 
-    def _execute(self, parsed: CachedStatement, values: Row, limit: int | None, is_blind: bool = False) -> Coro[Output]:
+    def _execute(self, parsed: CachedStatement, values: Row, limit: int | None) -> Coro[Output]:
         state, statement = self.state, parsed.statement
         if isinstance(statement, ast.Set | ast.Reset) and statement.name:
             value, is_local = (statement.value, statement.local) if isinstance(statement, ast.Set) else (None, False)
@@ -246,9 +231,7 @@ class Evaluator:
             yield from self._run_block(statement, state)
             output = Output((), (), [], 0)
         else:
-            output = yield from execute_inside(
-                parsed, values, limit, self.engine, state, self._is_volatile, is_blind and not self._has_seen_changes
-            )
+            output = yield from execute_inside(parsed, values, limit, self.engine, state, self._is_volatile)
         yield from self.reload()
         return output
 
@@ -276,7 +259,7 @@ class Evaluator:
         state, schema = self.state, self.schema
         if state.catalog.newest is not schema or state.catalog.is_changed(state.transaction):
             # A statement may have seen a later version than the snapshot at which descriptors are now read.
-            self._has_seen_changes, schema = True, (yield from state.current_schema())
+            schema = yield from state.current_schema()
         self.schema = schema
 
     # -- Assignments -------------------------------------------------------------------------------------------------

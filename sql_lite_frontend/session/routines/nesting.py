@@ -4,7 +4,6 @@ Under READ COMMITTED, it takes a snapshot of its own, and the outer statement ge
 """
 
 from collections.abc import Callable
-from contextlib import suppress
 from typing import NamedTuple, TypeVar
 
 from argosy.node.base.coroutine import Coro
@@ -12,7 +11,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import TypeInfo
-from argosy.sql.executor.locks import StaleSnapshot
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, SpillFile, Spool
 from argosy.sql.executor.stored_code import require_commit
 from argosy.sql.executor.transaction_state import TransactionState
@@ -77,12 +75,8 @@ def execute_inside(
     engine: EngineResources,
     state: TransactionState,
     is_volatile: bool = True,
-    is_blind: bool = False,
 ) -> Coro[Output]:
-    """Execute a statement, and return at least `limit` of its rows, or all for None. With 0, they are dropped.
-
-    A statement `is_blind` if it reads only what its constraints check. It can do without a new snapshot.
-    """
+    """Execute a statement, and return at least `limit` of its rows, or all for None. With 0, they are dropped."""
     statement = parsed.statement
     if isinstance(statement, Refused):
         raise statement.error.with_traceback(None)
@@ -109,11 +103,6 @@ def execute_inside(
             result = yield from state.atomically(_utility(parsed, values, engine, state))
         return (yield from _read(result, limit, state))
 
-    if is_blind and state.is_read_committed:
-        rewind = state.session.rewinder()
-        with suppress(StaleSnapshot):
-            return (yield from state.atomically(body(state)))
-        rewind()
     return (yield from inside(body, state, is_new_command))
 
 

@@ -69,12 +69,6 @@ SHORTCUTS = (
         declining("sql.executor.pushed.translation:push_aggregation"),
     ),
     Shortcut(
-        "point-plans",
-        "A query of one key needs no operators.",
-        "new-order",
-        never("sql.session.planned:_run", "compiled.point_plan is not None"),
-    ),
-    Shortcut(
         "early-locks",
         "The first row that a statement reads is the one that it locks.",
         "tpcb-like",
@@ -136,12 +130,6 @@ SHORTCUTS = (
             never("sql.storage.key_encoding:encode_keys", "len(rows) >= COLUMN_ROWS_MIN"),
             always("sql.storage.row_encoding:RowLayout.encode_rows", "count < COLUMN_ROWS_MIN"),
         ),
-    ),
-    Shortcut(
-        "column-puts",
-        "Distinct keys need no check one by one.",
-        "executemany",
-        never(f"{STORE}.put", "len(keys) >= COLUMN_ROWS_MIN"),
     ),
     Shortcut(
         "column-parameters",

@@ -64,7 +64,6 @@ SHORTCUTS = (
     ),
     memoized("leaf-layouts", "first-reads", "node.storage.state.cold.leaf_check:_uniform_layout"),
     memoized("marker-ids", "long-keys", "node.storage.state.long_keys:_node_id"),
-    memoized("catalog-keys", "migrations", "sql.storage.key_encoding:index_prefix sql.storage.key_encoding:table_key"),
     memoized(
         "table-attributes",
         "new-order",
@@ -88,12 +87,11 @@ SHORTCUTS = (
     ),
     memoized("encoded-headers", "grpc-headers", "gateway.rpc.h2_state:_encode"),
     memoized(
-        "row-layouts", "new-statements", "sql.storage.row_encoding:row_layout sql.storage.statistics.records:_decoder"
+        "row-layouts", "new-engines", "sql.storage.row_encoding:row_layout sql.storage.statistics.records:_decoder"
     ),
-    memoized("null-bitmaps", "null-scans", "sql.storage.row_decoder:null_bitmap"),
     memoized(
         "overloads",
-        "new-statements",
+        "new-arithmetic",
         "sql.planner.pg_rules.resolution:_candidates sql.functions.pg_library.conversions:find_conversion",
     ),
     memoized(
@@ -154,11 +152,6 @@ SHORTCUTS = (
     memoized("decimal-units", "SELECT sum(o_custkey::numeric(12, 2)) FROM orders", "sql.base.values:_unit"),
     memoized("requirements", "upgrade-migrations", "sql.statements.schema.requirements:_stored_requirements"),
     memoized("declared-types", "catalog-loads", "sql.storage.descriptor_encoding:_read_declared"),
-    memoized(
-        "catalog-lists",
-        "reflection",
-        "sql.system.catalog:_namespace_oids sql.system.catalog:_routines sql.system.catalog:_public_routines",
-    ),
     memoized(
         "import-texts",
         "csv-import",

@@ -91,13 +91,6 @@ SHORTCUTS = (
         (f"{READER}._seek_cache",),
     ),
     dict_cache(
-        "recent-rows",
-        "The disk does not change during a read transaction.",
-        "updates",
-        f"{READER}._first_disk_row",
-        lambda reader, prefix, start: (reader._recent_rows, prefix),
-    ),
-    dict_cache(
         "heads",
         "The disk does not change during a read transaction.",
         "batches",
@@ -115,7 +108,7 @@ SHORTCUTS = (
     Shortcut(
         "dense-lookups",
         "One pass over a span finds what a seek for each key would.",
-        "batches",
+        "loads",
         never(f"{READER}._dense_groups", "prefixes[start : start + size]"),
     ),
     Shortcut(

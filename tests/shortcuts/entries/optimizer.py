@@ -57,7 +57,7 @@ SHORTCUTS = (
     _rule(
         "filter_pushdown:fold_constants",
         "An operation that is not volatile depends only on its arguments.",
-        "SELECT count(*) FROM orders WHERE o_comment < md5(repeat('a', 100))",
+        "SELECT count(*) FROM orders WHERE reverse(o_comment) < md5(repeat('a', 100))",
     ),
     _rule(
         "outer_joins:simplify_outer_joins",
@@ -125,7 +125,7 @@ SHORTCUTS = (
     Shortcut(
         "unique-key-first",
         "One row has every order.",
-        "SELECT o_clerk FROM orders WHERE o_orderkey = 7 ORDER BY 1",
+        "new-lookups",
         never(f"{_SEARCH}.scans:scan_paths", "candidate.is_point and candidate.span.is_single"),
     ),
     Shortcut(

@@ -294,12 +294,6 @@ SHORTCUTS = (
         declining("sql.session.routines.evaluation:_only_expression"),
     ),
     Shortcut(
-        "blind-inserts",
-        "A nested INSERT of values needs no snapshot of its own.",
-        "triggers",
-        never("sql.session.routines.nesting:execute_inside", "is_blind"),
-    ),
-    Shortcut(
         "catalog-mirror",
         "The change log names every key in which two catalog versions differ.",
         "migrations",

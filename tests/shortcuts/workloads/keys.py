@@ -45,20 +45,8 @@ def large_neighbours(lab):
     return lambda: [lab.db.get(b"%s/%d" % (key, next(lab.numbers))) for key in keys]
 
 
-def updates(lab):
-    """Read and write keys that are on the disk, ten in a transaction."""
-    keys = cycle(lab.store(b"updated/", 20_000))
-
-    def update(transaction):
-        for _ in range(10):
-            key = next(keys)
-            transaction.put(key, transaction.get(key))
-
-    return lambda: [lab.db.run(update) for _ in range(5)]
-
-
 def hot_keys(lab):
-    """Read and sometimes write keys that a memtable has. They are more than `recent-rows` keeps."""
+    """Read and sometimes write keys that a memtable has."""
     keys = lab.store(b"hot/", 400)
     for key in keys:
         lab.db.put(key, VALUE)
@@ -158,3 +146,8 @@ def remote_scans(lab):
 
     step.clock = lambda: meter._world.now
     return step
+
+
+def loads(lab):
+    """Write 500 new neighbouring keys in one transaction."""
+    return lambda: lab.db.batch((b"loaded/%09d" % next(lab.numbers), VALUE) for _ in range(500))

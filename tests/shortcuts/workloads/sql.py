@@ -10,12 +10,14 @@ import pytest
 from argosy.bench.scenarios.local.tpch.queries import QUERIES
 from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.base.memory import MemoryPool
+from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.shell.catalog_cache import CatalogCache
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.splitter import Statement
 from argosy.sql.shell.shell import Shell
 from argosy.sql.statements.schema import requirements
 from argosy.sql.storage.catalog import all_tables
+from tests.sql.support.postgres_client import PostgresClient
 
 COLUMNS = "id int PRIMARY KEY, kind int, price float, name varchar(20)"
 
@@ -180,12 +182,6 @@ def short_filters(lab):
     return lambda: [lab.tpch("SELECT n_name FROM nation WHERE n_regionkey = 1") for _ in range(10)]
 
 
-def null_scans(lab):
-    _create(lab.pg, "sparse", 3_000)
-    lab.flush()
-    return lambda: len(lab.run("SELECT * FROM sparse"))
-
-
 def lookup_joins(lab):
     text = "SELECT max(o_clerk) FROM lineitem JOIN orders ON o_orderkey = l_linenumber WHERE l_orderkey < 200"
     return lambda: lab.tpch(text)
@@ -213,3 +209,23 @@ def long_lists(lab):
 
 def longest_lists(lab):
     return _list_query(lab, "lineitem", 1_000)
+
+
+def new_arithmetic(lab):
+    """Plan a query whose operators have many overloads."""
+    _create(lab.pg, "priced", 5)
+    text = "SELECT price * (1 - kind / 100.0) + id AS c{} FROM priced WHERE id = 1"
+    return lambda: lab.pg(text.format(next(lab.numbers)))
+
+
+def new_lookups(lab):
+    """Plan a lookup by key in a table with further indexes."""
+    return lambda: lab.tpch(f"SELECT o_clerk AS c{next(lab.numbers)} FROM orders WHERE o_orderkey = 7")
+
+
+def new_engines(lab):
+    """Plan the first query of an engine, which decodes the table's statistics."""
+    _create(lab.pg, "sampled", 300)
+    lab.pg("CREATE INDEX ON sampled (kind); ANALYZE sampled")
+    router = lab.pg.engine.database.router
+    return lambda: PostgresClient(PostgresEngine(router), lab.pg.wait)("SELECT * FROM sampled WHERE kind = 3 LIMIT 1")

@@ -30,12 +30,15 @@ def test_every_rule_and_alternative_is_listed():
 
 @pytest.mark.parametrize("shortcut", SHORTCUTS, ids=lambda each: each.name)
 def test_a_switch_changes_only_the_plan(client, shortcut, monkeypatch):
+    query = (
+        "SELECT o_clerk FROM orders WHERE o_orderkey = 7" if shortcut.workload == "new-lookups" else shortcut.workload
+    )
     plans = []
     record_choices(monkeypatch, plans.append)
-    expected = client(f"{shortcut.workload} -- with {shortcut.name}")
+    expected = client(f"{query} -- with {shortcut.name}")
     assert shortcut.name in plans[-1]
     with Selection(off=(shortcut.name,)).applied() as findings:
-        assert sorted(client(f"{shortcut.workload} -- without {shortcut.name}")) == sorted(expected)
+        assert sorted(client(f"{query} -- without {shortcut.name}")) == sorted(expected)
     assert findings.switched[shortcut.name]
     if shortcut.name != "unique-key-first":  # It only ends the search early, which otherwise finds the same key.
         assert shortcut.name not in plans[-1]

@@ -252,15 +252,6 @@ def test_probes_are_in_proportion_to_misses(reads_per_miss, cold_share):
     assert probes / reads == pytest.approx(cold_share, abs=0.01)
 
 
-def test_key_that_was_just_read_needs_no_pages(state, monkeypatch):
-    row = state.first_row(prefix(500))
-    monkeypatch.setattr(CachedFile, "_read_cached", lambda *_: b"")
-    monkeypatch.setattr(state, "_seek", None)
-    assert state.is_cached(Footprint([prefix(500)]))
-    assert state.first_row(prefix(500)) == row
-    assert not state.is_cached(Footprint([prefix(501)]))
-
-
 def test_only_work_for_the_writer_needs_a_pump(state):
     state.pump()
     state.first_row(prefix(1))

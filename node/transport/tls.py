@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from os import PathLike
 from pathlib import Path
+from stat import S_ISREG
 from typing import Any
 
 from argosy.node.base.errors import Malformed, NodeError
@@ -131,9 +132,11 @@ def _allows_serving(certificate: bytes) -> bool:
 def _load_contexts(paths: list[Path]) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     try:
         for path in paths:
-            if not path.is_file():
-                raise NodeError(f"TLS file {path} does not exist")
+            if not S_ISREG(path.stat().st_mode):  # From Python 3.14 on, `is_file` hides a lack of permission.
+                raise NodeError(f"TLS file {path} is not a regular file")
         return _create_context(ssl.PROTOCOL_TLS_SERVER, *paths), _create_context(ssl.PROTOCOL_TLS_CLIENT, *paths)
+    except (FileNotFoundError, NotADirectoryError) as error:
+        raise NodeError(f"TLS file {error.filename} does not exist") from None
     except (ssl.SSLError, OSError) as error:
         raise NodeError(f"cannot load the TLS files in {paths[0].parent}: {error}") from error
 

@@ -163,15 +163,15 @@ def test_interrupt_inside_finalizer_is_not_lost(callers: CallerThreads) -> None:
         def __del__(self) -> None:
             send_sigint()
 
-    class InterruptingFlag:
-        def __bool__(self) -> bool:  # WeakSet calls this when a member is collected.
+    class InterruptingSet(set):
+        def discard(self, _) -> None:  # WeakSet calls this when a member is collected.
             send_sigint()
-            return False
 
     def collect_weakset_member() -> None:
-        member, members = InterruptingFlag(), WeakSet[InterruptingFlag]()
+        member, members = threading.Event(), WeakSet()
+        members.data = InterruptingSet()
         members.add(member)
-        vars(members)["_iterating"] = InterruptingFlag()
+        del member
 
     for finalize in (InterruptingFinalizer, collect_weakset_member):
         with pytest.raises(KeyboardInterrupt):

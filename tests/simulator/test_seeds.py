@@ -14,7 +14,7 @@ from argosy.testing.runner.coverage import measure_coverage
 from argosy.testing.runner.coverage_points import PROBES
 from argosy.testing.workloads import WORKLOADS
 from tests.shortcuts.variation import Variation
-from tests.simulator.runs import RunConfig
+from tests.simulator.runs import DEFAULT_SECONDS, RunConfig
 
 SEEDS = 4  # Seeds for a workload that exercises one feature. The general workloads get more, unless they are slow.
 SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "registers", "sets"), 15) | {
@@ -46,6 +46,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
 }
 SLOWEST = ("queues", *sorted(each for each in WORKLOADS if each.startswith("sql")))
 SHORT_SECONDS = 10.0
+SECONDS_OF = {"sql-triggers": 2 * DEFAULT_SECONDS}  # Its long transactions commit rarely under heavy faults.
 # The soak also runs the other workloads without leases.
 WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "registers", "sets", "sql")
 
@@ -71,7 +72,7 @@ def test_guarantees_hold_under_faults(workload, seed, record_totals):
     is_last = seed == SEEDS_OF.get(workload, SEEDS) - 1
     probes = PROBES if is_last else ()  # Exercise the probes, which the soak enables in every run.
     with measure_coverage(probes) as reached:
-        run(RunConfig(seed, workload), record_totals)
+        run(RunConfig(seed, workload, SECONDS_OF.get(workload, DEFAULT_SECONDS)), record_totals)
     assert reached or not probes
 
 

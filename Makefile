@@ -75,8 +75,11 @@ test: $(WITH)-test
 test-all: $(WITH)-test
 	$(RUN_ALL) $(TESTS)
 
-test-extended test-long: test-%: $(WITH)-test
-	$(RUN_TESTS) --tier $* $(TESTS)
+test-extended: $(WITH)-test
+	$(RUN_TESTS) --tier extended $(TESTS)
+
+test-long: $(WITH)-test
+	$(RUN_TESTS) --tier long $(TESTS)
 
 # Each of these tests a layer and its direct users. A change cannot affect the layers below its own.
 test-store: $(WITH)-test

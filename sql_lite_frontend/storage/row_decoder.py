@@ -6,7 +6,7 @@ format is defined in sql_lite_frontend/storage/row_encoding.py.
 
 import ast
 from collections.abc import Callable, Sequence
-from functools import cache
+from functools import cache, lru_cache
 from itertools import groupby
 
 from argosy.sql.base.floats import NAN
@@ -22,6 +22,7 @@ KeyValues = list[tuple[bytes, bytes]]
 RowDecoder = Callable[[KeyValues, Sequence[Value]], list[Row]]
 
 
+@lru_cache(4_096)
 def null_bitmap(header: bytes, version_byte: int) -> int:
     """Return the NULL bitmap of a row header, with one bit per column."""
     assert header[0] == version_byte, f"row has format {header[0]}, which its table does not describe"

@@ -89,6 +89,7 @@ SHORTCUTS = (
     memoized(
         "row-layouts", "new-engines", "sql.storage.row_encoding:row_layout sql.storage.statistics.records:_decoder"
     ),
+    memoized("null-bitmaps", "null-scans", "sql.storage.row_decoder:null_bitmap"),
     memoized(
         "overloads",
         "new-arithmetic",

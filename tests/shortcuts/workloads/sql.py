@@ -182,6 +182,12 @@ def short_filters(lab):
     return lambda: [lab.tpch("SELECT n_name FROM nation WHERE n_regionkey = 1") for _ in range(10)]
 
 
+def null_scans(lab):
+    _create(lab.pg, "sparse", 3_000)
+    lab.flush()
+    return lambda: len(lab.run("SELECT * FROM sparse"))
+
+
 def lookup_joins(lab):
     text = "SELECT max(o_clerk) FROM lineitem JOIN orders ON o_orderkey = l_linenumber WHERE l_orderkey < 200"
     return lambda: lab.tpch(text)

@@ -11,6 +11,7 @@
 - `seeds`: the check that all of a client's addresses lead to one cluster.
 - `local_node`: startup and shutdown of a node in this process.
 - `wiring`: assembly of a node's store, state machines, services and background tasks.
+- `addresses`: the addresses of other nodes that a node stores.
 - `memory`: the memory budget of a node.
 - `monitoring`: a node's answers to the queries for its metrics and health.
 - `postgres_defaults`: the cluster setting of that name.

@@ -41,6 +41,7 @@ from argosy.ranges.placement.protocol.messages import JoinCluster, JoinResponse
 from argosy.ranges.placement.protocol.requests import require_labels
 from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.runtime import remote
+from argosy.runtime.addresses import NodeAddresses, SavedAddresses
 from argosy.txn.protocol.config import DEFAULT_RETENTION, Retention
 
 INCOMING_DIAL_WAIT_SECONDS = 1.0  # Other nodes redial a closed port within this period (node/transport/redial.py).
@@ -193,9 +194,9 @@ class LocalNode:
         state_store = self._state_store
         self.identity = NodeIdentity(stored.cluster, stored.node, stored.incarnation, stored.address, options.labels)
 
-        def save_pd_members(routes: tuple[tuple[int, str], ...]) -> None:
+        def save_addresses(routes: NodeAddresses, peers: NodeAddresses) -> None:
             assert directory.identity is not None, "a running node must have an identity"
-            directory.write_identity(replace(directory.identity, routes=routes))
+            directory.write_identity(replace(directory.identity, routes=routes, peers=peers))
 
         self.store = build_store(
             self.identity,
@@ -205,8 +206,7 @@ class LocalNode:
             settings,
             self.event_loop.clock.now(),
             wall_time,
-            stored.routes or ((stored.node, stored.address),),
-            save_pd_members,
+            SavedAddresses(stored.routes or ((stored.node, stored.address),), stored.peers, save_addresses),
             options.retention,
             busy_seconds=lambda: self.event_loop.busy_seconds,
             versions=_version_gate(stored, directory),

@@ -4,7 +4,7 @@ This module chooses each group's state machine, and registers the node's service
 `argosy start` and the simulator all build their store here.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -40,6 +40,7 @@ from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import ClusterKnowledge, RangeState, RangeStateMachine
 from argosy.ranges.state.statistics import EMPTY_SUMMARY
+from argosy.runtime.addresses import SavedAddresses
 from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.txn.activity.relay import GatewayRelay
@@ -59,8 +60,6 @@ from argosy.txn.watch.messages import PollWatches
 
 FIRST_NODE = 1
 FIRST_RANGE = 1
-
-NodeAddresses = tuple[tuple[int, str], ...]  # (node, address) pairs
 
 
 def _load_sql_program(program: bytes, arguments: bytes) -> ProgramRun:
@@ -106,8 +105,7 @@ def build_store(
     settings: NodeSettings,
     now: float,
     wall_clock: Callable[[], float],
-    pd_members: Sequence[tuple[int, str]],
-    on_pd_members_changed: Callable[[NodeAddresses], None] = lambda _: None,
+    addresses: SavedAddresses,
     retention: Retention = DEFAULT_RETENTION,
     intent_timeout: float = TXN_LIVENESS_SECONDS,
     cold_seconds: float = MERGE_IDLE_SECONDS,
@@ -119,12 +117,11 @@ def build_store(
 ) -> Store:
     """Build a node's store over the given storage, and start its background tasks.
 
-    `pd_members` is the last known (node, address) list of the placement driver, and `on_pd_members_changed` persists
-    updates to it. `wall_clock` measures `retention`. `intent_timeout` is how long an intent's owner may take before it
-    is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`. `busy_seconds` returns
-    the total time for which the node's driver has been busy. `versions` holds the node's stored cluster version.
+    `wall_clock` measures `retention`. `intent_timeout` is how long an intent's owner may take before it is aborted
+    (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`. `busy_seconds` returns the total time
+    for which the node's driver has been busy. `versions` holds the node's stored cluster version.
     """
-    router, scale = _node_router(identity, pd_members, rng, lambda: store.now), settings.memory_scale
+    router, scale = _node_router(identity, addresses, rng, lambda: store.now), settings.memory_scale
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
     resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)
     gc_worker, lease_keeper = GcWorker(router, resolver), LeaseKeeper(router, settings.clock_rate_error)
@@ -146,7 +143,7 @@ def build_store(
     services[PollWatches] = WatchEndpoint(lambda: store, resolver.resolve, watch_limits or limits_for(retention, scale))
     hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
-    _start_tasks(store, sources, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
+    _start_tasks(store, sources, partial(addresses.update, identity.node, router.range_cache), silent_seconds)
     return store
 
 
@@ -188,24 +185,6 @@ def _store_hooks(
     return hooks
 
 
-def _route_updater(
-    router: Router,
-    pd_members: Sequence[tuple[int, str]],
-    on_pd_members_changed: Callable[[NodeAddresses], None],
-) -> Callable[[NodeAddresses, NodeAddresses], None]:
-    """Return the callback that stores the node addresses and placement driver members from a heartbeat reply."""
-
-    def update_routes(addresses: NodeAddresses, routes: NodeAddresses) -> None:
-        nonlocal pd_members
-        router.range_cache.replace_addresses(addresses)
-        router.range_cache.update_pd_nodes(routes)
-        if routes and routes != pd_members:  # The range cache may already know them from another node.
-            pd_members = routes
-            on_pd_members_changed(routes)
-
-    return update_routes
-
-
 def _start_tasks(
     store: Store, sources: MetricSources, update_routes: UpdateAddresses, silent_seconds: dict[int, float]
 ) -> None:
@@ -240,11 +219,12 @@ def _start_authority(store: Store, router: Router) -> Authority:
 
 
 def _node_router(
-    identity: NodeIdentity, pd_members: Sequence[tuple[int, str]], rng: Callable[[], float], clock: Callable[[], float]
+    identity: NodeIdentity, addresses: SavedAddresses, rng: Callable[[], float], clock: Callable[[], float]
 ) -> Router:
     """Return a router with the addresses that a node knows at startup."""
     range_cache = RangeCache()
-    range_cache.update_pd_nodes(pd_members)
+    range_cache.update_addresses(addresses.peers)
+    range_cache.update_pd_nodes(addresses.pd_members)
     # This comes last, because the node's own address may have changed.
     range_cache.update_addresses([(identity.node, identity.address)])
     router = Router(range_cache, rng, clock)

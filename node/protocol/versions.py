@@ -28,6 +28,7 @@ SHARDED_KEYS_VERSION: Final = 13  # the one that has hash-sharded primary keys a
 # The one that has exclusion constraints, row-level security, the NULLS order of indexes, regclass columns, tables
 # without columns, `json_populate_record`, and `version` in Argosy's dialect.
 TABLE_FEATURES_VERSION: Final = 13
+PLANES_VERSION: Final = 14  # the one whose placement driver grows, and whose nodes answer while that is down
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments
@@ -49,7 +50,7 @@ class VersionRange(NamedTuple):
 
 # Each range must include the highest version of the previous release.
 WIRE_VERSIONS: Final = VersionRange(1, 2)
-CLUSTER_VERSIONS: Final = VersionRange(1, 13)
+CLUSTER_VERSIONS: Final = VersionRange(1, 14)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

@@ -21,6 +21,7 @@ from argosy.node.raftstore.store import Store
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.messages import SetLeaderPreferences
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, RelayLimits
+from argosy.runtime.addresses import SavedAddresses
 from argosy.runtime.wiring import bootstrap_data, build_store
 from argosy.testing.checkers.history import Violation
 from argosy.testing.faults.admin import AdminOperations
@@ -387,8 +388,7 @@ class Simulation:
             self.settings,
             node.clock,
             lambda: self.world.now,
-            node.saved_routes or ((first.node, first.address),),
-            node.save_routes,
+            SavedAddresses(node.saved_routes or ((first.node, first.address),), node.saved_peers, node.save_addresses),
             intent_timeout=self._intent_wait_seconds,
             cold_seconds=self.membership.cold_seconds,
             store_class=ObservedStore,

@@ -16,6 +16,7 @@ from argosy.node.storage.integrity.repair import classify_damage
 from argosy.node.storage.state.writer_process import COMMIT_DUE_SECONDS
 from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.placement.recovery.quarantine import affected_groups
+from argosy.runtime.addresses import NodeAddresses
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import DISK_CAPACITY_BYTES, CorruptBytes, SimDisk
 from argosy.testing.sim.raft_safety import CheckedLogStore, CheckedStateStore, RaftSafetyChecker
@@ -60,8 +61,9 @@ class SimNode(SimProcess):
         self.stall_seconds = 0.0  # extra latency of the next log sync
         # If set, the node crashes in its next step that sends frames, and this function picks how many are sent first.
         self.mid_step_crash: Callable[[int], int] | None = None
-        # The placement driver's members, as a real node stores them in its data directory.
-        self.saved_routes: tuple[tuple[int, str], ...] = ()
+        # The placement driver's members and the other nodes, as a real node stores them in its data directory.
+        self.saved_routes: NodeAddresses = ()
+        self.saved_peers: NodeAddresses = ()
         self.supported_versions = cluster.supported_versions  # those of the release with which it next starts
         self.saved_versions = FIRST_VERSION, FIRST_VERSION  # the cluster version, and the promised one
         self._support_version = -1  # version of the support table at the last check
@@ -81,9 +83,10 @@ class SimNode(SimProcess):
         hello: Hello = self.store.hello()
         return hello
 
-    def save_routes(self, routes: tuple[tuple[int, str], ...]) -> None:
-        """Persist the placement driver's members for the next start."""
+    def save_addresses(self, routes: NodeAddresses, peers: NodeAddresses) -> None:
+        """Persist the placement driver's members and the other nodes for the next start."""
         self.saved_routes = routes
+        self.saved_peers = peers
 
     def save_versions(self, version: int, promised: int) -> bool:
         """Persist the cluster version and the promised one. Returns False on a full disk."""

@@ -13,6 +13,7 @@ from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raftstore.store import Store
 from argosy.ranges.placement.protocol.messages import ClusterSettings
+from argosy.runtime.addresses import SavedAddresses
 from argosy.runtime.wiring import bootstrap_data, build_store
 from argosy.testing.runner.simulation import CLUSTER_ID, SimClient
 from argosy.testing.sim.cluster import SimCluster, SimNode
@@ -67,7 +68,7 @@ def _build_store(node: SimNode) -> Store:
         settings=NodeSettings(),
         now=node.clock,
         wall_clock=node.world.wall_time,
-        pd_members=node.saved_routes or ((node.node, node.address),),
+        addresses=SavedAddresses(node.saved_routes or ((node.node, node.address),)),
         versions=VersionGate(version=CLUSTER_VERSIONS.highest, promised=CLUSTER_VERSIONS.highest),
     )
 

@@ -18,15 +18,15 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import RECOVERY_ADVICE, DirectoryError, DirectoryInUse, Malformed
 from argosy.node.base.files import make_directory, sync_directory, sync_file, write_atomic
 from argosy.node.base.fork import fork_registry
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, incompatibility
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, PLANES_VERSION, incompatibility
 from argosy.node.storage.disk.ballast import Ballast
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS, low_space_reason
 
-FORMAT_VERSION = 14
+FORMAT_VERSION = 15
 FORMAT_VERSION_MIN = 5  # Format 5 has no digests in its state store. node/storage/integrity/repair.py adds them.
 # The format of each supported cluster version whose format is not FORMAT_VERSION. A directory keeps it until its node
 # promises a later version, so that the previous release can still open it (rule UP5).
-EARLIER_FORMATS: dict[int, int] = {1: 7, 2: 8, 3: 8, 4: 8, 5: 8, 6: 9, 7: 9, 8: 10, 9: 11, 10: 12, 11: 12, 12: 13}
+EARLIER_FORMATS = {1: 7, 2: 8, 3: 8, 4: 8, 5: 8, 6: 9, 7: 9, 8: 10, 9: 11, 10: 12, 11: 12, 12: 13, 13: 14}
 IDENTITY_BYTES_MAX = 1 << 20
 CLUSTER_ID_BYTES = 16
 CORES_MAX = 256
@@ -52,6 +52,7 @@ class StoredIdentity:
     - `join_token` makes a repeated join request idempotent.
     - `routes` holds the last known (node, address) pairs of the placement driver's members.
     - `cluster_version` and `promised_version` are those of `VersionGate` (node/protocol/versions.py).
+    - `peers` holds the (node, address) pairs of all other nodes, so that a start does not need the placement driver.
     """
 
     cluster: bytes
@@ -62,6 +63,7 @@ class StoredIdentity:
     routes: tuple[tuple[int, str], ...] = ()
     cluster_version: int = FIRST_VERSION
     promised_version: int = FIRST_VERSION
+    peers: tuple[tuple[int, str], ...] = ()
 
 
 @mypyc_attr(weakrefs=True)
@@ -103,7 +105,7 @@ class DataDir:
             if old.node and old.node != identity.node:
                 raise DirectoryError(f"{self.path} belongs to node {old.node}, not to node {identity.node}")
             assert identity.incarnation >= old.incarnation, "the incarnation must not decrease"
-        required = old is None or replace(old, routes=identity.routes) != identity
+        required = old is None or replace(old, routes=identity.routes, peers=identity.peers) != identity
         try:
             self._store_identity(identity, required)
         except OSError as error:
@@ -192,7 +194,7 @@ class DataDir:
         assert self.identity is not None and self.pending_recovery() is not None, (
             "the cluster can change only during a recovery"
         )
-        identity = replace(self.identity, cluster=cluster, routes=routes)
+        identity = replace(self.identity, cluster=cluster, routes=routes, peers=())
         write_atomic(self.path, "identity", _encode_identity(identity, self.format_version))
         self.identity = identity
 
@@ -396,7 +398,11 @@ def _check_release(path: Path, identity: StoredIdentity) -> None:
 
 def _encode_identity(identity: StoredIdentity, version: int = FORMAT_VERSION) -> bytes:
     fields = astuple(identity)
-    body = encode_plain((version, *(fields[:-2] if identity.promised_version == FIRST_VERSION else fields)))
+    if identity.promised_version == FIRST_VERSION:
+        fields = fields[:-3]
+    elif version < _format_of(PLANES_VERSION):
+        fields = fields[:-1]
+    body = encode_plain((version, *fields))
     return _MAGIC + crc32(body).to_bytes(4, "big") + body
 
 

@@ -38,6 +38,7 @@ from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
 from argosy.ranges.placement.protocol.messages import ClusterSettings, GetTimestamps, RelayTimestamps
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.state.state_machine import RangeState
+from argosy.runtime.addresses import SavedAddresses
 from argosy.runtime.wiring import bootstrap_data, build_store
 from argosy.testing.faults.membership import MembershipAdmin
 from argosy.testing.runner.simulation import CLUSTER_ID, SimClient
@@ -156,8 +157,7 @@ class MeteredCluster:
             NodeSettings(),
             node.clock,
             lambda: self._world.now,
-            node.saved_routes or ((1, self._nodes[0].address),),
-            node.save_routes,
+            SavedAddresses(node.saved_routes or ((1, self._nodes[0].address),)),
         )
 
     def _run_to_end(self, tasks: list[tuple[SimClient, Coro[Any]]]) -> None:

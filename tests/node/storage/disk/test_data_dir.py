@@ -145,7 +145,7 @@ def test_joining_node_stores_cluster_and_node_id_later(path: Path) -> None:
     directory.close()
 
 
-@pytest.mark.parametrize(("version", "advice"), [(1, "the version that created it"), (15, "a newer version")])
+@pytest.mark.parametrize(("version", "advice"), [(1, "the version that created it"), (16, "a newer version")])
 def test_unsupported_format_version_is_rejected(
     path: Path, monkeypatch: pytest.MonkeyPatch, version: int, advice: str
 ) -> None:

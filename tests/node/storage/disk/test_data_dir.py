@@ -153,7 +153,7 @@ def test_unsupported_format_version_is_rejected(
         other.setattr(data_dir, "FORMAT_VERSION", version)
         other.setattr(data_dir, "EARLIER_FORMATS", {})
         create_data_dir(path, IDENTITY)
-    supported_versions = f"{data_dir.FORMAT_VERSION_MIN} to 14"
+    supported_versions = f"{data_dir.FORMAT_VERSION_MIN} to 15"
     message = f"format version {version}, but this version of Argosy supports {supported_versions}: use {advice}"
     with pytest.raises(DirectoryError, match=message):
         open_data_dir(path)

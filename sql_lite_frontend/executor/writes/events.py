@@ -23,6 +23,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.triggers import Triggers
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import tuple_getter
+from argosy.sql.storage.row_encoding import row_layout
 
 
 class RowLog:
@@ -82,6 +83,7 @@ class TableEvents:
         self.unique = defaultdict[Index, RowLog](partial(RowLog, state))
         self.fired = RowLog(state)
         self.after_statement: dict[str, list[Firing]] = {}
+        self._is_postgres = state.session.backend is not None
         self._links = links
         self._triggers = triggers
 
@@ -97,14 +99,22 @@ class TableEvents:
         for positions in dict.fromkeys(link.parent_positions for link in self._links.to_children) if old_rows else ():
             new_values = map(tuple_getter(positions), new_rows) if new_rows else [()] * len(old_rows)
             pairs = zip(_old_values(positions, old_positions, old_rows), new_values, strict=False)
-            changed = [(old, new) for old, new in pairs if old != new or self._cascades_form(positions, old, new)]
+            changed = [(old, new) for old, new in pairs if old != new or self._changes_form(positions, old, new)]
             if removed := [old + new for old, new in changed if None not in old]:
                 self.removed[Removal(positions, is_delete=not new_rows)].add(removed)
 
-    def _cascades_form(self, positions: tuple[int, ...], old: Row, new: Row) -> bool:
-        """Return whether children must follow a key to an equal value, as from 1.0 to 1.00. Only CASCADE does."""
+    def _changes_form(self, positions: tuple[int, ...], old: Row, new: Row) -> bool:
+        """Return whether a change to an equal key, as from 1.0 to 1.00, starts the actions of its foreign keys.
+
+        PostgreSQL compares the stored bytes. In Argosy's dialect, the change counts only if all actions are CASCADE.
+        """
         if is_same_value(old, new):
             return False
+        layout = row_layout(tuple([self.table.columns[each].type for each in positions]))
+        if layout.encode(old) == layout.encode(new):
+            return False
+        if self._is_postgres:
+            return True
         actions = {each.action(False) for each in self._links.to_children if each.parent_positions == positions}
         return actions - {"no action"} == {"cascade"}
 

@@ -41,7 +41,7 @@ class AsyncKeyValueBase:
     """The read operations that databases and transactions share."""
 
     _runner: AsyncRunner
-    _reader: KvDatabase | KvTransaction  # serves single-key reads
+    _reader: KvDatabase | KvTransaction  # serves point reads
 
     def _read_txn(self) -> KvTransaction:
         """Return the transaction whose snapshot serves a multi-key read."""
@@ -75,7 +75,7 @@ class AsyncKeyValueBase:
 
     async def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
         """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
-        return await self._runner.run(self._read_txn().get_many(as_keys(keys)))
+        return await self._runner.run(self._reader.get_many(as_keys(keys)))
 
     async def scan(
         self,

@@ -46,7 +46,7 @@ class KeyValueBase:
     """The reads and the `db[key]` syntax that databases and transactions share."""
 
     _runner: Runner
-    _reader: KvDatabase | KvTransaction  # serves single-key reads
+    _reader: KvDatabase | KvTransaction  # serves point reads
 
     @overload
     def get(self, key: BytesOrStr) -> bytes | None: ...
@@ -83,7 +83,7 @@ class KeyValueBase:
 
     def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
         """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
-        return self._runner.run(self._read_txn().get_many(as_keys(keys)))
+        return self._runner.run(self._reader.get_many(as_keys(keys)))
 
     def scan(
         self,

@@ -156,6 +156,10 @@ class Wait:
     timeout: float = 10.0
 
 
+# The decision to fetch a timestamp into `Request.ts`, and then evaluate the query again.
+WAIT_FOR_TIMESTAMP: Final = Wait(("timestamp",))
+
+
 class Answer(FastStruct):
     """The decision to answer a request with the message `reply`."""
 

@@ -411,3 +411,6 @@ class Tag:
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589
+
+    # txn/requests/get.py
+    GET_REQUEST: Final = 880

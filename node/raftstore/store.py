@@ -447,6 +447,10 @@ class Store(StoreContext):
         """Defer a long query to the next step. Returns False if the query must run now."""
         return self.dispatcher.try_defer(request)
 
+    def await_timestamp(self, replica: Replica, request: Request) -> None:
+        """Fetch a timestamp for a request, and then pass it to its replica again."""
+        self.dispatcher.awaiting_timestamp.append((replica, request))
+
     def dispatch_to_replica(self, request: Request) -> None:
         """Dispatch a request to its replica again."""
         self.dispatcher.dispatch_to_replica(request)

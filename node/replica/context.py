@@ -116,6 +116,10 @@ class StoreContext:
         """Defer a long query because this step's scan budget is spent. Returns False if the query must run now."""
         raise NotImplementedError
 
+    def await_timestamp(self, replica: "Replica", request: Request) -> None:
+        """Fetch a timestamp for a request, and then pass it to its replica again."""
+        raise NotImplementedError
+
     def dispatch_to_replica(self, request: Request) -> None:
         """Dispatch a request to its replica again after it was parked."""
         raise NotImplementedError

@@ -22,6 +22,7 @@ from argosy.node.protocol.raft_codec import RoutedMessage
 from argosy.node.protocol.replica_state import ReplicaStateTemplate
 from argosy.node.protocol.requests import CommandRequest
 from argosy.node.protocol.state_machine import (
+    WAIT_FOR_TIMESTAMP,
     Answer,
     ApplyResult,
     GrantReadIndex,
@@ -264,6 +265,8 @@ class Replica:
         # `applying` covers everything that is applied, even in the middle of an apply.
         elif type(outcome) is GrantReadIndex:
             store.reply(request, ReadIndexGrant(self.raft.applying))
+        elif outcome is WAIT_FOR_TIMESTAMP:
+            store.await_timestamp(self, request)
         else:
             assert type(outcome) is Wait, "read must return Answer, GrantReadIndex or Wait"
             self.park(request, outcome)

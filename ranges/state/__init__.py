@@ -8,6 +8,7 @@
 - `span_cache`: the deleted spans that scans can skip, and the unchanged ones that refreshes can skip.
 - `observer`: the interface through which watches follow a range's writes.
 - `timestamp_cache`: the leader's record of served reads and in-flight writes.
+- `owed_reads`: the keys that were read without a timestamp, and still lack their entry in that record.
 - `split`: the split command, and the queries for a split key.
 - `split_finder`: the search for a split key by size or by load.
 - `merge`: the commands of a merge.

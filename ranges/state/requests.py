@@ -5,7 +5,7 @@ leadership before it calls them.
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.requests import CommandRequest, QueryRequest
@@ -24,6 +24,8 @@ class RangeCommand(CommandRequest):
     """
 
     __slots__ = ()
+    # Whether a new leader holds the command back until its timestamp cache has a low-water mark (rule L2).
+    needs_low_water_mark: ClassVar[bool] = True
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all keys that the command needs in this range lie in [start, end)."""

@@ -45,6 +45,7 @@ from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.footprints import row_footprint
 from argosy.ranges.state.large_txns import NO_AGENT, LargeTxnAgent
 from argosy.ranges.state.mvcc import MvccStorage
+from argosy.ranges.state.owed_reads import OwedReads
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest, LoadDivision, LoadSplitKeyFinder, SplitKeyFinder
 from argosy.ranges.state.statistics import EMPTY_SUMMARY, SUMMARY_FORMAT, RangeStatistics, RangeSummary, unpack_summary
@@ -303,7 +304,11 @@ class RangeStateMachine:
         """The estimated cost of all requests that this replica has received as leader, in scanned keys."""
         return self.request_count * REQUEST_WORK + self.keys_read + self.command_work
 
-    def _record_request(self, message: Any) -> None:
+    def _record_request(self, request: Request) -> None:
+        """Count the request, and let its timestamp pay for the gets that preceded its arrival (rule R8)."""
+        message, leader_state = request.message, self.leader_state
+        if request.ts and leader_state is not None and leader_state.owed_reads is not None:
+            leader_state.pay_owed_reads(request.ts, request.arrived_at)
         self.request_count += 1
         if self._load_finder is not None and isinstance(message, KeyedRequest):
             self._load_finder.record(message.key_bounds())
@@ -374,9 +379,9 @@ class RangeStateMachine:
         assert leader_state is not None, (
             f"group {self.group_id} cannot admit a write because this replica is not the leader"
         )
-        if not leader_state.writes_enabled:
+        if not leader_state.writes_enabled and command.needs_low_water_mark:
             return Wait(("open", self.group_id), self._enable_writes(leader_state))
-        self._record_request(command)
+        self._record_request(request)
         rows = command.row_count or 0
         self.command_work += COMMAND_WORK + ROW_WORK * rows + len(request.body) // COMMAND_BYTES_PER_WORK
         return command.admit(self, request, now)
@@ -388,7 +393,7 @@ class RangeStateMachine:
             return Answer(self.routing_error(request.range_version))
         if self.frozen_merge_id:
             return Answer(RangeNotReady())
-        self._record_request(query)
+        self._record_request(request)
         outcome = query.read(self, request, now)
         self.keys_read += request.keys_scanned
         return outcome
@@ -457,6 +462,23 @@ class RangeStateMachine:
         elif range_version == self.range_version:
             leader_state.record_span_read(PINNABLE_START, PINNABLE_END, first_ts + PIN_TIMESTAMPS * TIMESTAMP_STEP)
             leader_state.may_have_pins = False
+
+    def wait_for_owed_reads(self, owed: OwedReads) -> Wait:
+        """Park a write until the range's gets have their entries in the timestamp cache (rules R8 and R9)."""
+        return Wait(("owed", self.group_id), self._pay_owed_reads(self.active_leader_state, owed))
+
+    def _pay_owed_reads(self, leader_state: RangeLeaderState, owed: OwedReads) -> Coro[None]:
+        """Fetch a timestamp, and record all gets at it unless one was answered in the meantime."""
+        owed.divert_gets(self.leader_observer.now())
+        get_count = owed.get_count
+        fresh_ts = yield from self._get_timestamps(1)
+        if fresh_ts is None:
+            yield Sleep(TIMESTAMP_RETRY_SECONDS)
+            return
+        is_in_time = owed.get_count == get_count
+        owed.on_oracle_answered(is_in_time)
+        if is_in_time:
+            leader_state.pay_owed_reads(fresh_ts, inf)
 
     def _wait(self, token: tuple[Any, ...], coroutine: Coro[Any] | None, timeout: float) -> Wait:
         self.active_leader_state.parked[token] = None

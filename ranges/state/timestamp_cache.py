@@ -14,6 +14,7 @@ from argosy.ranges.base.keys import HEAVY_KEY_BYTES, PINNABLE_END, PINNABLE_STAR
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.state.large_txns import Liveness
 from argosy.ranges.state.observer import WriteGate
+from argosy.ranges.state.owed_reads import OwedReads
 
 
 class SpanTimestampCache:
@@ -100,6 +101,7 @@ class RangeLeaderState:
     - `merge_entries_in_flight` counts the merge commands that are proposed but not yet applied.
     - `may_have_pins` is false only if the timestamp cache is above every pin on the range's keys, including those of
       earlier leaders. No pin is granted while the count of `unpinning` coroutines is above zero (rule R5).
+    - `owed_reads` is None until the first get. No write of a key that it covers is admitted (rule R8).
     - `parked` holds the tokens of in-flight keys and intents that may have waiters, until they are woken.
     - `ttl_leases` holds the deadlines of the TTL leases in the range (`txn/leases/table.py`), or None.
     - `write_gate` is None until a lock or a turn is requested in the range (`txn/contention/range_gate.py`).
@@ -117,6 +119,7 @@ class RangeLeaderState:
         "low_water_mark",
         "may_have_pins",
         "merge_entries_in_flight",
+        "owed_reads",
         "parked",
         "previous_term",
         "term",
@@ -133,6 +136,7 @@ class RangeLeaderState:
         self.merge_entries_in_flight = 0
         self.writes_enabled = False
         self.may_have_pins, self.unpinning = True, 0
+        self.owed_reads: OwedReads | None = None
         self.ttl_leases: object = None
         self.write_gate: WriteGate | None = None
         self.write_pauses: list[tuple[bytes, bytes, int, float]] | None = None  # start, end, priority, time of expiry
@@ -171,11 +175,22 @@ class RangeLeaderState:
         if len(recent) + self._extra_weight > TS_CACHE_KEYS_MAX:
             self.evict_older_reads()
 
+    def pay_owed_reads(self, ts: int, before: float) -> None:
+        """Record the gets from before that time as reads at `ts`, which must have been requested after them."""
+        owed = self.owed_reads
+        assert owed is not None, "no get has been served in this term"
+        if owed.weight and (keys := owed.pop_keys(before)):
+            self.record_reads(keys, ts)
+        if (span := owed.pop_span(before)) is not None:
+            self.record_span_read(span[0], span[1], ts)
+
     def evict_older_reads(self) -> None:
         """Evict the older generation of keys, which needs no bookkeeping per read. The low-water mark covers them."""
         self.raise_low_water_mark(max(self._older.values(), default=0))
         self._older, self._recent = self._recent, {}
         self._older_extra_weight, self._extra_weight = self._extra_weight, 0
+        if self.owed_reads is not None:
+            self.owed_reads.coarsen()
 
     def expire_reads(self, write_floor: int) -> None:
         """Evict the older generation of keys if that cannot push a write, so that memory follows the recent reads."""
@@ -183,8 +198,9 @@ class RangeLeaderState:
             self.evict_older_reads()
 
     def cached_keys(self) -> int:
-        """Return the weight of the keys in both generations."""
-        return len(self._recent) + self._extra_weight + len(self._older) + self._older_extra_weight
+        """Return the weight of the keys in both generations, and of those that are owed an entry."""
+        owed_weight = 0 if self.owed_reads is None else self.owed_reads.weight
+        return len(self._recent) + self._extra_weight + len(self._older) + self._older_extra_weight + owed_weight
 
     def record_span_read(self, start: bytes, end: bytes, read_ts: int) -> None:
         """Record a read of all keys in [start, end), whether or not they exist (rule R2)."""
@@ -216,9 +232,11 @@ class RangeLeaderState:
         """Return the lowest timestamp at which a transaction may write the key.
 
         It is at least `min_commit_ts`, and above all reads, all in-flight writes and the newest version, `latest_ts`.
-        Returns 0 if the logical part is exhausted, or if the key may be pinned.
+        Returns 0 if the logical part is exhausted, or if the key may be pinned or owed an entry.
         """
         if self.is_pinned(key):
+            return 0
+        if self.owed_reads is not None and self.owed_reads.covers(key):
             return 0
         max_ts = self.max_read_ts(key)
         if max_ts == start_ts:
@@ -237,12 +255,14 @@ class RangeLeaderState:
         return self.may_have_pins and is_pinnable(key)
 
     def keys_in_use(self, keys: list[bytes], ts: int, start_ts: int) -> set[bytes]:
-        """Return those ascending `keys` with a pin, an in-flight write, or another's cache entry at or above `ts`."""
+        """Return those ascending `keys` that are pinned, owed, in flight, or read by another at or above `ts`."""
         in_use = set(filter(self.in_flight.__contains__, keys))
         if self.may_have_pins:
             in_use.update(
                 filter(is_pinnable, keys[bisect_left(keys, PINNABLE_START) : bisect_left(keys, PINNABLE_END)])
             )
+        if self.owed_reads is not None:
+            in_use.update(filter(self.owed_reads.covers, keys))
         for reads in (self._recent, self._older):
             in_use.update([key for key in filter(reads.__contains__, keys) if ts <= reads[key] != start_ts])
         if self._spans is not None:

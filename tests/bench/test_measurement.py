@@ -16,8 +16,8 @@ from argosy.node.base.codec import encode
 from argosy.node.protocol.messages import NotLeader
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.replies import Committed, ReadResponse
+from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.put import Put
-from argosy.txn.requests.read import ReadRequest
 
 KEY, VALUE, ID = b"0123456789abcdef", b"x" * 100, bytes(range(16))
 
@@ -31,7 +31,7 @@ def test_put_template_matches_the_codec():
 
 
 def test_get_template_matches_the_codec():
-    assert RequestTemplate.get(100).render(b"", b"", KEY, b"") == encode(ReadRequest((USER_SPACE + KEY,), 0))
+    assert RequestTemplate.get(100).render(b"", b"", KEY, b"") == encode(GetRequest((USER_SPACE + KEY,)))
 
 
 def test_put_template_accepts_only_a_commit_reply():

@@ -6,6 +6,7 @@ from argosy.testing.runner.simulation import Simulation
 from tests.simulator import (
     load_scenarios,
     test_counts,
+    test_gets,
     test_large_transactions,
     test_pins,
     upgrade_scenario,
@@ -23,6 +24,7 @@ SCENARIOS |= test_ownership.SCENARIOS
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
 SCENARIOS["many-spans"] = test_many_spans.run_spans
 SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
+SCENARIOS["gets"] = test_gets.run_gets
 SCENARIOS["grants"] = test_grants.run_grants
 SCENARIOS["relays"] = test_relays.run_with_relays
 SCENARIOS["surveys"] = test_collection.run_with_slow_surveys

@@ -66,14 +66,14 @@ class LoadedCluster(Simulation):
         self._run_until_done("a split", 60.0, self.admin_operations.send_until_done(AdminSplit(USER_SPACE + key)))
 
     def start_load(self, next_key: Callable[[], bytes], write: bool = False) -> None:
-        """Send gets or puts at a steady rate from now on."""
+        """Send reads or puts at a steady rate from now on. SLOWNESS assumes that each takes a timestamp."""
         database = KvDatabase(self.admin_client.client.router, timeout=10.0)  # It reads from the leaders.
 
         def client() -> Coro[None]:
             while True:
                 yield Sleep(PERIOD_SECONDS - (self.world.now + 0.001) % PERIOD_SECONDS + 0.001)
                 try:
-                    yield from database.put(next_key(), b"v") if write else database.get(next_key())
+                    yield from database.put(next_key(), b"v") if write else database.begin().get(next_key())
                 except (Unavailable, OutcomeUnknown) as error:
                     raise Violation(f"a request failed although no fault was injected: {error}") from error
 

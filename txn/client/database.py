@@ -12,8 +12,11 @@ from typing import Any, TypeVar, cast
 from mypy_extensions import mypyc_attr
 
 from argosy.node.base.coroutine import Coro, Gather, Send
-from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, RPC_TIMEOUT_SECONDS, Router, SendResult
+from argosy.node.base.errors import ClusterTooOld
+from argosy.node.protocol.versions import Unsupported
+from argosy.ranges.base.config import READ_KEYS_MAX
+from argosy.ranges.base.keys import USER_SPACE, total_weight
+from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.autocommit import AutocommitWriter, check_amount, check_version
 from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, read_error
 from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
@@ -28,13 +31,15 @@ from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.client.txn_state import SendQuery, TxnState
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, Aborted, BadInput, OutcomeUnknown, Unavailable
-from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse
+from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse, VersionedResponse
+from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest
 
 BULK_BATCH_BYTES = 256 << 10  # keys and values per message of a bulk load
 BULK_BATCH_ROWS = 2_000  # rows per message of a bulk load
 BULK_CONCURRENCY = 8
+GETS_REFUSED_SECONDS = 10.0  # how long reads take timestamps after a node of an earlier release has refused a get
 
 T = TypeVar("T")
 
@@ -65,6 +70,7 @@ class KvDatabase:
         self._committer = TxnCommitter(router, self._txn_ids)
         self._writer = AutocommitWriter(router, self._txn_ids, self._committer)
         self._nearest = nearest
+        self._gets_refused_until = 0.0
         self._fresh_selector = ReplicaSelector(router, stale_read=False)
         self._stale_selector = ReplicaSelector(router, stale_read=True)
         self._call: SendQuery = self._fresh_selector.call if nearest else router.call
@@ -104,34 +110,59 @@ class KvDatabase:
         range_key = self.keyspace.range_key(key)
         router = self.router
         range_cache = router.range_cache
-        message = ReadRequest((range_key,), 0)
+        message = GetRequest((range_key,)) if self._sends_gets() else ReadRequest((range_key,), 0)
         descriptor = None if self._nearest else range_cache.find(range_key)
         if descriptor is not None:
             node = range_cache.leaders.get(descriptor.group_id)
             if node is not None:
                 reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
                 if type(reply) is ReadResponse:
-                    router.observe_timestamp(reply.read_ts)
+                    if reply.read_ts:
+                        router.observe_timestamp(reply.read_ts)
                     return reply.values[0]
-                router.record_failure(descriptor, node, reply)
-        return (yield from self._get_with_retry(range_key, message))
+                if type(reply) is not Unsupported:
+                    router.record_failure(descriptor, node, reply)
+        response = yield from self._get_with_retry(message)
+        if type(response) is ReadResponse:
+            return response.values[0]
+        return (yield from self.begin().get(key))
 
-    def _get_with_retry(self, range_key: bytes, message: ReadRequest) -> Coro[bytes | None]:
-        """Read one key with retries, after the fast path failed or did not apply."""
-        router = self.router
+    def _sends_gets(self) -> bool:
+        """Return whether autocommit reads go without a timestamp (rule R7)."""
+        if self._gets_refused_until and self.router.now() < self._gets_refused_until:
+            return False
+        return self.keyspace.prefix == USER_SPACE and not self._nearest
+
+    def _get_with_retry(self, message: GetRequest | ReadRequest) -> Coro[ReadResponse | VersionedResponse | None]:
+        """Read sorted keys with retries. Returns None if they span ranges, or a node does not know the request."""
+        router, keys = self.router, message.keys
         deadline = router.now() + self.timeout
         while True:
-            result = yield from self._call(range_key, message, deadline - router.now())
-            if type(result.reply) is ReadResponse:
-                router.observe_timestamp(result.reply.read_ts)
-                value: bytes | None = result.reply.values[0]
-                return value
-            if type(result.reply) is not BelowSafePoint:
+            known = router.range_cache.find(keys[0])
+            if known is None and len(keys) > 1:
+                known = yield from router.locate(keys[0], deadline - router.now())
+            if known is not None and keys[-1] >= known.end:
+                return None
+            try:
+                remaining = deadline - router.now()
+                result = yield from self._call(keys[0], message, remaining, follow_range_change=len(keys) == 1)
+            except ClusterTooOld:
+                self._gets_refused_until = router.now() + GETS_REFUSED_SECONDS
+                return None
+            reply = result.reply
+            if isinstance(reply, ReadResponse | VersionedResponse):
+                router.observe_timestamp(reply.read_ts)
+                return reply
+            if reply is not MOVED and type(reply) is not BelowSafePoint:
                 raise read_error(result)
 
     def get_versioned(self, key: bytes) -> Coro[tuple[bytes | None, int]]:
         """Return the value of `key` and its version, or (None, 0) if it does not exist. Raises Unavailable."""
-        return self.begin().get_versioned(key)
+        if self._sends_gets():
+            reply = yield from self._get_with_retry(GetRequest((self.keyspace.range_key(key),), is_versioned=True))
+            if type(reply) is VersionedResponse and type(reply.response) is ReadResponse:
+                return reply.response.values[0], reply.versions[0]
+        return (yield from self.begin().get_versioned(key))
 
     def point_read(self, key: bytes) -> Send | None:
         """Return the instruction that reads a key at a fresh timestamp, or None if its leader is not cached.
@@ -249,7 +280,19 @@ class KvDatabase:
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order, from one snapshot."""
-        return self.begin().get_many(keys)
+        return self._get_many_at_once(keys) if self._sends_gets() else self.begin().get_many(keys)
+
+    def _get_many_at_once(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
+        """Read the keys with one get, or in a transaction if they do not fit into one range, request and reply."""
+        wanted = list(keys)
+        range_keys = self.keyspace.range_keys(wanted)
+        distinct = sorted(set(range_keys))
+        if distinct and total_weight(distinct) <= READ_KEYS_MAX:
+            reply = yield from self._get_with_retry(GetRequest(tuple(distinct)))
+            if type(reply) is ReadResponse and len(reply.values) == len(distinct):
+                value_by_key = dict(zip(distinct, reply.values, strict=True))
+                return [value_by_key[key] for key in range_keys]
+        return (yield from self.begin().get_many(wanted))
 
     def scan(
         self, start: bytes = b"", end: bytes | None = None, limit: int | None = None, reverse: bool = False

@@ -75,6 +75,9 @@ def blocking_intent(machine: RangeStateMachine, key: bytes, row: bytes, keys: li
 
 def refuse_timestamp(machine: RangeStateMachine, key: bytes) -> Answer | Wait:
     """Return the outcome of a write for whose key `choose_commit_ts` has found no timestamp."""
+    owed = machine.active_leader_state.owed_reads
+    if owed is not None and owed.covers(key):
+        return machine.wait_for_owed_reads(owed)
     return machine.wait_for_pins() if machine.active_leader_state.is_pinned(key) else Answer(TimestampPushed())
 
 

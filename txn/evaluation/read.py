@@ -1,4 +1,4 @@
-"""Evaluation of point reads and scans against a range's MVCC data (rules R1 to R4)."""
+"""Evaluation of point reads and scans against a range's MVCC data (rules R1 to R4, and R7)."""
 
 from bisect import bisect_left
 from dataclasses import dataclass
@@ -6,7 +6,7 @@ from itertools import accumulate
 from operator import add
 from typing import Final
 
-from argosy.node.protocol.state_machine import Answer, Request, Wait
+from argosy.node.protocol.state_machine import WAIT_FOR_TIMESTAMP, Answer, Request, Wait
 from argosy.ranges.base.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.keys import (
     ESCAPED_ZERO,
@@ -19,10 +19,12 @@ from argosy.ranges.base.keys import (
     version_suffix,
 )
 from argosy.ranges.base.messages import Intent
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import VERSION_VALUE, MvccStorage, decode_intent
+from argosy.ranges.state.owed_reads import OwedReads
 from argosy.ranges.state.span_cache import RUN_KEYS_MIN, UNCHANGED_KEYS_MIN, CachedSpan
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.protocol.replies import ReadResponse
+from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse
 
 HEAD_ROWS: Final = 64  # A forward scan reads in bulk once it has found this many rows, if it may return many more.
 
@@ -43,6 +45,32 @@ def evaluate_read(machine: RangeStateMachine, request: Request, keys: tuple[byte
     if isinstance(result, Intent):
         return machine.wait_to_read(result, read_ts)
     return Answer(ReadResponse(read_ts, result))
+
+
+def evaluate_get(machine: RangeStateMachine, request: Request, keys: tuple[bytes, ...], now: float) -> Answer | Wait:
+    """Return the newest values without a timestamp (rule R7). A get that meets a writer becomes an ordinary read."""
+    if request.ts:
+        if request.ts < machine.read_floor:
+            return Answer(BelowSafePoint(machine.read_floor))
+        return evaluate_read(machine, request, keys, request.ts)
+    leader_state = machine.active_leader_state
+    owed = leader_state.owed_reads
+    if owed is None:
+        owed = leader_state.owed_reads = OwedReads()
+    if now < owed.diverted_until:
+        return WAIT_FOR_TIMESTAMP
+    if leader_state.in_flight and not leader_state.in_flight.keys().isdisjoint(keys):
+        return WAIT_FOR_TIMESTAMP
+    request.keys_scanned = len(keys)
+    newest = read_values(machine, keys, TIMESTAMP_MAX)
+    if isinstance(newest, Intent):
+        # An intent is resolved without the oracle, but only a timestamp lets a get pass a series of them.
+        if newest.is_large or request.progress is not None:
+            return WAIT_FOR_TIMESTAMP
+        request.progress = newest
+        return machine.wait_for_intent(newest)
+    owed.add(keys, now)
+    return Answer(ReadResponse(0, newest))
 
 
 def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: int) -> tuple[bytes | None, ...] | Intent:

@@ -6,6 +6,7 @@ in one step (`read`). `check` validates a message when it is decoded.
 
 - `shapes`: the base classes for requests on one key, several keys or a span.
 - `read`: point reads, scans, refreshes and status queries.
+- `get`: autocommit reads, which need no timestamp.
 - `count`: counts of the keys in a span.
 - `sample`: random blocks of a span, and their values.
 - `spans`: the first pages of many spans.

@@ -62,6 +62,7 @@ class RollbackKey(AtKey, ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBA
     txn_id: bytes
     start_ts: int
     is_primary: bool
+    needs_low_water_mark: ClassVar[bool] = False
     permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
@@ -105,6 +106,7 @@ class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=Tag.PUT_TXN_RECO
     start_ts: int
     commit_ts: int
     explicit: bool
+    needs_low_water_mark: ClassVar[bool] = False
     permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
@@ -153,6 +155,7 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
     txn_ids: bytes
     key_commit_ts: tuple[int, ...]
     start_ts: int
+    needs_low_water_mark: ClassVar[bool] = False
 
     def check(self) -> None:
         """Validate the fields."""

@@ -8,6 +8,7 @@ from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SIZES_VERSION
 from argosy.ranges.base.keys import encode_key
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import HEAD_BYTES_MAX, SKIMMED_BYTES_MAX, SKIMMED_BYTES_PER_KEY
@@ -90,5 +91,5 @@ def with_versions(machine: Any, query: Any, reply: Any) -> Any:
         keys = [key for key, _ in reply.rows]
     else:
         return reply
-    versions = [machine.mvcc.visible_version(encode_key(key), reply.read_ts) for key in keys]
+    versions = [machine.mvcc.visible_version(encode_key(key), reply.read_ts or TIMESTAMP_MAX) for key in keys]
     return VersionedResponse(reply, tuple(versions))

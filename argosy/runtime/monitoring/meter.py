@@ -23,7 +23,7 @@ def _by_tag(**tags_by_name: tuple[int, ...]) -> dict[int, str]:
 
 
 KINDS: Final = _by_tag(
-    get=(Tag.READ_REQUEST,),
+    get=(Tag.READ_REQUEST, Tag.GET_REQUEST),
     scan=(Tag.SCAN_REQUEST, Tag.COUNT_REQUEST),
     versioned_read=(Tag.VERSIONED_READ,),
     follower_read=(Tag.FOLLOWER_QUERY, Tag.FOLLOWER_COUNT, Tag.FOLLOWER_VERSIONED_READ),

@@ -47,6 +47,7 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.count import CountRequest
+from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, ScanRequest
 from argosy.txn.requests.spans import ScanSpans
@@ -62,6 +63,7 @@ class PreconditionChecker:
         self._latest_read_ts: dict[int, int] = {}  # group -> highest timestamp at which it was read
         self._checks: dict[type, Callable[[Any, Request, Any], str]] = {
             ReadRequest: self._check_read,
+            GetRequest: self._check_read,
             ScanRequest: self._check_read,
             ScanSpans: self._check_read,
             CountRequest: self._check_read,

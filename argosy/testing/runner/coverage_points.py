@@ -246,6 +246,10 @@ RANGE_PROBES = (
         lambda args, result: result > args[2],
     ),
     CoverageProbe(
+        "ranges: write waits for the entry of a get (R8)",
+        "argosy.ranges.state.state_machine:RangeStateMachine.wait_for_owed_reads",
+    ),
+    CoverageProbe(
         "ranges: read waits for an in-flight write (R1)",
         "argosy.ranges.state.state_machine:RangeStateMachine.wait_for_write",
     ),

@@ -8,6 +8,7 @@ state_store.py        an in-memory state store
 page_cache.py         the keys that a node must read from a slow disk
 cluster.py            nodes that start, crash and restart, and the cluster of them
 raft_safety.py        checks of Raft's safety properties, fed by the log and state stores
+get_model.py          the timestamps at which the MVCC model checks the gets that have none
 mvcc_model.py         a reference model that checks every read and commit against the applied versions
 clearing_model.py     its check of the rows that vanish with a dropped table
 summaries.py          the check of each replica's summary against its rows

@@ -3,6 +3,7 @@
 Workloads detect a broken rule only if a client observes an anomaly. This model detects the violation itself:
 
 - A read returns the newest version below its timestamp, whatever is written later (rules R1 to R4 and L2).
+- A get without a timestamp is such a read, above all timestamps that were in use when it arrived (rules R7 and R8).
 - A committed transaction has exactly one version of each written key, all at commit_ts (rules C2 to C5 and X5).
 - Its read set did not change between start_ts and commit_ts (rules C2 and C5).
 - It is not sent again to a range that has changed (rule M4).
@@ -29,6 +30,7 @@ from argosy.ranges.placement.protocol.messages import RaiseGcBounds
 from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE, decode_intent
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.clearing_model import Removal, check_removals
+from argosy.testing.sim.get_model import GetPositions
 from argosy.testing.sim.state_store import RowMutation
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.protocol.programs import PROGRAM_LOADERS
@@ -56,6 +58,7 @@ from argosy.txn.requests.conditional import Add, ConditionalCommand, Conditional
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.gc import RaiseMinStartTs, RaiseSafePoint
+from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.large import CommitLargeTxn, LargeRefresh
 from argosy.txn.requests.locked_commit import LockedCommit
 from argosy.txn.requests.put import Put
@@ -103,16 +106,19 @@ class MvccModel:
         self._refusals: list[RequestResponse] = []
         self._large_refreshes: list[LargeRefresh] = []  # those that found no change
         self.large_commit_count = 0
+        self.gets = GetPositions()
 
     def attach(self, store: Any) -> None:
         """Intercept the replies of a newly started `ObservedStore`."""
         reply = store.reply
+        self.gets.attach(store)
 
         def recording_reply(request: Request, response: Any) -> None:
+            checked = self.gets.with_timestamp(store, request, response)
             handler = _RESPONSE_HANDLERS.get(type(response))
             # A proxied reply is recorded on the node that made it.
             if handler is not None and type(request.message) is not ProxyRequest:
-                handler(self, request, response)
+                handler(self, request, checked)
             reply(request, response)
 
         store.reply = recording_reply
@@ -197,7 +203,8 @@ class MvccModel:
 
     def _on_versioned_read(self, request: Request, response: Any) -> None:
         message: Any = request.message
-        query, inner = message.query, response.response
+        query = ReadRequest(message.keys, 0) if type(message) is GetRequest else message.query
+        inner = response.response
         self._reads.append((message, response) if type(message) is ScanHeads else (query, inner))
         keys = query.keys if type(query) is ReadRequest else [key for key, _ in inner.rows]
         self._versioned_reads += [
@@ -279,7 +286,7 @@ class MvccModel:
         versions = self.versions()
         history = _VersionHistory(versions, check_removals(self._removals, versions))
         for message, response in self._reads:
-            if type(message) is ReadRequest:
+            if type(message) in (ReadRequest, GetRequest):
                 is_full = sum(len(each or b"") for each in response.values) >= READ_BYTES_MAX  # It may then end early.
                 history.check_values(zip(message.keys, response.values, strict=not is_full), response.read_ts)
             elif type(message) is ScanRequest:

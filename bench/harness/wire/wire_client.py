@@ -19,8 +19,8 @@ from argosy.node.transport.sockets import tune_loopback
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.messages import EpochNotMatch, RangeNotReady
 from argosy.txn.protocol.replies import Committed, ReadResponse
+from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.put import Put
-from argosy.txn.requests.read import ReadRequest
 
 RECEIVE_BYTES = 1 << 18
 ID_PLACEHOLDER = b"\xa1" * 16
@@ -65,7 +65,7 @@ class RequestTemplate:
     def get(cls, value_bytes: int) -> "RequestTemplate":
         """Build the template of an autocommit get."""
         value = b"\xa4" * value_bytes
-        before, after = _split(encode(ReadRequest((USER_SPACE + KEY_PLACEHOLDER,), 0)), KEY_PLACEHOLDER)
+        before, after = _split(encode(GetRequest((USER_SPACE + KEY_PLACEHOLDER,))), KEY_PLACEHOLDER)
         first, rest = _split(encode(ReadResponse(TIMESTAMP_PLACEHOLDER, (value,))), TIMESTAMP_BYTES)
         head, tail = _split(rest, value)
         return cls((before, b"", b"", after, b""), first, lambda expected: head + expected + tail)

@@ -119,6 +119,7 @@ def test_one_way_partition_blocks_only_one_direction(c):
         c.database["k"] = "the request is lost"
     c.heal()
     assert c.database["k"] == b"1"
+    c.database["k"] = "2"  # A client without a recent timestamp would not even send the next put.
     c.partition(c.nodes, {"client"}, one_way=True)
     with pytest.raises(argosy.OutcomeUnknown):
         c.database["k"] = "the response is lost"

@@ -33,6 +33,7 @@ CLIENT_REQUESTS = {
         "GetTimestamps",
         "GetRoutes",
         "ReadRequest",
+        "GetRequest",
         "ScanRequest",
         "CountRequest",
         "ChooseBlocks",

@@ -21,6 +21,7 @@ class PointWrite(split_finder.KeyedRequest, Message, frozen=True, tag=250):
     kind: ClassVar[str] = "command"
     needs_timestamp: ClassVar[bool] = False
     row_count: ClassVar[int] = 1
+    needs_low_water_mark: ClassVar[bool] = True
 
     def within(self, start: bytes, end: bytes) -> bool:
         return start <= self.key < end

@@ -93,6 +93,12 @@ SHORTCUTS = (
         never(f"{DATABASE}.get", "node is not None"),
     ),
     Shortcut(
+        "untimed-gets",
+        "A later write of the key commits above a timestamp from after the get (rule R8).",
+        "remote-gets",
+        never(f"{DATABASE}._sends_gets", "self.keyspace.prefix == USER_SPACE"),
+    ),
+    Shortcut(
         "direct-puts",
         "The router's retry knows whether the first request may have applied.",
         "concurrent-puts",

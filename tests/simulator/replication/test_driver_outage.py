@@ -28,7 +28,7 @@ def test_only_work_without_new_timestamps_continues():
                 cluster.run_for(4)
             assert read_stale() == watch.next_batch(2).changes[0].value == b"old"
             stopped = (
-                lambda: db.get("a"),
+                lambda: list(db.scan("a", "b")),
                 lambda: db.put("a", "new"),
                 lambda: db.lease(5),
                 db.lock("other").try_acquire,

@@ -77,6 +77,7 @@ def reads_of(key):
     )
     return [
         make("PushWriters", key, end),
+        *([make("GetRequest", (key,))] if key.startswith(USER_SPACE) else []),
         spans := make("ScanSpans", ((key, end),), 0, False, 0),
         make("FollowerScanSpans", spans, False),
         make("CountSkipped", key, end),

@@ -3,6 +3,7 @@
 import pytest
 
 from argosy.node.protocol.messages import Busy, NotLeader, Refused
+from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.placement.protocol.messages import GetTimestamps
@@ -22,6 +23,7 @@ from argosy.txn.protocol.replies import (
     TimestampPushed,
     TxnAborted,
 )
+from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.resolve import RollbackKey
@@ -165,9 +167,7 @@ def test_put_that_is_always_rejected_raises_unavailable():
 
 def test_refused_read_reports_the_reason():
     harness = with_leader(
-        RouterHarness(
-            lambda send: Refused("ask for less") if type(send.message) in (ReadRequest, ScanRequest) else None
-        )
+        RouterHarness(lambda send: Refused("ask for less") if type(send.message) in (GetRequest, ScanRequest) else None)
     )
     database = KvDatabase(harness.router)
     for read in (database.get(b"k"), database.get_many([b"k"]), database.scan()):
@@ -189,7 +189,7 @@ def slow_responder(harness: RouterHarness, reply):
 
 def test_busy_leader_is_reported_as_overloaded():
     harness = with_leader(
-        RouterHarness(lambda send: Busy() if type(send.message) in (ReadRequest, ScanRequest, Put) else None)
+        RouterHarness(lambda send: Busy() if type(send.message) in (GetRequest, ScanRequest, Put) else None)
     )
     database = KvDatabase(harness.router, timeout=1.0)
     for operation in (database.get(b"k"), database.scan(), database.put(b"k", b"v")):
@@ -222,8 +222,24 @@ def test_rolled_back_put_is_aborted():
 def test_get_with_a_cached_route_is_one_message():
     harness, database = scripted_database(ReadResponse(3 << 16, (b"v",)))
     assert with_leader(harness).run(database.get(b"k")) == b"v"
-    assert harness.messages() == [ReadRequest((b"\x10k",), 0)]
+    assert harness.messages() == [GetRequest((b"\x10k",))]
     assert harness.router.latest_ts == 3 << 16
+
+
+def test_gets_take_timestamps_for_a_while_after_an_older_node_has_refused_one():
+    replies = {GetRequest: Unsupported("unknown tag"), ReadRequest: ReadResponse(3 << 16, (b"v",))}
+    harness = with_leader(RouterHarness(lambda send: replies.get(type(send.message))))
+    database = KvDatabase(harness.router)
+    assert harness.run(database.get(b"k")) == b"v"
+    replies[GetRequest] = ReadResponse(0, (b"upgraded",))
+    assert harness.run(database.get(b"k")) == b"v"
+    harness.coroutines.now += 11
+    assert harness.run(database.get(b"k")) == b"upgraded"
+
+
+def test_get_many_starts_again_in_a_transaction_after_a_partial_reply():
+    harness, database = scripted_database(ReadResponse(0, (b"old",)), ReadResponse(3 << 16, (b"1", b"2")))
+    assert with_leader(harness).run(database.get_many([b"b", b"a", b"b"])) == [b"2", b"1", b"2"]
 
 
 def test_get_below_the_safe_point_is_retried():
@@ -241,7 +257,7 @@ def test_next_operation_avoids_a_dead_leader():
     harness, database = scripted_database(None, ReadResponse(1, (b"a",)), ReadResponse(2, (b"b",)))
     with_leader(harness).run(database.get(b"k"))
     harness.run(database.get(b"k"))
-    nodes = [each.node for each in harness.sent if type(each.message) is ReadRequest]
+    nodes = [each.node for each in harness.sent if type(each.message) is GetRequest]
     assert nodes[0] == 1 and nodes[2] == nodes[1] != 1
 
 

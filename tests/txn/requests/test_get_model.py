@@ -1,4 +1,4 @@
-"""Rules R7 to R9 hold in every interleaving of the model, and each of their conditions is needed."""
+"""Rules R7 and R8 hold in every interleaving of the model, and each of their conditions is needed."""
 
 import pytest
 

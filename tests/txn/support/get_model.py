@@ -1,6 +1,6 @@
-"""An exhaustive model of gets without a timestamp (rules R7 to R9). It shares no code with the product.
+"""An exhaustive model of gets without a timestamp (rules R7 and R8). It shares no code with the product.
 
-A scenario is a few actors, each a list of atomic steps. `explore` visits every interleaving. It judges a history only by
+A scenario is a few actors, each a list of atomic steps. `explore` visits every interleaving. It judges a history by
 what its clients saw: some serial order must explain all reads, and agree with real time.
 """
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.ranges.base.keys import VERSION_KIND, decode_key, version_commit_ts
+from argosy.ranges.base.keys import USER_SPACE, VERSION_KIND, decode_key, version_commit_ts
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.mvcc import VERSION_TXN_ID
 from argosy.txn.client.commit.committer import TxnIdGenerator
@@ -63,7 +63,11 @@ class Operation:
     def run_autocommit(self, cluster: InMemoryCluster, database: KvDatabase) -> Coro[None]:
         if self.reads:
             value = yield from database.get(self.reads[0])
-            self.start_ts = database.router.latest_ts
+            self.start_ts = database.router.latest_ts or next(
+                point
+                for at, keys, values, point in cluster.untimed_gets
+                if at >= self.begin and (keys, values) == ((USER_SPACE + self.reads[0],), (value,))
+            )
             self.observe(self.reads[0], value)
             self.read_end = cluster.now
         elif self.deletes:
@@ -239,7 +243,7 @@ def find_violations(cluster: InMemoryCluster, operations: list[Operation]) -> li
 
 def check_serial_order(included: list[tuple[int, int, float, float, Operation]], rows: list[Any]) -> list[str]:
     """Check that the order by commit_ts agrees with real time, with all reads and with the final state."""
-    included.sort(key=lambda row: row[:2])
+    included.sort(key=lambda row: row[:3])
     state: dict[bytes, str] = {}
     for index, (_, kind, begin, _, each) in enumerate(included):
         for _, _, _, end, later in included[index + 1 :]:

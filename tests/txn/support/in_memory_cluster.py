@@ -15,16 +15,17 @@ from typing import Any
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.messages import GroupNotFound, NotLeader, Refused
-from argosy.node.protocol.state_machine import Answer, Proposal, Request, StartGroup, Wait
+from argosy.node.protocol.state_machine import WAIT_FOR_TIMESTAMP, Answer, Proposal, Request, StartGroup, Wait
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.replica.proposal_batch import build_entries, split_outcomes
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, VERSION_KIND
-from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from argosy.txn.protocol.config import TXN_LIVENESS_SECONDS
+from argosy.txn.protocol.replies import ReadResponse
 from tests.ranges.support.fakes import FakeView
 from tests.txn.support.actors import NODES, InMemoryClient, InMemoryNode
 from tests.txn.support.faults import FaultInjector
@@ -93,6 +94,7 @@ class InMemoryCluster(FaultInjector):
         self.nodes = {number: InMemoryNode(self, number) for number in NODES}
         self.clients: list[InMemoryClient] = []
         self.reply_callbacks: dict[int, Callable[[Any], None]] = {}
+        self.untimed_gets = []  # (time, keys, values, the point in the serial order that rule R7 promises)
         edges = (MIN_KEY, *splits, MAX_KEY)
         for number, (start, end) in enumerate(pairwise(edges), 1):
             self.create_range(number, RangeState(start, end).pack())
@@ -247,7 +249,12 @@ class InMemoryCluster(FaultInjector):
         if type(outcome) is Proposal:
             self.propose(group, outcome, request)
         elif type(outcome) is Answer:
+            if type(outcome.reply) is ReadResponse and not outcome.reply.read_ts:
+                point = self.last_ts * TIMESTAMP_STEP | LOGICAL_MAX
+                self.untimed_gets.append((self.now, request.message.keys, outcome.reply.values, point))
             self.reply(request, outcome.reply)
+        elif outcome is WAIT_FOR_TIMESTAMP:
+            self.dispatch_with_timestamp(node, request)
         else:
             self.park(group, request, outcome, None)
 

@@ -66,7 +66,7 @@ def model_with(*versions, write_sets=()):
 def respond(model, *exchanges, range_version=1):
     """Send the (request, response) pairs through a store that the model observes, and return what the store sent."""
     sent = []
-    store = SimpleNamespace(reply=lambda request, response: sent.append(response))
+    store = SimpleNamespace(reply=lambda request, response: sent.append(response), handle_requests=None)
     model.attach(store)
     for message, response in exchanges:
         store.reply(Request(1, 1, 7, range_version, b"", message, 0.0), response)

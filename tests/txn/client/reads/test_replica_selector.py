@@ -20,6 +20,7 @@ from argosy.txn.client.reads.replica_selector import AVOID_SECONDS
 from argosy.txn.protocol.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse, ScanResponse
 from argosy.txn.requests.follower_read import POINT_KEYS_MAX, FollowerQuery, FollowerReadIndex
+from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from tests.ranges.support.fakes import FakeView, standalone_range
 from tests.ranges.support.router_harness import RouterHarness, make_range, scripted_responder
@@ -45,7 +46,9 @@ def scripted_database(*replies, nearest=True) -> tuple[RouterHarness, KvDatabase
 
 def reads_sent(harness: RouterHarness) -> list[tuple[int, type]]:
     return [
-        (send.node, type(send.message)) for send in harness.sent if type(send.message) in (FollowerQuery, ReadRequest)
+        (send.node, type(send.message))
+        for send in harness.sent
+        if type(send.message) in (FollowerQuery, GetRequest, ReadRequest)
     ]
 
 
@@ -59,7 +62,7 @@ def test_read_goes_to_the_nearest_replica():
 def test_read_goes_to_the_leader_by_default():
     harness, database = scripted_database(ReadResponse(7, (b"v",)), nearest=False)
     assert harness.run(database.get(b"k")) == b"v"
-    assert reads_sent(harness) == [(1, ReadRequest)]
+    assert reads_sent(harness) == [(1, GetRequest)]
 
 
 def test_nearest_replica_that_is_leader_gets_a_plain_read():

@@ -1,0 +1,105 @@
+"""Gets without a timestamp, under faults and without the placement driver (rules R7 to R9)."""
+
+from collections import Counter
+from unittest.mock import patch
+
+import pytest
+
+import argosy
+import argosy.testing
+from argosy.bench.scenarios.planes.outages import move_range_apart
+from argosy.node.base.coroutine import Sleep
+from argosy.ranges.base.config import OWED_KEYS_MAX
+from argosy.ranges.state import owed_reads
+from argosy.testing.runner.simulation import Simulation
+from argosy.testing.workloads.base import Workload
+from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
+
+
+class GetWorkload(Workload):
+    """Gets race with puts, and with blind transactions that commit at old timestamps. The MVCC model checks them."""
+
+    name = "gets"
+    concurrency = 3
+
+    def __init__(self, rng, clock):
+        super().__init__(rng, clock)
+        self.keys = [b"k%d" % number for number in range(6)]
+
+    def step(self, client, database):
+        key, pair = self.rng.choice(self.keys), self.rng.sample(self.keys, 2)
+        operations = (
+            database.get(key),
+            database.get_versioned(key),
+            database.get_many(pair),
+            database.put(key, b"%d" % self.next_unique_id()),
+            self._write_late(database, pair[: self.rng.randint(1, 2)]),
+            self._write_late(database, [key, *[b"k-%d" % each for each in range(SORTED_WRITES_MIN)]]),
+        )
+        yield from self.run_operation(client, self.rng.choices(operations, (12, 3, 3, 3, 2, 1))[0])
+
+    def finish(self, database):
+        yield from self.retry_until_ok(lambda: database.get_many(self.keys))
+
+    def check(self):
+        pass
+
+    def _write_late(self, database, keys):
+        transaction = database.begin()
+        yield from transaction.state.ensure_start_ts()
+        yield Sleep(self.rng.uniform(0, 0.3))
+        transaction.write_many(dict.fromkeys(keys, b"%d" % self.next_unique_id()))
+        yield from transaction.commit()
+
+
+def run_gets(seed):
+    """Run the workload for one seed, most with a tiny set or short diversions. The planted bugs use this too."""
+    limits = {"OWED_KEYS_MAX": (1, OWED_KEYS_MAX)[seed % 2], "GETS_DIVERTED_SECONDS": (1e-4, 1e-4, 0.25)[seed % 3]}
+    with patch.multiple(owed_reads, **limits):
+        return Simulation(seed, GetWorkload, 8.0).run()
+
+
+def test_gets_agree_with_real_time_under_faults():
+    totals = Counter()
+    for seed in range(3):
+        simulation = run_gets(seed)
+        totals.update(simulation.totals(), untimed=simulation.cluster.safety.mvcc_model.gets.count)
+    assert totals["untimed"] > 100 and totals["faults"]
+
+
+@pytest.fixture
+def cluster():
+    """Return a cluster whose only range shares no node with the placement driver."""
+    with argosy.testing.cluster(nodes=6, seed=1) as cluster:
+        db = cluster.database
+        db.runner.run(move_range_apart(db._core, set(cluster.nodes)))
+        yield cluster
+
+
+def stop_placement_driver(cluster):
+    members = list(cluster.database.router.range_cache.pd_nodes)[:2]
+    for node in members:
+        cluster.crash(node)
+    cluster.run_for(2)
+    return members
+
+
+def test_gets_outlast_the_placement_driver_a_stranded_writer_and_their_leader(cluster):
+    db = cluster.database
+    version = db.put("a", "old")
+    with pytest.raises((argosy.Unavailable, argosy.OutcomeUnknown, argosy.Aborted)), db.transaction() as transaction:
+        transaction["a"] = transaction["a"] + b"er"
+        members = stop_placement_driver(cluster)
+        assert db.get("a") == b"old"
+    for minute in range(5):
+        others = [f"{minute}/{each}" for each in range(OWED_KEYS_MAX)]
+        assert db.get_many([*others, "a"]) == [None] * len(others) + [b"old"]
+        assert db.get_versioned("a") == (b"old", version)
+        if minute == 2:
+            cluster.crash(cluster.leader("a"))
+        cluster.run_for(60)
+    for node in members:
+        cluster.restart(node)
+    cluster.run_for(12)
+    db["a"] = "new"
+    assert db.get("a") == b"new"

@@ -57,7 +57,7 @@ def prepare_temporary_commit(state: TransactionState) -> Coro[None]:
     tables = yield from find_in_catalog(transaction, start, lambda _, stored: decode_table(stored), end)
     _require_no_orphans(tables, state.session.on_commit)
     if may_be_reader and _writes_only_within(transaction, _temporary_spans(schema, tables)):
-        attempt.add_reads(attempt.take_reads().under((SQL_SPACE + keys.table_prefix(keys.CATALOG_TABLE_ID),)))
+        attempt.keep_reads_under(SQL_SPACE + keys.table_prefix(keys.CATALOG_TABLE_ID))
 
 
 def _require_no_orphans(tables: Sequence[Table], on_commit: Mapping[int, str]) -> None:

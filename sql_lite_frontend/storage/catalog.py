@@ -63,7 +63,7 @@ class VersionReader(Revalidation):
 class Schema:
     """The cached descriptors and plans of one catalog version. A None in a cache records a missing object.
 
-    Every entry is created by `fill`, which keeps it only if it was read at this version. A schema that `is_private`
+    Every entry but `access` is created by `fill`, which keeps it only if it was read at this version. A schema that `is_private`
     belongs to one piece of work, and to no version.
 
     A schema change reads the catalog through `Schema(caching=False)`. It then sees its own writes, and cannot leave
@@ -149,13 +149,7 @@ class Schema:
 
     def read(self, transaction: KvTransaction, keys: tuple[bytes, ...]) -> Coro[list[bytes | None]]:
         """Read keys of the catalog for a cache of this schema."""
-        state = transaction.state
-        range_keys = map(transaction.range_key, keys if self._is_shared else ())
-        unread = [each for each in range_keys if each not in state.reads]
-        values = yield from transaction.get_many(keys)
-        for each in unread:
-            state.reads.pop(each, None)
-        return values
+        return transaction.peek_many(keys) if self._is_shared else transaction.get_many(keys)
 
     def _scan(self, transaction: KvTransaction, prefix: bytes) -> Coro[list[Row]]:
         return _peek_all(transaction, prefix) if self._is_shared else transaction.scan(prefix, prefix_end(prefix))

@@ -160,7 +160,7 @@ class CatalogDependency(VersionReader):
         self._version = schema.version
         self.version_ts = state.start_ts
         self._used[schema] = None
-        state.reads[self.key] = None
+        state.record_keys((self.key,))
 
     def reusable_snapshot(self, table: Table) -> int:
         """Return a snapshot that has had the `pinned_schema`, for a statement on a locked row of `table` (rule N14).

@@ -121,13 +121,15 @@ class SqlTransaction(KvTransaction):
         rows = None if limit is None else index(limit)
         return self.loading.scan_page(start, end, rows, bool(reverse), self.read_savepoint)
 
-    def scan_pages(self, spans: Sequence[Span], limit: int | None, reverse: bool) -> Coro[Sequence[ScanPage]]:
+    def scan_pages(
+        self, spans: Sequence[Span], limit: int | None, reverse: bool, tracked: bool = True
+    ) -> Coro[Sequence[ScanPage]]:
         """Fetch the first page of each span."""
         if self.loading is not None and any(self.is_unpublished(start) for start, _ in spans):
-            return scan_separately(self, spans, limit, reverse)
-        return scan_pages(self, spans, limit, reverse)
+            return scan_separately(self, spans, limit, reverse, tracked)
+        return scan_pages(self, spans, limit, reverse, tracked)
 
-    def peek_page(self, start: bytes, end: bytes, limit: int, reverse: bool) -> Coro[ScanPage]:
+    def peek_page(self, start: bytes, end: bytes, limit: int | None, reverse: bool) -> Coro[ScanPage]:
         """Fetch one page of a scan without adding anything to the read set."""
         if self.is_unpublished(start):
             return self.scan_page(start, end, limit, reverse)
@@ -135,13 +137,7 @@ class SqlTransaction(KvTransaction):
 
     def peek_pages(self, spans: Sequence[Span], limit: int | None, reverse: bool) -> Coro[Sequence[ScanPage]]:
         """Fetch the first page of each span without adding anything to the read set."""
-        state = self.state
-        tracked = state.spans, state.scanned_rows
-        state.spans = []
-        try:
-            return (yield from self.scan_pages(spans, limit, reverse))
-        finally:
-            state.spans, state.scanned_rows = tracked
+        return self.scan_pages(spans, limit, reverse, tracked=False)
 
     def peek_last_key(self, start: bytes, end: bytes) -> Coro[bytes | None]:
         """Return the last key in [start, end), or None, without adding anything to the read set."""

@@ -273,6 +273,10 @@ class KvTransaction:
         """Return the values of `keys` in the same order. Ranges are read in parallel."""
         return self.state.get_many(self.keyspace, keys, self._earlier_writes())
 
+    def peek_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
+        """Read like `get_many`, but leave the keys out of the read set. Something else must protect their values."""
+        return self.state.get_many(self.keyspace, keys, self._earlier_writes(), tracked=False)
+
     def forget_read(self, key: bytes) -> None:
         """Remove a point read from the read set. The caller must have another reason why its commit is valid."""
         self.state.reads.pop(self.keyspace.range_key(key), None)
@@ -310,14 +314,10 @@ class KvTransaction:
 
         The answer is a hint: a concurrent transaction can change it without a conflict.
         """
-        state = self.state
-        tracked = state.spans, state.scanned_rows
-        state.spans = []
-        try:
-            rows = yield from self.scan(start, end, 1, reverse=True)
-        finally:
-            state.spans, state.scanned_rows = tracked
-        return rows[0][0] if rows else None
+        page = ScanPage([], end)
+        while page.resume_key is not None and not page.rows:
+            page = yield from self.peek_page(start, page.resume_key, 1, reverse=True)
+        return page.rows[0][0] if page.rows else None
 
     def scan_versioned(
         self, start: bytes = b"", end: bytes | None = None, limit: int | None = None
@@ -410,7 +410,7 @@ class KvTransaction:
             resume_key = rows[-1][0] + (b"" if reverse else b"\x00")
         return rows, resume_key
 
-    def peek_page(self, start: bytes, end: bytes, limit: int, reverse: bool) -> Coro[ScanPage]:
+    def peek_page(self, start: bytes, end: bytes, limit: int | None, reverse: bool) -> Coro[ScanPage]:
         """Fetch one page like `scan_page`, but leave it out of the read set. No result or write may depend on it."""
         return self._scan_page(start, end, limit, reverse, None, tracked=False)
 

@@ -5,6 +5,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, cast
 
 from sortedcontainers import SortedDict
@@ -23,6 +24,7 @@ from argosy.txn.client.context import CommitGuard, CommitHook, Revalidation
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.reads.activity import Activity
 from argosy.txn.client.reads.holds import HoldClient
+from argosy.txn.client.reads.position import ReadPosition
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.spans import coalesce_spans, condense_keys
@@ -253,7 +255,7 @@ class TxnState:
                 raise self.too_old()
             router.record_failure(descriptor, node, reply)
         values = yield from self._read((range_key,), skip_fast_path=True)
-        return values[0]
+        return self._record_values([range_key], values)
 
     def _run_before_snapshot(self, key: bytes | None) -> Coro[ReadResponse | None]:
         hook, self.before_snapshot = self.before_snapshot, None
@@ -263,25 +265,27 @@ class TxnState:
         """Add `keys` to the read set, keep the prefetched values, and return the first value."""
         for key, value in zip(keys[1:], values[1:], strict=True):
             self._prefetched[key] = value
-        self._record_keys(keys)
+        self.record_keys(keys)
         return values[0]
 
-    def _record_keys(self, keys: Iterable[bytes]) -> None:
+    def record_keys(self, keys: Iterable[bytes]) -> None:
+        """Add keys to the read set."""
         if not self.read_only:
             reads = self.reads
             reads.update(dict.fromkeys(keys))
             if (count := len(reads)) > self.keys_max:
+                reads = self.reads = dict(reads)  # A `ReadPosition` may refer to the old keys.
                 self.key_spans = coalesce_spans([*self.key_spans, *condense_keys(reads, self.keys_max // 2)])
                 self.scanned_rows += count - len(reads)
 
     def get_many(
-        self, keyspace: Keyspace, keys: Iterable[bytes], earlier: PagedWrites | None
+        self, keyspace: Keyspace, keys: Iterable[bytes], earlier: PagedWrites | None, tracked: bool = True
     ) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order. Ranges are read in parallel."""
         self.require_open()
         range_keys = [keyspace.range_key(key) for key in keys]
         value_by_key = self.find_writes(range_keys) if earlier is None else earlier.find(range_keys)
-        missing = sorted({key for key in range_keys if key not in value_by_key})
+        stored = missing = sorted({key for key in range_keys if key not in value_by_key})
         is_direct = self._leader_reads and total_weight(missing) <= READ_KEYS_MAX
         routes = self._router.range_cache.route_keys(missing) if is_direct else []
         if len(routes) > 1:
@@ -299,18 +303,19 @@ class TxnState:
             values = yield from Gather(tuple([self._read(batch) for batch in batches]))
         for batch, part in zip(batches, values, strict=True):
             value_by_key.update(zip(batch, part, strict=True))
+        if tracked and stored:
+            self.record_keys(stored)
         return [value_by_key[key] for key in range_keys]
 
     def _record_replies(
         self, keys: list[bytes], routes: list[KeyRoute], replies: tuple[Any, ...], values: dict[bytes, bytes | None]
     ) -> list[bytes]:
-        """Store successful replies in `values` and add their keys to the read set. Returns the keys to retry."""
+        """Store successful replies in `values`. Returns the keys to retry."""
         retry_keys: list[bytes] = []
         for (descriptor, node, key_slice), reply in zip(routes, replies, strict=True):
             route_keys = keys[key_slice]
             if type(reply) is ReadResponse and len(reply.values) == len(route_keys):
                 values.update(zip(route_keys, reply.values, strict=True))
-                self._record_keys(route_keys)
             else:
                 self._router.record_failure(descriptor, node, reply)
                 retry_keys += route_keys
@@ -330,6 +335,34 @@ class TxnState:
         """Return the read set."""
         spans = [*self.spans, *self.key_spans] if self.key_spans else self.spans
         return ReadSet(self.start_ts, self.reads, spans, self.scanned_rows)
+
+    def read_position(self) -> ReadPosition:
+        """Return the present state of the read set, for `restore_reads`."""
+        return ReadPosition(self.reads, len(self.reads), self.spans, len(self.spans), self.key_spans, self.scanned_rows)
+
+    def restore_reads(self, position: ReadPosition) -> None:
+        """Forget the reads since `position`. No result or write may depend on them."""
+        self.reads = position.keys
+        while len(self.reads) > position.key_count:
+            self.reads.popitem()
+        self.spans = position.spans[: position.span_count]
+        self.key_spans = position.key_spans
+        self.scanned_rows = position.scanned_rows
+        self._prefetched = {}
+
+    def forget_keys_since(self, position: ReadPosition, prefix: bytes) -> None:
+        """Forget the keys under `prefix` that were read since `position`, because a span covers them."""
+        for key in list(islice(self.reads, position.key_count, None)):
+            if key.startswith(prefix):
+                del self.reads[key]
+
+    def keep_reads_under(self, prefix: bytes) -> None:
+        """Forget all reads that lie outside `prefix`."""
+        self.add_reads(self.take_reads().under((prefix,)))
+
+    def has_read_only(self, key: bytes) -> bool:
+        """Return whether the read set holds nothing, apart from `key`."""
+        return not (self.spans or self.key_spans) and self.reads.keys() <= {key}
 
     def take_reads(self) -> ReadSet:
         """Empty the read set, and return what it held."""
@@ -402,7 +435,7 @@ class TxnState:
         self.reads[range_key] = None
 
     def _read(self, keys: tuple[bytes, ...], skip_fast_path: bool = False) -> Coro[tuple[bytes | None, ...]]:
-        """Read keys that are believed to be in one range, and add them to the read set."""
+        """Read keys that are believed to be in one range."""
         fetched: tuple[bytes | None, ...] = ()
         remaining = keys
         while reply := (
@@ -411,7 +444,6 @@ class TxnState:
             fetched += cast(tuple[bytes | None, ...], reply.values)
             remaining = keys[len(fetched) :]
             if not remaining:  # Keys remain if their values did not fit in the reply.
-                self._record_keys(keys)
                 return fetched
         yield from self.ensure_start_ts()
         batches = yield from self._router.batch_by_range(keys, bytes, key_weight, READ_KEYS_MAX)

@@ -8,7 +8,6 @@ have seen its constraint already.
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from itertools import islice
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -202,12 +201,9 @@ def _beside_writers(
         if committed is None or own is None or not keeps_writes_valid(committed, own):
             yield from validate(context)
             return
-    earlier = transaction.state.take_reads()
-    try:
-        yield from validate(replace(context, depends_on_rows=False))
-    finally:
-        transaction.state.take_reads()
-        transaction.state.add_reads(earlier)
+    position = transaction.state.read_position()
+    yield from validate(replace(context, depends_on_rows=False))
+    transaction.state.restore_reads(position)
 
 
 def drop_constraint(context: SchemaContext, table: Table, action: changes.DropMember) -> Coro[None]:
@@ -263,18 +259,16 @@ def validate_foreign_key(context: SchemaContext, child: Table, key: ForeignKey, 
     if parent is not None:
         context.will_read_all(parent)
     inner = context.transaction.published
-    reads, has_span = inner.state.reads, False
-    earlier_count = len(reads)
+    position = inner.state.read_position()
+    has_span = False
 
     def check(batch: Rows) -> Coro[None]:
         nonlocal has_span
         yield from check_references(child, key, batch, context.transaction)
-        if prefix and not has_span and len(reads) > earlier_count + PARENT_READS_MAX:
+        if prefix and not has_span and inner.state.read_position().key_count > position.key_count + PARENT_READS_MAX:
             yield from inner.count(prefix, prefix_end(prefix))
             has_span = True
         if has_span:
-            covered = inner.range_key(prefix)
-            for each in [each for each in islice(reads, earlier_count, None) if each.startswith(covered)]:
-                del reads[each]
+            inner.state.forget_keys_since(position, inner.range_key(prefix))
 
     yield from context.for_each_batch(child, table_fields(child), check)

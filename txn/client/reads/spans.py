@@ -15,11 +15,11 @@ from argosy.txn.requests.spans import REQUEST_SPANS_MAX, ScanSpans
 
 
 def scan_pages(
-    transaction: KvTransaction, spans: Sequence[Span], limit: int | None, reverse: bool
+    transaction: KvTransaction, spans: Sequence[Span], limit: int | None, reverse: bool, tracked: bool = True
 ) -> Coro[Sequence[ScanPage]]:
     """Return the result of `KvTransaction.scan_page` for each span. The spans may overlap, and be in any order."""
     if len(spans) < 2 or not (yield from has_cluster_version(transaction.database, PLANS_VERSION)):
-        return (yield from scan_separately(transaction, spans, limit, reverse))
+        return (yield from scan_separately(transaction, spans, limit, reverse, tracked))
     state = transaction.state
     state.require_open()
     bounds = [(transaction.range_bound(start), transaction.range_bound(end)) for start, end in spans]
@@ -31,7 +31,7 @@ def scan_pages(
         while batch:
             reply = yield from state.query(first_keys[batch[0]], partial(ScanSpans, batch, max_rows, reverse))
             for span, page in zip(batch, reply.pages, strict=False):
-                pages[span] = transaction.accept_page(page, span, limit, reverse)
+                pages[span] = transaction.accept_page(page, span, limit, reverse, tracked)
             batch = batch[len(reply.pages) :]
 
     first_key = first_keys.__getitem__
@@ -47,10 +47,11 @@ def scan_pages(
 
 
 def scan_separately(
-    transaction: KvTransaction, spans: Sequence[Span], limit: int | None, reverse: bool
+    transaction: KvTransaction, spans: Sequence[Span], limit: int | None, reverse: bool, tracked: bool = True
 ) -> Coro[Sequence[ScanPage]]:
     """Return the same as `scan_pages`, from concurrent calls of `scan_page`."""
+    read = transaction.scan_page if tracked else transaction.peek_page
     if len(spans) == 1:
-        return [(yield from transaction.scan_page(*spans[0], limit, reverse))]
+        return [(yield from read(*spans[0], limit, reverse))]
     yield from transaction.ensure_start_ts()
-    return (yield from Gather(tuple(transaction.scan_page(start, end, limit, reverse) for start, end in spans)))
+    return (yield from Gather(tuple(read(start, end, limit, reverse) for start, end in spans)))

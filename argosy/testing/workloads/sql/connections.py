@@ -41,10 +41,9 @@ class SimulatedSession(PostgresSession):
         """Scan the descriptors as the last statement saw them, without adding a dependency to its transaction."""
         transaction = self._transactions.transaction
         assert transaction is not None, "a transaction is open"
-        reads = transaction.state.take_reads()
+        position = transaction.state.read_position()
         tables = yield from all_tables(transaction)
-        transaction.state.take_reads()
-        transaction.state.add_reads(reads)
+        transaction.state.restore_reads(position)
         return tables
 
     def lose_locks(self) -> Coro[bool]:

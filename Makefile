@@ -105,6 +105,7 @@ test-postgres: $(WITH)-test
 		$(if $(DURATION),--seconds $(DURATION))
 	$(BIN)/python -m tests.postgres_differential.locks $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))
+	$(BIN)/python -m tests.postgres_differential.restarts $(if $(SEED),--seed $(SEED))
 
 # This needs them too. ONLY= names the start of the cases to run, or `memory`, and ROWS= replaces the million.
 stress: $(WITH)-test

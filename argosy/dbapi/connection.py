@@ -172,7 +172,8 @@ class Connection(ConnectionBase):
             raise errors.translate_connect_error(error) from error
         if was_in_transaction:
             self.session.begin()
-            self.session.failed, self._inherited = True, self.session.transaction
+            self.session.abort()
+            self._inherited = self.session.transaction
         self._forks = self._lock.forks
 
     def _set_autocommit(self, enabled: bool) -> None:

@@ -238,3 +238,19 @@ class SqlError(ArgosyError):
     def __str__(self) -> str:
         location = "" if self.position is None else " (line {}, column {})".format(*self.position)
         return f"{self.summary}{location}" + (f"; {self.hint}" if self.hint else "")
+
+
+class HeldError:
+    """An error that is raised again after a wait, which compiled code must not do inside a handler.
+
+    A plain variable would form a cycle with the traceback, and keep the memory of the failed work.
+    """
+
+    def __init__(self, error: Exception) -> None:
+        self.error = error
+
+    def take(self) -> Exception:
+        """Return the error, and forget it."""
+        error = self.error
+        del self.error
+        return error

@@ -23,5 +23,6 @@ generation/      generated keys, and the functions of sequences
 statistics/      the upkeep of the statistics of tables
 system/          PostgreSQL's system tables and functions
 session_state.py  the state of a session, and the features that take part in its transactions
-transaction_state.py  the state of a transaction, and savepoints
+transaction_state.py  the state of one attempt of a transaction
+undo.py          the undo log, to whose positions every restart and rollback returns
 """

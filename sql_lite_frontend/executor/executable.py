@@ -21,6 +21,7 @@ from argosy.sql.executor.scan import (
 )
 from argosy.sql.executor.subquery import collect_result, evaluate_subquery
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.undo import Effect
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.queue import EventRunner
 from argosy.sql.executor.writes.statement import Outcome, WritePlan
@@ -140,6 +141,7 @@ class Executable:
                 command.stop_tracking()
                 yield from EventRunner(command).run()
         if outcome.last_row_id is not None:
+            state.undo.save(Effect.DRAWN_VALUES, state.session, "last_row_id")
             state.session.last_row_id = outcome.last_row_id
         return outcome
 

@@ -1,7 +1,9 @@
 """The state of a SQL session that outlasts its transactions, and the features that take part in them."""
 
-from collections.abc import Callable, Hashable, Mapping
-from typing import TYPE_CHECKING, Any, NoReturn, Protocol
+from collections.abc import Callable, Hashable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Protocol
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
@@ -11,6 +13,7 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, TRANSACTION_SETTINGS, Settings, checked_value
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.undo import Effect, Effects, UndoLog
 from argosy.sql.storage.counters import Counters
 from argosy.sql.storage.descriptors import Namespace
 from argosy.sql.storage.notifications import NotificationOutbox
@@ -19,18 +22,42 @@ from argosy.txn.client.transaction import KvTransaction
 
 if TYPE_CHECKING:
     from argosy.sql.executor.stored_code import CodeRunner
-    from argosy.sql.executor.transaction_state import TransactionState
+    from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
 
 GENERATIONS_MAX = 8  # Transactions that set the same values share their generations of the settings.
-DrawnValues = tuple[Mapping[int, int], int | None, int]
+LAST_VALUE: Final = "lastval"
+
+
+@dataclass(frozen=True, slots=True)
+class Modes:
+    """The effects of SET LOCAL, SET TRANSACTION and SET CONSTRAINTS. The mappings are replaced, never changed.
+
+    `deferred_constraints` says whether a constraint is deferred, by name. The empty name stands for all others.
+    """
+
+    settings: Mapping[str, str]
+    deferred_constraints: Mapping[str, bool]
+
+    def defers(self, name: str, initially: bool) -> bool:
+        """Return whether the checks of a deferrable constraint wait for the commit."""
+        return self.deferred_constraints.get(name, self.deferred_constraints.get("", initially))
+
+
+DEFAULT_MODES: Final = Modes({}, {})
+
+
+class Savepoint(NamedTuple):
+    """A savepoint of the SAVEPOINT statement. It is the newest of `depth`, and `outer` leads to the others."""
+
+    name: str
+    position: "Checkpoint"
+    read_only: bool
+    depth: int
+    outer: "Savepoint | None"
 
 
 class ConnectionCalls(Protocol):
     """The SQL functions that only a PostgreSQL connection can execute."""
-
-    def rewinder(self) -> Callable[[], None]:
-        """Return the function that replays the calls from the present one on."""
-        ...
 
     def call(
         self, name: str, arguments: tuple[Any, ...], state: "TransactionState", wait: Callable[..., NoReturn]
@@ -57,15 +84,8 @@ class OpenResults(Protocol):
 class Participant:
     """A feature that follows the statements and transactions of a session. It enlists at its first use."""
 
-    def start_statement(self) -> None:
-        """Note that a new statement starts."""
-
-    def start_attempt(self) -> None:
-        """Note that the statement starts again."""
-
-    def finish_statement(self) -> Coro[None]:
-        """Undo what only an earlier attempt of the statement has done."""
-        yield from ()
+    def end_statement(self) -> None:
+        """Note that the last attempt of a statement has ended, in whatever way."""
 
     def before_commit(self, transaction: KvTransaction) -> Coro[None]:
         """Prepare for the commit of a transaction that has writes."""
@@ -73,15 +93,6 @@ class Participant:
 
     def on_commit(self) -> None:
         """Note that the transaction has committed."""
-
-    def on_failure(self) -> None:
-        """Note that a statement or a commit has failed. It may be retried."""
-
-    def end_transaction(self, depth: int) -> None:
-        """End the part of the transaction that ran under at least `depth` savepoints."""
-
-    def keep_savepoints(self, depth: int) -> None:
-        """Note that only `depth` savepoints remain."""
 
     def needs_clean_up(self, in_transaction: bool) -> bool:
         """Return whether `clean_up` should run now."""
@@ -93,12 +104,12 @@ class Participant:
 
 
 class SessionState:
-    """The state that a connection keeps between transactions. A rollback does not restore it.
+    """The state of a connection that outlasts an attempt. Its changes register in `undo`.
 
     `settings` is the generation that is in effect now. `counters` is shared with the engine's other sessions.
     `locker` is firm if the session has PostgreSQL's isolation levels, and waits for locks without a limit of its own.
-    `current_values` holds the result of `currval` by counter id, and `last_value` that of `lastval`. The mapping is
-    replaced, never changed.
+    `drawn` holds the result of `currval` by counter id, and that of `lastval` under LAST_VALUE.
+    `modes` and `savepoint` belong to the open transaction.
     """
 
     def __init__(self, counters: Counters, locker: Locker) -> None:
@@ -107,8 +118,10 @@ class SessionState:
         self.settings = Settings({}, {})
         self.participants: list[Participant] = []
         self.progress: Callable[[int, int | None], None] = lambda done, total: None
-        self.current_values: Mapping[int, int] = {}
-        self.last_value: int | None = None
+        self.undo = UndoLog()
+        self.modes = DEFAULT_MODES
+        self.savepoint: Savepoint | None = None
+        self.drawn: dict[int | str, int] = {}
         self.last_row_id = 0
         self.calls: ConnectionCalls | None = None
         self.results: OpenResults | None = None
@@ -124,10 +137,25 @@ class SessionState:
         if participant not in self.participants:
             self.participants.append(participant)
 
-    def start_attempt(self) -> None:
-        """Tell the participants that the statement starts again."""
+    def savepoints(self) -> Iterator[Savepoint]:
+        """Yield the savepoints of the open transaction, newest first."""
+        savepoint = self.savepoint
+        while savepoint is not None:
+            yield savepoint
+            savepoint = savepoint.outer
+
+    def find_savepoint(self, name: str) -> Savepoint:
+        """Return the newest savepoint with this name. Raises 3B001."""
+        for savepoint in self.savepoints():
+            if savepoint.name == name:
+                return savepoint
+        raise SqlError("3B001", f"savepoint {name} does not exist").for_postgres(f'savepoint "{name}" does not exist')
+
+    def end_transaction(self, undone: Effects) -> None:
+        """Undo these effects of the transaction, and make the others permanent."""
+        self.undo.end_transaction(undone)
         for each in self.participants:
-            each.start_attempt()
+            each.end_statement()
 
     def publish(self, outbox: NotificationOutbox, transaction: KvTransaction) -> Coro[None]:
         """Add the notifications to a transaction that is about to commit."""
@@ -143,32 +171,17 @@ class SessionState:
         """Raise 57P01 if `temporary_schema` may be lost under a catalog version, or in a past snapshot."""
         yield from ()
 
-    def drawn_values(self) -> DrawnValues:
-        """Return what `currval`, `lastval` and `last_insert_rowid` now report."""
-        return self.current_values, self.last_value, self.last_row_id
-
-    def rewinder(self) -> Callable[[], None]:
-        """Return the function that work must call before it starts again from here. It undoes what a rollback keeps."""
-        drawn = self.current_values, self.last_value, self.last_row_id
-        rewind_calls = None if self.calls is None else self.calls.rewinder()
-
-        def rewind() -> None:
-            self.restore_drawn(drawn)
-            if rewind_calls is not None:
-                rewind_calls()
-
-        return rewind
-
-    def restore_drawn(self, drawn: DrawnValues) -> None:
-        """Forget the values of an attempt that is retried without the client's knowledge."""
-        self.current_values, self.last_value, self.last_row_id = drawn
+    def note_drawn(self, counter_id: int, value: int) -> None:
+        """Let `currval` and `lastval` report a value."""
+        self.undo.put(Effect.DRAWN_VALUES, self.drawn, counter_id, value)
+        self.undo.put(Effect.DRAWN_VALUES, self.drawn, LAST_VALUE, value)
 
     def assign(self, name: str, value: str, local: bool, state: "TransactionState | None") -> None:
         """Give a setting a checked value for the session or, if `local`, for the rest of the transaction."""
         local = local or name in TRANSACTION_SETTINGS
         if not local:
-            self.change_settings({**self.settings.session, name: value})
-        if state is not None and (local or name in state.modes.settings):
+            self.set_permanently(name, value)
+        if state is not None and (local or name in self.modes.settings):
             state.set_local(name, value)
         elif name in TRANSACTION_SETTINGS and value == "on":
             raise SqlError("25P01", f"{name} applies to one transaction, and none is open", hint="run BEGIN first")
@@ -192,8 +205,15 @@ class SessionState:
         self._generations.clear()
         self.settings = self._new_settings(values, self.settings.local)
 
-    def use_local_settings(self, local: Mapping[str, str]) -> None:
-        """Put the values of a transaction into effect."""
+    def set_permanently(self, name: str, value: str) -> None:
+        """Give a setting a value that no rollback takes back."""
+        self.undo.add(Effect.SESSION, Settings, partial(self.change_settings, self.settings.session))
+        self.change_settings({**self.settings.session, name: value})
+
+    def use_modes(self, modes: Modes) -> None:
+        """Put the modes of a transaction into effect."""
+        self.modes = modes
+        local = modes.settings
         key = tuple(local.items())
         if key not in self._generations:
             if len(self._generations) == GENERATIONS_MAX:
@@ -204,7 +224,7 @@ class SessionState:
     def _new_settings(self, values: Mapping[str, str], local: Mapping[str, str]) -> Settings:
         return Settings(values, local)
 
-    def commit_settings(self, state: "TransactionState") -> None:
+    def commit_settings(self) -> None:
         """Keep the values that a committed transaction has set for the session, unless they took effect at once."""
 
     def notify(self, message: str, sqlstate: str = "00000") -> None:

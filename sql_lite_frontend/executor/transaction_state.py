@@ -1,10 +1,10 @@
-"""The state of a SQL transaction besides its key-value writes, and the savepoints that restore it."""
+"""The state of one attempt of a SQL transaction, besides its key-value writes."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from sys import maxsize
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
@@ -16,10 +16,11 @@ from argosy.sql.base.stacks import Stack
 from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, is_temporary
 from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.locks import StaleSnapshot
-from argosy.sql.executor.session_state import SessionState
+from argosy.sql.executor.session_state import Modes, Savepoint, SessionState
 from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.statistics.cache import StatisticsCache
+from argosy.sql.executor.undo import ON_ROLLBACK, Effect, Effects, Position
 from argosy.sql.executor.writes.numbers import CommandNumbers
 from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.parser import ast
@@ -30,7 +31,6 @@ from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
 from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.locks.locker import PATIENCE_SECONDS
-from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction
 
@@ -47,7 +47,7 @@ class RunningCommand(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class PendingWork:
-    """The work that a transaction leaves for its commit or for afterwards. It is immutable, so a savepoint can keep it.
+    """The work that a transaction leaves for its commit or for afterwards.
 
     `needs_cleanup` means that dropped data is to be purged, and `backfill` is the index that is still to be built.
     `new_storage` holds the storage ids of the tables that the transaction has created. `conversions` holds, by table
@@ -62,47 +62,50 @@ class PendingWork:
     conversions: Mapping[tuple[int, int], int] = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True)
-class Modes:
-    """The effects of SET LOCAL, SET TRANSACTION and SET CONSTRAINTS. The mappings are replaced, never changed.
-
-    `deferred_constraints` says whether a constraint is deferred, by name. The empty name stands for all others.
-    """
-
-    settings: Mapping[str, str]
-    deferred_constraints: Mapping[str, bool]
-
-    def defers(self, name: str, initially: bool) -> bool:
-        """Return whether the checks of a deferrable constraint wait for the commit."""
-        return self.deferred_constraints.get(name, self.deferred_constraints.get("", initially))
-
-
 NO_WORK = PendingWork()
-DEFAULT_MODES = Modes({}, {})
 
 
-class SqlSavepoint(NamedTuple):
-    """All that is needed to return a transaction to an earlier state."""
+class Checkpoint(Position):
+    """A position in an attempt. The writes, locks, reads and open tables are logs already, so it notes their ends."""
 
-    name: str
-    writes: Savepoint
-    pending: PendingWork
-    modes: Modes
-    deferred_checks: list[Any]
-    deferred_count: int
-    undo_count: int
-    table_count: int
-    command_number: int
+    __slots__ = ("_command_number", "_reads", "_search_count", "_state", "_table_count", "_writes")
+
+    def attach(self, state: "TransactionState") -> "Checkpoint":
+        """Let the checkpoint stand for the present state of an attempt, and return it."""
+        self._state = state
+        self._writes = state.transaction.open_savepoint()
+        self._reads = state.transaction.state.read_position()
+        self._table_count = len(state.catalog.handles)
+        self._search_count = len(state.catalog.searches)
+        self._command_number = state.numbers.latest
+        return self
+
+    def restore(self, effects: Effects) -> None:
+        """Undo the attempt's writes, locks or reads."""
+        state = self._state
+        if Effect.WRITES in effects:
+            assert Effect.LOCKS in effects, "writes end together with their locks"
+            state.numbers.undo_after(self._command_number)
+            state.transaction.rollback_to_savepoint(self._writes)
+        elif Effect.LOCKS in effects:
+            state.give_up_locks(self._writes.lock_position)
+        if Effect.READS in effects:
+            state.transaction.state.restore_reads(self._reads)
+            state.catalog.forget_searches(self._search_count)
+        if Effect.READS in effects or (Effect.WRITES in effects and state.is_read_committed):
+            state.catalog.close_tables(self._table_count, even_kept=True)
+
+    def discard(self) -> None:
+        """Release the savepoint of the writes."""
+        self._state.transaction.release_savepoint(self._writes)
 
 
 class TransactionState:
     """One attempt of a SQL transaction.
 
     1. `autocommit` is true if it consists of one statement outside BEGIN.
-    2. `savepoints` holds those of the SAVEPOINT statement, oldest first. A rollback to one keeps the read set, because
-       the application has seen what was read.
-    3. `deferred_checks` holds the constraint checks that wait for the commit. The list is appended to or replaced,
-       but never changed otherwise, so a savepoint needs only its identity and length.
+    2. Every change that outlasts its statement registers in `undo`, the log of the session.
+    3. `deferred_checks` holds the constraint checks that wait for the commit.
     4. Under READ COMMITTED, `rechecks` holds the checks that have passed and that the commit repeats, and `kept_reads`
        the prefixes under which the reads of the present statement are dependencies (docs/internals/locks.md).
     5. `commands` holds the running statements that write or call stored code, outermost first.
@@ -120,7 +123,7 @@ class TransactionState:
         catalog: CatalogDependency,
     ) -> None:
         self.catalog = transaction.state.revalidation = catalog
-        self.is_read_committed = self.has_begun = self.has_ended = False
+        self.is_read_committed = self.has_begun = False
         self.rechecks: list[object] = []
         self.kept_reads: tuple[bytes, ...] = ()
         self.workspace = workspace
@@ -131,7 +134,8 @@ class TransactionState:
         self._sources = sources
         self._start_time = None if autocommit else sources.clock()
         self.pending = NO_WORK
-        self.modes = DEFAULT_MODES
+        self.undo = session.undo
+        self.epoch = session.undo.epoch
         self.saved_settings_bytes = 0  # the older values that savepoints keep
         self.deferred_checks: list[Any] = []
         self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
@@ -144,8 +148,6 @@ class TransactionState:
         self.announces_writes = False  # whether schema changes must wait for it although it locks no rows
         self.outbox: NotificationOutbox | None = None
         self._reserved_ts = 0
-        self.savepoints: list[SqlSavepoint] = []
-        self._undo_actions: list[Callable[[], None]] = []
         self._write_memory: HeldMemory | None = None
         self._kept_count = self._kept_bytes = 0
         self._kept_file: RunFile | None = None
@@ -254,18 +256,31 @@ class TransactionState:
     def notify(self, channel: str, payload: str) -> None:
         """Send a notification at the commit. Raises 22023, 25006 or 54000."""
         self.require_present("notify")
-        self.outbox = self.outbox or NotificationOutbox()
-        self.outbox.notify(channel, payload, self.on_undo)
+        self._changing_outbox().notify(channel, payload)
 
     def listen(self, channel: str, listens: bool) -> None:
         """Execute LISTEN or UNLISTEN at the commit. Raises 0A000 or 54000."""
         if self.session.backend is None:
             raise SqlError("0A000", "LISTEN and UNLISTEN are supported only on a PostgreSQL connection")
-        self.outbox = self.outbox or NotificationOutbox()
-        self.outbox.subscribe(channel, listens, self.on_undo)
+        self._changing_outbox().subscribe(channel, listens)
+
+    def _changing_outbox(self) -> NotificationOutbox:
+        outbox = self.outbox = self.outbox or NotificationOutbox()
+        self.undo.add(Effect.WRITES, outbox, outbox.restorer())
+        return outbox
+
+    def defer(self, check: object) -> None:
+        """Leave a check to the commit."""
+        self.undo.append(Effect.WRITES, self.deferred_checks, check)
+
+    def replace_deferred(self, checks: list[object]) -> None:
+        """Replace the checks that wait for the commit."""
+        self.undo.save(Effect.WRITES, self, "deferred_checks")
+        self.deferred_checks = checks
 
     def schedule(self, **work: Any) -> None:
         """Set fields of `pending`."""
+        self.undo.save(Effect.WRITES, self, "pending")
         self.pending = replace(self.pending, **work)
 
     # -- Settings ----------------------------------------------------------------------------------------------------
@@ -281,13 +296,15 @@ class TransactionState:
 
     def set_local(self, name: str, value: str) -> None:
         """Change a setting until the transaction ends."""
-        self.set_modes(replace(self.modes, settings={**self.modes.settings, name: value}))
+        modes = self.session.modes
+        self.set_modes(Modes({**modes.settings, name: value}, modes.deferred_constraints))
 
     def set_modes(self, modes: Modes) -> None:
-        """Replace `modes`, and put their settings into effect."""
-        self.modes = modes
-        if not self.has_ended:  # An interrupted statement may unwind only after the next transaction has begun.
-            self.session.use_local_settings(modes.settings)
+        """Replace the session's `modes` until the transaction ends."""
+        session = self.session
+        if self.epoch == self.undo.epoch:  # An interrupted statement may unwind only after its transaction has ended.
+            self.undo.add(Effect.MODES, Modes, partial(session.use_modes, session.modes))
+            session.use_modes(modes)
 
     def require_present(self, action: str) -> None:
         """Raise 25006 after SET TRANSACTION SNAPSHOT."""
@@ -302,79 +319,41 @@ class TransactionState:
         if self.session.settings.read_only and not is_temporary(name):
             raise SqlError("25006", "cannot write in a read-only transaction", hint="use BEGIN READ WRITE")
 
-    # -- Savepoints --------------------------------------------------------------------------------------------------
+    # -- Undoing -----------------------------------------------------------------------------------------------------
 
-    def on_undo(self, action: Callable[[], None]) -> None:
-        """Call `action` if the enclosing `atomically` fails, or on a rollback to a savepoint that exists now.
-
-        This is for effects outside the write buffer, such as rows that were loaded into unpublished storage.
-        """
-        self._undo_actions.append(action)
-
-    def atomically(self, body: Coro[T]) -> Coro[T]:
-        """Run `body`, and undo all its effects on the transaction if it raises."""
-        savepoint = self.open_savepoint()
+    def atomically(self, body: Coro[T], undone: Effects = ON_ROLLBACK) -> Coro[T]:
+        """Run `body`, and undo its effects if it raises."""
+        position = self.undo.open(Checkpoint().attach(self))
         try:
             return (yield from body)
         except BaseException:
-            self.restore(savepoint)
+            self.undo.return_to(position, undone)
             raise
         finally:
-            self.transaction.release_savepoint(savepoint.writes)
+            self.undo.release(position)
 
-    def savepoint(self, name: str) -> None:
+    def add_savepoint(self, name: str) -> None:
         """Add a savepoint, which hides an older one of the same name. Raises 54000 if there are too many."""
-        if len(self.savepoints) == SAVEPOINTS_MAX:
+        session = self.session
+        depth = 0 if session.savepoint is None else session.savepoint.depth
+        if depth == SAVEPOINTS_MAX:
             message = f"a transaction can have at most {SAVEPOINTS_MAX} savepoints"
             raise SqlError("54000", message, hint="RELEASE the savepoints that are no longer needed")
-        self.savepoints.append(self.open_savepoint(name))
+        position = Checkpoint(is_savepoint=True).attach(self)
+        self.undo.save(Effect.MODES, session, "savepoint")
+        session.savepoint = Savepoint(name, position, session.settings.read_only, depth + 1, session.savepoint)
+        self.undo.open(position)
 
-    def release(self, name: str) -> None:
+    def release_savepoint(self, name: str) -> None:
         """Remove a savepoint and all later ones, and keep the changes. Raises 3B001."""
-        position = self._find(name)
-        self.transaction.release_savepoint(self.savepoints[position].writes)
-        del self.savepoints[position:]
-
-    def rollback_to(self, name: str) -> None:
-        """Undo the changes since a savepoint, which stays, and remove all later ones. Raises 3B001."""
-        del self.savepoints[self._find(name) + 1 :]
-        self.restore(self.savepoints[-1])
+        session = self.session
+        depth = session.find_savepoint(name).depth
+        self.undo.save(Effect.MODES, session, "savepoint")
+        while session.savepoint is not None and session.savepoint.depth >= depth:
+            self.undo.release(session.savepoint.position)
+            session.savepoint = session.savepoint.outer
 
     def give_up_locks(self, position: int) -> None:
         """Let go of the locks after a `lock_position`, because the transaction must roll back at least that far."""
         if (locks := self.transaction.state.locks) is not None:
             locks.restore(position)
-
-    def _find(self, name: str) -> int:
-        for position in reversed(range(len(self.savepoints))):
-            if self.savepoints[position].name == name:
-                return position
-        raise SqlError("3B001", f"savepoint {name} does not exist")
-
-    def open_savepoint(self, name: str = "") -> SqlSavepoint:
-        """Return the present state for `restore`. The caller must release its `writes`."""
-        writes, checks = self.transaction.open_savepoint(), self.deferred_checks
-        return SqlSavepoint(
-            name,
-            writes,
-            self.pending,
-            self.modes,
-            checks,
-            len(checks),
-            len(self._undo_actions),
-            len(self.catalog.handles),
-            self.numbers.latest,
-        )
-
-    def restore(self, savepoint: SqlSavepoint) -> None:
-        """Undo all effects on the transaction since a savepoint."""
-        self.numbers.undo_after(savepoint.command_number)
-        self.transaction.rollback_to_savepoint(savepoint.writes)
-        self.set_modes(savepoint.modes)
-        self.pending = savepoint.pending
-        self.deferred_checks = savepoint.deferred_checks
-        del self.deferred_checks[savepoint.deferred_count :]
-        if self.is_read_committed:
-            self.catalog.close_tables(savepoint.table_count, even_kept=True)
-        while len(self._undo_actions) > savepoint.undo_count:
-            self._undo_actions.pop()()

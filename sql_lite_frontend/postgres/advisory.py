@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.session_state import Participant, SessionState
+from argosy.sql.executor.undo import Effect
 from argosy.sql.session.result import deadlock_error
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction
@@ -24,17 +25,18 @@ class _Hold:
     """A lock that the session holds or waits for.
 
     `counts` has the number of times that it took it for the session: exclusive ones first, then shared ones. An
-    exclusive hold also serves for shared requests, and stays exclusive until all are undone. `depth` is the number of
-    savepoints under which the transaction holds the lock, or None if it does not.
+    exclusive hold also serves for shared requests, and stays exclusive until all are undone. A lock for the transaction
+    is also held `for_statement`, so that it outlasts the restarts of the statement that takes it.
     """
 
     contender: Contender
     counts: list[int] = field(default_factory=lambda: [0, 0])
-    depth: int | None = None
+    for_transaction: bool = False
+    for_statement: bool = False
 
     @property
     def is_wanted(self) -> bool:
-        return self.depth is not None or any(self.counts)
+        return self.for_transaction or self.for_statement or any(self.counts)
 
 
 class AdvisoryLocks(Participant):
@@ -50,8 +52,8 @@ class AdvisoryLocks(Participant):
         self.holds: dict[tuple[Key, bool], _Hold] = {}
         self.version = 0
 
-    def acquire(self, key: Key, is_shared: bool, depth: int | None, wait: bool, timeout: float) -> Coro[bool]:
-        """Take a lock for a transaction with `depth` savepoints, or for the session. A `timeout` of 0 means no limit.
+    def acquire(self, key: Key, is_shared: bool, for_session: bool, wait: bool, timeout: float) -> Coro[bool]:
+        """Take a lock for the session, or else for the statement. A `timeout` of 0 means no limit.
 
         Returns False if it is taken and the caller does not `wait`. Raises 40P01, and 55P03 after the timeout and for a
         lock that the session has lost. Taking that again would hide that another session may have had it meanwhile.
@@ -72,8 +74,8 @@ class AdvisoryLocks(Participant):
         if not (is_new and hold.contender.held) and not (yield from hold.contender.confirm()):
             raise lock_lost(LockLost(f"{hold.contender.description} is no longer held"))
         self.version += 1
-        hold.counts[is_shared] += depth is None
-        hold.depth = depth if hold.depth is None else hold.depth
+        hold.counts[is_shared] += for_session
+        hold.for_statement |= not for_session
         return True
 
     def _new_contender(self, key: Key, is_shared: bool) -> Contender:
@@ -94,17 +96,15 @@ class AdvisoryLocks(Participant):
         contender.on_blocked = note_blockers
         return contender
 
-    def unlock(self, key: Key, is_shared: bool) -> Coro[bool]:
-        """Undo one session-level `acquire`. Returns False if there was none, or if the lock was lost meanwhile."""
+    def unlock(self, key: Key, is_shared: bool) -> bool:
+        """Undo one session-level `acquire`, for `clean_up`. Returns False if there was none, or if it was lost."""
         candidates = (self.holds.get((key, each)) for each in (is_shared, False))
         hold = next((each for each in candidates if each is not None and each.counts[is_shared]), None)
         if hold is None:
             return False
-        was_held = hold.contender.held
         hold.counts[is_shared] -= 1
         self.version += 1
-        yield from self.clean_up()
-        return was_held
+        return hold.contender.held
 
     def unlock_all(self) -> Coro[bool]:
         """Undo all session-level locks."""
@@ -114,16 +114,16 @@ class AdvisoryLocks(Participant):
         yield from self.clean_up()
         return True
 
-    def end_transaction(self, depth: int) -> None:
-        """Mark the locks that the transaction took under at least `depth` savepoints for `clean_up`."""
-        for hold in self.holds.values():
-            if hold.depth is not None and hold.depth >= depth:
-                hold.depth = None
+    def keep_for_transaction(self, key: Key, is_shared: bool) -> None:
+        """Pass a lock that the statement holds on to its transaction."""
+        hold = self.holds.get((key, is_shared)) or self.holds[key, False]
+        self._session.undo.save(Effect.LOCKS, hold, "for_transaction")
+        hold.for_transaction = True
 
-    def keep_savepoints(self, depth: int) -> None:
-        """Pass the locks of released savepoints on to the `depth` savepoints that remain."""
+    def end_statement(self) -> None:
+        """Leave the locks that only the statement has wanted to `clean_up`."""
         for hold in self.holds.values():
-            hold.depth = hold.depth and min(hold.depth, depth)
+            hold.for_statement = False
 
     def needs_clean_up(self, in_transaction: bool) -> bool:
         """Return whether the session has a lock that it no longer wants."""

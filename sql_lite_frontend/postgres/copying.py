@@ -11,7 +11,7 @@ from argosy.sql.base.datatypes.builtin.integers import REGCLASS
 from argosy.sql.base.datatypes.columns import column_reader
 from argosy.sql.base.datatypes.pg_types import data_type, text_decoder
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.limits import RECORD_CHARS_MAX
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.text_formats.encodings import UTF8, find_encoding, invalid_bytes
@@ -24,6 +24,7 @@ from argosy.sql.executor.locks import announce_write, keep_open
 from argosy.sql.executor.privileges import may_write_directly
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.undo import Position
 from argosy.sql.executor.writes.queue import fire_statement_triggers, run_postponed
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.postgres_ast import Copy
@@ -208,8 +209,7 @@ class CopyIn:
         self._engine, self._options = transactions.engine, _options(statement, style)
         workspace = self._engine.workspace
         self._received = Spool(SpillFile(workspace), workspace.reserve(RECEIVED_BYTES), SLICE_BYTES) if alone else None
-        self._commits = alone
-        self._beginning = transactions.start()
+        self._beginning = transactions.session_state.undo.open(Position()) if alone else None
         self.binary = self._options is None
         self.column_count = self.count = 0
 
@@ -233,7 +233,7 @@ class CopyIn:
         yield from announce_write(state, table, contested=(), is_early=True)
         keep_open(state.transaction, table)
         columns = _copied_columns(self._statement, table)
-        self._transactions.is_fresh = False
+        self._transactions.note_result()
         self._table, self.column_count, self.count = table, len(columns), 0
         if not self.binary:
             columns = list(map(_as_written, columns))
@@ -247,7 +247,7 @@ class CopyIn:
         else:
             self._decoder = _TextDecoder(columns, self._options, self._style)
         self._rows, self._bytes = Rows(), 0
-        self._whole = LongStatement()
+        self._whole: LongStatement | None = None
         self._rows_max = self._engine.load_limits.delete_keys // (1 + len(table.indexes))
         yield from fire_statement_triggers(table, "INSERT", True, state)
 
@@ -269,9 +269,13 @@ class CopyIn:
         while True:
             try:
                 return (yield from work)
-            except SqlError:
-                if self._received is None or not (yield from self._transactions.retry(self._beginning)):
+            except SqlError as error:
+                if self._received is None or self._beginning is None or error.state != "40001":
                     raise
+                held = HeldError(error)
+            if not (yield from self._transactions.retry(self._beginning)):
+                raise held.take()
+            del held
             work = self._repeat(self._received, finished)
 
     def _repeat(self, received: Spool, finished: bool) -> Coro[None]:
@@ -292,7 +296,7 @@ class CopyIn:
     def _finish(self) -> Coro[None]:
         self._decode(b"", final=True)
         yield from self._insert_rows(is_large=len(self._rows) >= self._rows_max, is_last=True)
-        if self._commits:
+        if self._beginning is not None:
             yield from self._transactions.commit()
 
     def _decode(self, piece: bytes, final: bool) -> None:
@@ -313,13 +317,16 @@ class CopyIn:
         if is_large and not self.count:
             yield from within(partial(prepare_load, self._table.name, self._engine))
         self._rows_max = INSERT_ROWS if rows else self._rows_max
+        state = self._transactions.state
+        assert state is not None, "a COPY runs in an open transaction"
+        whole = self._whole = self._whole or LongStatement(state.transaction)
         try:
             for start in range(0, len(rows), INSERT_ROWS):
-                yield from within(partial(self._insert_batch, rows[start : start + INSERT_ROWS]))
-            if is_last and (state := self._transactions.state) is not None:
-                self._whole.finish(state.transaction)
-            if is_last and self._whole.events:
-                yield from within(partial(run_postponed, self._whole.events))
+                self.count += yield from within(partial(self._insert_batch, rows[start : start + INSERT_ROWS]))
+            if is_last:
+                state.transaction.release_savepoint(whole.savepoint)
+            if is_last and whole.events:
+                yield from within(partial(run_postponed, whole.events))
             if is_last and self._table.triggers:
                 yield from within(partial(fire_statement_triggers, self._table, "INSERT", False))
         except SqlError as error:
@@ -327,7 +334,7 @@ class CopyIn:
             name_table(error, self._table.name)
             raise
 
-    def _insert_batch(self, rows: Rows, state: TransactionState) -> Coro[None]:
-        batches = [ParameterBatch(self._types, rows)]
-        self.count += yield from execute_batches(self._insert, batches, self._engine, state, self._whole)
+    def _insert_batch(self, rows: Rows, state: TransactionState) -> Coro[int]:
         yield from state.workspace.pace(4 * len(rows))
+        batches = [ParameterBatch(self._types, rows)]
+        return (yield from execute_batches(self._insert, batches, self._engine, state, self._whole))

@@ -12,7 +12,7 @@ from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.datatypes.registry import SQL_TYPES, to_text
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type, TypeInfo
@@ -111,14 +111,15 @@ class DirectSession:
             return result
         except SqlError as error:
             session.fail()
-            yield from session.sync()
-            raise with_details(error).with_text(text) from None
+            held = HeldError(with_details(error).with_text(text))
         except Exception:
             session.fail()
             raise
         finally:
             self._notices += session.notices
             session.notices.clear()
+        yield from session.sync()
+        raise held.take() from None
 
     def _refresh_roles(self) -> Coro[None]:
         """Read the users for the system tables, unless they are fresh. Only a gateway follows their changes."""

@@ -18,7 +18,6 @@ class Notice(NamedTuple):
     message: str
     detail: str = ""
     hint: str = ""
-    is_raised: bool = False
 
 
 def client_error(

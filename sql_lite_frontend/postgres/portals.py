@@ -1,6 +1,6 @@
 """Portals, and the tables in which a session keeps them and its prepared statements."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Generic, TypeVar
 
@@ -8,6 +8,8 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.rows import Row
+from argosy.sql.executor.session_state import SessionState
+from argosy.sql.executor.undo import Effect, Position, UndoLog
 from argosy.sql.postgres.cursors import Cursor
 from argosy.sql.postgres.statements import Prepared
 
@@ -26,7 +28,7 @@ class Portal:
 
     It is `done` once it has run and all its rows were returned. It has a `cursor` if its start has left any rows.
     `count` is the number of rows that it wrote or skipped, or -1. A portal that `holds` outlasts its transaction if
-    that commits, and is then `is_kept`. `savepoints` counts those that it was created under, and `epoch` is that of
+    that commits, and is then `is_kept`. `number` orders the portals by age, and `mark` is that of
     its `NamedObjects` when it started. `formats` has the protocol's codes.
     `seconds` is the time that its finished executions have taken.
     """
@@ -39,7 +41,8 @@ class Portal:
         self.copy: CopyIn | CopyOut | None = None
         self.count = -1
         self.seconds = 0.0
-        self.savepoints = self.epoch = 0
+        self.number = 0
+        self.mark: Position | None = None
         self.done = self.binary = self.holds = self.is_kept = False
         self.formats: tuple[int, ...] | None = None
 
@@ -60,13 +63,11 @@ class Portal:
 class Namespace(Generic[T]):
     """Objects by name, with limits on their number and total size.
 
-    `on_change` gets a function that undoes a change. The unnamed object is exempt from that, and from the limits.
+    The unnamed object is exempt from the limits, and registers no undo.
     """
 
-    def __init__(
-        self, kind: str, count_max: int, bytes_max: int, on_change: Callable[[Callable[[], None]], None]
-    ) -> None:
-        self._kind, self._count_max, self._bytes_max, self._on_change = kind, count_max, bytes_max, on_change
+    def __init__(self, kind: str, count_max: int, bytes_max: int, undo: UndoLog) -> None:
+        self._kind, self._count_max, self._bytes_max, self._undo = kind, count_max, bytes_max, undo
         self.by_name: dict[str, T] = {}
         self._sizes: dict[str, int] = {}
         self._bytes = 0
@@ -86,7 +87,9 @@ class Namespace(Generic[T]):
             raise SqlError(
                 "54000", f"a session can have at most {limits}", hint="close those that are no longer needed"
             )
-        self._on_change(partial(self._set, name, self.by_name.get(name), self._sizes.get(name, 0)))
+        self._undo.add(
+            Effect.SESSION, (self, name), partial(self._set, name, self.by_name.get(name), self._sizes.get(name, 0))
+        )
         self._set(name, value, size)
 
     def remove(self, name: str) -> None:
@@ -94,7 +97,9 @@ class Namespace(Generic[T]):
         if not name:
             self.by_name.pop("", None)
         elif name in self.by_name:
-            self._on_change(partial(self._set, name, self.by_name[name], self._sizes[name]))
+            self._undo.add(
+                Effect.SESSION, (self, name), partial(self._set, name, self.by_name[name], self._sizes[name])
+            )
             self._set(name, None, 0)
 
     def restore_unnamed(self, value: T | None) -> None:
@@ -113,17 +118,15 @@ class Namespace(Generic[T]):
 class NamedObjects:
     """The prepared statements and portals of a session.
 
-    `mark` starts a new `epoch`, and remembers the unnamed objects. `_undo` reverts the later changes of named ones.
+    `mark` is the position from which the client's messages can be repeated, because none of their answers has left.
     """
 
-    def __init__(self) -> None:
-        self.statements = Namespace[Prepared]("prepared statement", PREPARED_MAX, PREPARED_BYTES_MAX, self._on_undo)
-        self.portals = Namespace[Portal]("portal", PORTALS_MAX, PORTAL_BYTES_MAX, self._on_undo)
-        self.epoch = 0
-        self.has_mark = False
-        self._undo: list[Callable[[], None]] = []
-        self._marked_statement: Prepared | None = None
-        self._marked_portal: Portal | None = None
+    def __init__(self, session: SessionState) -> None:
+        self.statements = Namespace[Prepared]("prepared statement", PREPARED_MAX, PREPARED_BYTES_MAX, session.undo)
+        self.portals = Namespace[Portal]("portal", PORTALS_MAX, PORTAL_BYTES_MAX, session.undo)
+        self.mark: Position | None = None
+        self._session = session
+        self._portal_count = 0
 
     def statement(self, name: str) -> Prepared:
         """Return a prepared statement. Raises 26000."""
@@ -150,6 +153,10 @@ class NamedObjects:
         """Add a portal, or replace the unnamed one. Raises 42P03 or 54000."""
         if name and name in self.portals.by_name:
             raise SqlError("42P03", f'cursor "{name[:80]}" already exists')
+        self._portal_count += 1
+        portal.number = self._portal_count
+        if self._session.savepoint is not None:
+            self._session.undo.add(Effect.CURSORS, self, partial(self._close_since, portal.number))
         self.portals.put(
             name, portal, len(portal.prepared.parsed.text) + estimate_row_bytes(portal.values) if name else 0
         )
@@ -176,48 +183,41 @@ class NamedObjects:
         """Close the portals of the transaction that has ended."""
         for name, portal in list(self.portals.by_name.items()):
             if portal.is_kept or (portal.holds and committed):
-                portal.is_kept, portal.savepoints = True, 0
+                portal.is_kept = True
             else:
                 self.portals.remove(name)
 
-    def end_savepoints(self, remaining: int, rolled_back: bool) -> None:
-        """Adjust the portals to RELEASE, or to ROLLBACK TO, which closes those that followed its savepoint."""
-        for name, portal in self.portals:
-            if rolled_back and portal.savepoints >= remaining:
-                self.portals.remove(name)
-            portal.savepoints = min(portal.savepoints, remaining)
-
     # -- Undoing -----------------------------------------------------------------------------------------------------
 
-    def mark(self) -> None:
-        """Make the present state the one that `rewind` restores."""
-        self.epoch += 1
-        self.has_mark = True
-        self._undo.clear()
-        self._marked_statement = self.statements.by_name.get("")
-        self._marked_portal = self.portals.by_name.get("")
+    def _close_since(self, number: int) -> None:
+        for name, portal in self.portals:
+            if portal.number >= number:
+                self.portals.remove(name)
+
+    def set_mark(self) -> None:
+        """Move the mark to the present state."""
+        undo = self._session.undo
+        if self.mark is not None:
+            undo.release(self.mark)
+        self.mark = undo.open(Position())
+        unnamed = self.statements.by_name.get(""), self.portals.by_name.get("")
+        undo.add(Effect.SESSION, Portal, partial(self._rewind, *unnamed))
 
     def forget_mark(self) -> None:
         """Give up the mark, because something cannot be undone or need not be."""
-        self.has_mark = False
-        self._undo.clear()
-        self._marked_statement = self._marked_portal = None
-
-    def _on_undo(self, action: Callable[[], None]) -> None:
-        if self.has_mark:
-            self._undo.append(action)
+        if self.mark is not None:
+            self._session.undo.release(self.mark)
+            self.mark = None
 
     def note_read(self, portal: Portal) -> None:
         """Note that a portal is about to move. That can be undone only if it started after the mark."""
-        if portal.epoch != self.epoch:
+        if portal.mark is not self.mark:
             self.forget_mark()
 
-    def rewind(self) -> None:
-        """Restore the state at the mark."""
-        while self._undo:
-            self._undo.pop()()
-        self.statements.restore_unnamed(self._marked_statement)
-        self.portals.restore_unnamed(self._marked_portal)
-        for _, portal in self.portals:
-            if portal.epoch == self.epoch:
-                portal.reset()
+    def _rewind(self, statement: Prepared | None, portal: Portal | None) -> None:
+        """Restore the unnamed objects, and reset the portals that have started since the mark."""
+        self.statements.restore_unnamed(statement)
+        self.portals.restore_unnamed(portal)
+        for _, each in self.portals:
+            if each.mark is self.mark:
+                each.reset()

@@ -29,13 +29,13 @@ from argosy.sql.postgres.state import PostgresState
 from argosy.sql.postgres.statements import Prepared, undescribed
 from argosy.sql.postgres.templates import TemplateUse
 from argosy.sql.session.session import Session
-from argosy.sql.session.transactions.records import IN_BLOCK, POSTGRES_RULES, Phase
+from argosy.sql.session.transactions.machine import IDLE, Fresh, Idle, InError, Open
+from argosy.sql.session.transactions.records import POSTGRES_RULES
 from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR, LoginSettings
 from argosy.txn.protocol.errors import LockLost
 
 T = TypeVar("T")
-MARKED_SAVEPOINTS_MAX = 16  # A mark copies the savepoints, so beyond this number the previous mark stays.
-_STATUSES = {Phase.IDLE: "I", Phase.IMPLICIT: "I", Phase.EXPLICIT: "T", Phase.IN_ERROR: "E"}
+_SELF_CONTAINED = (Kind.QUERY, Kind.WRITE, Kind.CONTROL)  # These open no implicit transaction, and retry by themselves.
 
 
 class PostgresSession:
@@ -60,7 +60,7 @@ class PostgresSession:
     ) -> None:
         """Apply the `options` of the startup packet. `backend` has the user's rights, by default an admin's."""
         backend = backend or Backend()
-        self._engine, self._objects = engine, NamedObjects()
+        self._engine = engine
         self.state = state = PostgresState(engine, user, backend, options, backend_pid, login)
         self.backend = state.backend = replace(
             backend,
@@ -73,7 +73,7 @@ class PostgresSession:
             cursors=self._cursor_rows,
             text_encoder=self.text_encoder,
         )
-        state.results = self._objects
+        state.results = self._objects = NamedObjects(state)
         self._transactions = Session(engine, state, POSTGRES_RULES)
         self._commands = Commands(engine, self._transactions, state, self._objects)
         self.notices, self.locker, self.usage = state.notices, state.locker, self._transactions.usage
@@ -81,7 +81,6 @@ class PostgresSession:
         self._tree_memory = HeldMemory(engine.workspace.pool, maxsize, "a syntax tree", None)
         self.statement = self._objects.statement
         self.portal = self._objects.portal
-        self._start = self._transactions.start()
         self._reported: dict[str, str] = {}
 
     # -- Statements and portals --------------------------------------------------------------------------------------
@@ -141,11 +140,9 @@ class PostgresSession:
 
     def bind(self, name: str, prepared: Prepared, values: tuple[Any, ...]) -> Portal:
         """Create a portal. Each value is None or has the type of its parameter."""
-        if self._transactions.phase is Phase.IN_ERROR:
+        if isinstance(self._transactions.phase, InError):
             self._commands.check_allowed(prepared.parsed.statement)
         portal = Portal(prepared, values)
-        if (state := self._transactions.state) is not None:
-            portal.savepoints = len(state.savepoints)
         if not prepared.is_described:
             portal.columns, portal.column_types = self._commands.columns_of(prepared.parsed.statement)
         self._objects.add_portal(name, portal)
@@ -161,7 +158,7 @@ class PostgresSession:
         Repeat this until the portal is `done`. `last` means that a Sync or the end of the Query follows.
         """
         transactions = self._transactions
-        if transactions.state is not None:
+        if transactions.phase is not IDLE:
             self._note_use(portal)
         try:
             if portal.cursor is not None:
@@ -195,10 +192,10 @@ class PostgresSession:
 
     def _note_use(self, portal: Portal) -> None:
         """Count the use of a portal as work of the open transaction, even if a buffer serves it. Raises 25P02."""
-        if self._transactions.phase is Phase.IN_ERROR:
+        if isinstance(self._transactions.phase, InError):
             self._commands.check_allowed(portal.prepared.parsed.statement)
-        if (state := self._transactions.state) is not None:
-            state.transaction.state.activity.note()
+        if isinstance(phase := self._transactions.phase, Open):
+            phase.transaction.state.transaction.state.activity.note()
 
     def copy_data(self, portal: Portal, data: bytes) -> Coro[None]:
         """Take a piece of the data of a COPY FROM."""
@@ -232,12 +229,15 @@ class PostgresSession:
     @property
     def status(self) -> str:
         """The status for ReadyForQuery: `T` in a transaction block, `E` in one that has failed, and otherwise `I`."""
-        return _STATUSES[self._transactions.phase]
+        phase = self._transactions.phase
+        if isinstance(phase, Idle) or not phase.transaction.is_explicit:
+            return "I"
+        return "E" if isinstance(phase, InError) else "T"
 
     @property
     def is_in_transaction(self) -> bool:
         """Whether a transaction block is open, explicit or not."""
-        return self._transactions.phase is not Phase.IDLE
+        return self._transactions.phase is not IDLE
 
     @property
     def is_sleeping(self) -> bool:
@@ -247,26 +247,26 @@ class PostgresSession:
     def try_sync(self) -> bool:
         """Do what `sync` does and return True, or return False if that may have to wait."""
         transactions = self._transactions
-        if transactions.phase is Phase.IDLE:
+        if isinstance(transactions.phase, Idle):
             self._objects.end_transaction(committed=False)
             return not transactions.needs_clean_up and self.listener.own_message is None
-        return transactions.phase in IN_BLOCK and not transactions.needs_clean_up
+        return transactions.phase.transaction.is_explicit and not transactions.needs_clean_up
 
     def sync(self) -> Coro[None]:
         """Commit the implicit transaction, if there is one, and close its portals."""
         transactions = self._transactions
-        if transactions.phase is Phase.IMPLICIT:
+        if transactions.phase is not IDLE and not transactions.is_in_block:
             yield from self._for_client(self._commands.commit())
         if not self.try_sync():
             yield from transactions.clean_up()
-            if transactions.phase is Phase.IDLE and self.listener.own_message is not None:
+            if transactions.phase is IDLE and self.listener.own_message is not None:
                 yield from self.listener.wait_for_own_message()
 
     def fail(self) -> None:
         """Enter the state that follows an error: end an implicit transaction, or let an explicit one fail."""
         self._transactions.fail()
         self._objects.forget_mark()
-        if self._transactions.phase is Phase.IDLE:
+        if self._transactions.phase is IDLE:
             self._objects.end_transaction(committed=False)
 
     def close(self) -> Coro[None]:
@@ -299,32 +299,31 @@ class PostgresSession:
     def mark(self, last: Portal | None = None) -> bool:
         """Remember the present state for `retry`, and return True, if the transaction has no results yet.
 
-        `last` is the portal that runs next, if it may commit. One that is its whole transaction needs no mark.
+        `last` is the portal that runs next, if the answers then leave. It needs a mark only for a commit at the Sync.
         """
-        transactions = self._transactions
-        if transactions.state is None and last is not None and last.prepared.parsed.kind in (Kind.QUERY, Kind.WRITE):
+        phase = self._transactions.phase
+        if not isinstance(phase, (Idle, Fresh)):
             return False
-        if not transactions.is_fresh or transactions.phase is Phase.IN_ERROR:
+        commits_at_sync = isinstance(phase, Fresh) and not phase.transaction.is_explicit
+        if last is not None and not commits_at_sync and last.prepared.parsed.kind in _SELF_CONTAINED:
             return False
-        if transactions.state is not None and len(transactions.state.savepoints) > MARKED_SAVEPOINTS_MAX:
+        if self.state.savepoint and (mark := self._objects.mark) and mark.is_open:  # ROLLBACK TO would end a later one.
             return False
-        self._start = transactions.start()
-        self._objects.mark()
+        self._objects.set_mark()
         return True
 
     def sent(self) -> None:
         """Note that the client has got the answers so far, which rules out `retry` until the next `mark`."""
-        if self._objects.has_mark:
+        if self._objects.mark is not None:
             self._objects.forget_mark()
         if self._tree_memory.size:
             self._tree_memory.release()
 
     def retry(self) -> Coro[bool]:
         """After a 40001, return to the mark in a new attempt of the transaction. Returns whether it could."""
-        if not self._objects.has_mark or not (yield from self._transactions.retry(self._start)):
+        if self._objects.mark is None or not (yield from self._transactions.retry(self._objects.mark)):
             return False
-        self._objects.rewind()
-        self.notices.clear()
+        self._objects.set_mark()
         return True
 
     # -- Settings ----------------------------------------------------------------------------------------------------
@@ -355,7 +354,7 @@ class PostgresSession:
 
     def idle_timeout(self) -> tuple[float, SqlError] | None:
         """Return for how long the client may now be silent, and the error that then ends the session, or None."""
-        in_block = self._transactions.phase in IN_BLOCK
+        in_block = self._transactions.is_in_block
         seconds = self.state.settings.idle_timeout(in_block)
         if not seconds:
             return None

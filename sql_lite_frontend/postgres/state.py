@@ -9,6 +9,7 @@ from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.undo import Effect
 from argosy.sql.postgres.advisory import AdvisoryLocks
 from argosy.sql.postgres.connection_functions import PostgresCalls
 from argosy.sql.postgres.engine import PostgresEngine
@@ -47,7 +48,7 @@ class PostgresState(SessionState):
     """Settings that roll back with their transaction.
 
     1. `reset_values` holds the values for RESET.
-    2. Inside a transaction, SET changes only `TransactionState.modes`, which savepoints restore. Without LOCAL, it
+    2. Inside a transaction, SET changes only `modes`, which savepoints restore. Without LOCAL, it
        adds a second entry there under the prefix `_AT_COMMIT`, which `commit_settings` makes permanent.
     """
 
@@ -94,6 +95,7 @@ class PostgresState(SessionState):
     def publish(self, outbox: NotificationOutbox, transaction: KvTransaction) -> Coro[None]:
         """Prepare the channels of a transaction that is about to commit, and add its notifications to it."""
         self.enlist(self.listener)
+        self.undo.add(Effect.WRITES, self.listener, self.listener.on_failure)
         if outbox.subscriptions:
             yield from self.listener.prepare(outbox.subscriptions)
         if outbox.notifications:
@@ -146,7 +148,7 @@ class PostgresState(SessionState):
         if name not in self.settings.session:
             if len(self.settings.session) >= len(DEFAULTS) + CUSTOM_SETTINGS_MAX:
                 raise SqlError("54000", f"a session can have at most {CUSTOM_SETTINGS_MAX} custom settings")
-            self.change_settings({**self.settings.session, name: ""})  # As in PostgreSQL, the name outlasts a rollback.
+            self.set_permanently(name, "")  # As in PostgreSQL, the name outlasts a rollback.
         self.assign(name, value, local, state)
         return value
 
@@ -165,10 +167,10 @@ class PostgresState(SessionState):
         local = local or name in _TRANSACTION_MODES
         if state is None:
             if not local:
-                self.change_settings({**self.settings.session, name: value})
+                self.set_permanently(name, value)
             return
-        if state.savepoints:
-            state.saved_settings_bytes += len(value) + _ENTRY_BYTES * len(state.modes.settings)
+        if self.savepoint is not None:
+            state.saved_settings_bytes += len(value) + _ENTRY_BYTES * len(self.modes.settings)
             if state.saved_settings_bytes > SAVED_SETTINGS_BYTES_MAX:
                 raise SqlError("54000", "too many settings were changed under savepoints", hint="commit more often")
         state.set_local(name, value)
@@ -179,13 +181,13 @@ class PostgresState(SessionState):
         """Execute RESET ALL."""
         for name in self.settings.session:
             value = self.reset_values.get(name, "")
-            is_changed = value != self.settings.session[name] or (state is not None and name in state.modes.settings)
+            is_changed = value != self.settings.session[name] or (state is not None and name in self.modes.settings)
             if is_changed and name not in READ_ONLY and name not in _TRANSACTION_MODES:
                 self.assign(name, value, False, state)
 
-    def commit_settings(self, state: TransactionState) -> None:
+    def commit_settings(self) -> None:
         """Keep the values that a committed transaction has set for the session."""
-        if changes := {name[1:]: value for name, value in state.modes.settings.items() if name[0] == _AT_COMMIT}:
+        if changes := {name[1:]: value for name, value in self.modes.settings.items() if name[0] == _AT_COMMIT}:
             self.change_settings({**self.settings.session, **changes})
 
     def listing(self) -> list[tuple[str, str, str]]:
@@ -195,27 +197,24 @@ class PostgresState(SessionState):
 
     def notify(self, message: str, sqlstate: str = "00000") -> None:
         """Queue a notice for the client."""
-        self._queue(Notice("NOTICE", sqlstate, shown(message)))
+        self.queue_notice(Notice("NOTICE", sqlstate, shown(message)))
 
     def warn(self, message: str, sqlstate: str = "01000") -> None:
         """Queue a warning for the client."""
-        self._queue(Notice("WARNING", sqlstate, shown(message)))
+        self.queue_notice(Notice("WARNING", sqlstate, shown(message)))
 
     def report(self, level: str, error: SqlError) -> None:
-        """Queue what RAISE reports. Unlike another notice, it may be a repetition."""
-        self.enlist(self.own_calls)
-        if len(self.notices) < NOTICES_MAX:
-            self.notices.append(
-                Notice(level.upper(), *error.postgres_wording, error.fields.get("detail", ""), error.hint, True)
-            )
+        """Queue what RAISE reports."""
+        self.queue_notice(Notice(level.upper(), *error.postgres_wording, error.fields.get("detail", ""), error.hint))
 
     def shown_value(self, value: Value, kind: TypeInfo) -> str:
         """Return the text of a value that is not NULL, under the session's settings."""
         return self.settings.text_style.encoder(kind)(value)
 
-    def _queue(self, notice: Notice) -> None:
-        if len(self.notices) < NOTICES_MAX and notice not in self.notices:  # A retry repeats its notices.
-            self.notices.append(notice)
+    def queue_notice(self, notice: Notice) -> None:
+        """Add a notice to those that wait for the client."""
+        if len(self.notices) < NOTICES_MAX:
+            self.undo.append(Effect.NOTICES, self.notices, notice)
 
     def drop_unwanted_notices(self) -> None:
         """Remove the notices below client_min_messages."""

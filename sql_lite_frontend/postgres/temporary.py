@@ -67,7 +67,7 @@ def _change(engine: PostgresEngine, body: Callable[[SchemaContext], Coro[None]])
 class TemporarySchema(Participant):
     """The temporary schema of one session. `name` is empty until the first `claim`.
 
-    1. `on_commit` holds the ON COMMIT clauses by table id. It may have ids whose creation was rolled back.
+    1. `on_commit` holds the ON COMMIT clauses by table id.
     2. No other session can use these tables, so the clauses are applied after the commit. They are `is_due` from a
        commit with writes until that is done, which is before the next transaction begins.
     """
@@ -187,11 +187,11 @@ def _remove(engine: PostgresEngine, name: str) -> Coro[None]:
         context.transaction.delete(temporary_schema_key(name))
 
     try:
-        yield from _change(engine, remove)
+        return (yield from _change(engine, remove))
     except SqlError as error:
         if error.state != "57P01":  # Otherwise the schema has gone with its database.
             raise
-        yield from engine.database.delete(temporary_schema_key(name))
+    yield from engine.database.delete(temporary_schema_key(name))
 
 
 def remove_abandoned(engine_of: Callable[[int], PostgresEngine]) -> Coro[None]:

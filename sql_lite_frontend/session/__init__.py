@@ -1,7 +1,7 @@
 """The interface of the SQL engine to the shell and the DB-API driver.
 
 session.py       `SqlEngine` and `Session`: the entry points for statements
-transactions/    the state machine of transactions, and the loop that runs a statement
+transactions/    the phases of a session, and the attempts of a transaction
 resources.py     the database, clocks and caches that the sessions of an engine share
 sources.py       the system's and the simulator's clock and randomness for SQL functions
 planning.py      the plans of queries, INSERT, UPDATE and DELETE, and their cache

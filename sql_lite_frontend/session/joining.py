@@ -19,6 +19,7 @@ def joined_transaction(session: Session) -> KvTransaction:
     session.require_not_failed()
     session.state.require_writable()
     session.state.start_statement()
+    session.note_result()
     return session.transaction
 
 
@@ -33,5 +34,5 @@ def run_joined(session: Session, transaction: KvTransaction, call: Coro[T]) -> C
     try:
         return (yield from call)
     except (Aborted, Unavailable) as error:
-        session.failed = True
+        session.abort()
         raise sql_error(error) from error

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.session_functions import with_calls
@@ -14,6 +14,7 @@ from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.stored_code import require_detached
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.undo import Effect
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.events import EventQueue, TableEvents
 from argosy.sql.parser import ast
@@ -30,7 +31,6 @@ from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequen
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.storage.transaction import SqlTransaction
-from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction
 
 
@@ -63,7 +63,7 @@ def execute_planned(
         if (yield from _writes_sqlite_sequence(parsed.statement, schema, state)):
             binder = partial(Binder, param_types=parameter_types(params), param_positions=parsed.param_spec.positions)
             write = write_sqlite_sequence(parsed.statement, binder, params, state, engine.rng)
-            return Result((), (yield from state.atomically(write)))
+            return Result((), (yield from write))
         if (result := (yield from insert_literals(parsed.statement, schema, state))) is not None:
             return result
         if creates_non_finite(parsed):
@@ -98,20 +98,23 @@ def _run_presumed(
     Neither a result nor an error counts until the statement has a snapshot.
     """
     transaction, prepared, result = state.transaction, compiled.prepared, None
+    held = None
     try:
-        if prepared.takes_locks:
-            state.allow_row_locks()
-        if compiled.first_lock and state.is_read_committed and (key := compiled.first_key(params)) is not None:
-            yield from lock_and_read(transaction, key, *compiled.first_lock)
-        if not (prepared.statistics and (yield from is_outdated(prepared, state))):
-            result = yield from _run(compiled, params, schema, state)
-        if not transaction.start_ts:
+        try:
+            if prepared.takes_locks:
+                state.allow_row_locks()
+            if compiled.first_lock and state.is_read_committed and (key := compiled.first_key(params)) is not None:
+                yield from lock_and_read(transaction, key, *compiled.first_lock)
+            if not (prepared.statistics and (yield from is_outdated(prepared, state))):
+                result = yield from _run(compiled, params, schema, state)
+        except SqlError as error:
+            held = HeldError(error)
+        if not transaction.state.start_ts:
             yield from transaction.ensure_start_ts()
-    except SqlError:
-        yield from transaction.ensure_start_ts()
-        raise
     finally:
         transaction.state.on_snapshot = None
+    if held is not None:
+        raise held.take()
     return result
 
 
@@ -173,20 +176,10 @@ class _OnSnapshot:
 class LongStatement:
     """A statement whose rows are written in several parts, as those of COPY are. Its `events` wait for its end."""
 
-    def __init__(self) -> None:
+    def __init__(self, transaction: SqlTransaction) -> None:
         self.events: list[TableEvents] = []
-        self._savepoint: Savepoint | None = None
-
-    def reader(self, state: TransactionState) -> SqlTransaction:
-        """Return the view for code that is not volatile, which sees none of the statement's rows."""
-        if self._savepoint is None:
-            self._savepoint = state.transaction.open_savepoint()
-        return state.transaction.as_of(self._savepoint)
-
-    def finish(self, transaction: SqlTransaction) -> None:
-        """Note that the last row is written. After an error, the rollback removes the savepoint instead."""
-        if self._savepoint is not None:
-            transaction.release_savepoint(self._savepoint)
+        self.savepoint = transaction.open_savepoint()  # The caller releases it. After an error, the rollback does.
+        self.reader = transaction.as_of(self.savepoint)  # Code that is not volatile sees none of the statement's rows.
 
 
 def execute_batches(
@@ -209,7 +202,7 @@ def execute_batches(
     if not plans:
         return 0
     events: list[TableEvents] = []
-    reader = whole.reader(state) if whole is not None and plans[0].prepared.runs_code else None
+    reader = whole.reader if whole is not None and plans[0].prepared.runs_code else None
 
     def attempt() -> Coro[int]:
         count = 0
@@ -220,9 +213,10 @@ def execute_batches(
             events.extend(command.queue.pending)
         return count
 
-    count = yield from state.atomically(with_calls(attempt, plans[0].prepared, schema, state))
+    count = yield from with_calls(attempt, plans[0].prepared, schema, state)
     if whole is not None:
-        whole.events += events
+        for each in events:
+            state.undo.append(Effect.WRITES, whole.events, each)
     return count
 
 

@@ -14,7 +14,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import UnresolvedTypeError, enum_of
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.rows import Row
 from argosy.sql.base.settings import Settings
 from argosy.sql.base.types import Type, TypeInfo
@@ -136,10 +136,13 @@ def _build_plan(
             parsed.statement, parsed.param_spec, schema, state, param_types, is_long, parsed.for_client, params
         )
     except SqlError as error:
-        if error.state == "42883" and parsed.dialect is Dialect.ARGOSY:
-            yield from _explain_stored_function(error, schema, state)
-        raise
-    return (yield from state.workspace.compute(partial(_compile, prepared, parsed.dialect), is_long))
+        if error.state != "42883" or parsed.dialect is not Dialect.ARGOSY:
+            raise
+        unknown = error.with_traceback(None)
+    else:
+        return (yield from state.workspace.compute(partial(_compile, prepared, parsed.dialect), is_long))
+    yield from _explain_stored_function(unknown, schema, state)
+    raise unknown
 
 
 def _explain_stored_function(error: SqlError, schema: Schema, state: TransactionState) -> Coro[None]:
@@ -195,19 +198,24 @@ def prepare_statement(
         known = state.statistics.known(tables.values())
         return prepare(statement, tables, param_types, param_spec.positions, known, routines, for_client, values)
 
-    prepared, routines, has_types = None, None, False
+    routines, has_types = None, False
     try:
-        while prepared is None:  # Few statements name a user's type or function, so those are loaded on demand.
+        while True:  # Few statements name a user's type or function, so those are loaded on demand.
             try:
                 prepared = yield from compute(plan, is_long)
-            except UnresolvedTypeError:
-                if has_types:
-                    raise
+                break
+            except (UnresolvedTypeError, UnboundCallError) as error:
+                held = HeldError(error)
+            if isinstance(held.error, UnresolvedTypeError) and not has_types:
                 statement, param_types = yield from resolve_types(statement, param_types, schema, state.transaction)
                 has_types = True
-            except UnboundCallError:
-                if routines or not (routines := (yield from load_binder(schema, state.transaction, path))):
-                    raise
+            elif (
+                routines
+                or isinstance(held.error, UnresolvedTypeError)
+                or not (routines := (yield from load_binder(schema, state.transaction, path)))
+            ):
+                raise held.take()
+            del held
         if (yield from is_outdated(prepared, state)):  # Only planning shows which statistics matter.
             prepared = yield from compute(plan, is_long)
     except RecursionError:

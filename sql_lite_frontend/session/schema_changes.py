@@ -10,6 +10,7 @@ from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.session_functions import with_calls
+from argosy.sql.executor.undo import Effect
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.statement import Outcome
 from argosy.sql.parser import ast
@@ -76,14 +77,13 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
     try:
         return (yield from keeping_bodies_valid(context, parsed.statement, _change(parsed, params, context)))
     except UnboundCallError as error:
-        stored = (yield from load_functions(context.schema, context.transaction)).bare_names
-        called = bare_name(error.message.removeprefix("function ").partition("(")[0].replace(".", SEPARATOR))
-        if called not in stored or isinstance(parsed.statement, changes.CreateView | changes.CreateTableAs):
-            raise
-        hint = "a query, a view, a trigger, USING and the default of a new row can call it; check the argument types"
-        raise SqlError(
-            "0A000", f"calling the stored function {called} is not supported here", error.offset, hint
-        ) from None
+        unbound = error.with_traceback(None)
+    stored = (yield from load_functions(context.schema, context.transaction)).bare_names
+    called = bare_name(unbound.message.removeprefix("function ").partition("(")[0].replace(".", SEPARATOR))
+    if called not in stored or isinstance(parsed.statement, changes.CreateView | changes.CreateTableAs):
+        raise unbound
+    hint = "a query, a view, a trigger, USING and the default of a new row can call it; check the argument types"
+    raise SqlError("0A000", f"calling the stored function {called} is not supported here", unbound.offset, hint)
 
 
 def _change(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
@@ -159,7 +159,7 @@ def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bo
             new = yield from add_unique(context, new, each)
         yield from adopt_references(context, new)
         if statement.on_commit in ("drop", "delete rows"):
-            context.state.session.on_commit[new.id] = statement.on_commit
+            context.state.undo.put(Effect.WRITES, context.state.session.on_commit, new.id, statement.on_commit)
     return new is not None
 
 

@@ -32,12 +32,8 @@ from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.routines.runner import Runner
 from argosy.sql.session.temporary import require_writable_targets
-from argosy.sql.session.transactions.machine import Transactions
-from argosy.sql.session.transactions.records import (
-    ARGOSY_RULES,
-    Rules,
-    Work,
-)
+from argosy.sql.session.transactions.machine import IDLE, Transactions
+from argosy.sql.session.transactions.records import ARGOSY_RULES, Rules, Work
 from argosy.sql.session.utility import execute_utility
 from argosy.sql.statements.settings import execute_setting
 from argosy.sql.statements.table import ProgressCallback
@@ -96,7 +92,7 @@ class Session(Transactions):
             work.body = partial(_write_checking_targets, parsed, body)
             work.writes = False
             work.commits = True
-        return self._query(parsed, params, work) if kind is Kind.QUERY and self.state is None else self.run(work)
+        return self._query(parsed, params, work) if kind is Kind.QUERY and self.phase is IDLE else self.run(work)
 
     def within(self, body: Body[T], writes: bool = False) -> Coro[T]:
         """Run `body` in the open transaction, or else in one of its own."""
@@ -111,7 +107,7 @@ class Session(Transactions):
 
         Returns None, with no side effects, if that is not possible. Raises SqlError.
         """
-        if self.state is not None:
+        if self.phase is not IDLE:
             return None
         parsed, params = self._parse_and_bind(text, parameters)
         point = self._cached_point_query(parsed, params)
@@ -180,7 +176,8 @@ class Session(Transactions):
             self.require_not_failed()
             self.set_access_mode(statement.read_only)
         elif isinstance(statement, ast.SubtransactionStmt):
-            yield from self.use_savepoint(statement)
+            self.use_savepoint(statement)
+            yield from self.clean_up()
         else:
             self.require_not_failed()
             if (shown := execute_setting(statement, self.session_state, self.state)) is not None:
@@ -216,7 +213,7 @@ class Session(Transactions):
 
         The DB-API begins its transaction only after `execute` has returned this coroutine.
         """
-        point = self._cached_point_query(parsed, params) if self.state is None else None
+        point = self._cached_point_query(parsed, params) if self.phase is IDLE else None
         if point is not None:
             reply = yield point[3]
             if (result := self._point_result(parsed, params, point, reply)) is not None:
@@ -266,11 +263,6 @@ def _delete_all(parsed: CachedStatement, params: Row, engine: EngineResources, s
     return (yield from execute_planned(parsed, params, engine, state)) if count is None else Result((), count)
 
 
-def _utility(parsed: CachedStatement, params: Row, engine: EngineResources, state: TransactionState) -> Coro[Result]:
-    # A schema change writes key by key, and any of them may exceed the transaction's limit.
-    return state.atomically(execute_utility(parsed, params, engine, state))
-
-
 def _do(parsed: CachedStatement, _: Row, engine: EngineResources, state: TransactionState) -> Coro[Result]:
     return Runner(engine).do(parsed.statement, state)
 
@@ -285,9 +277,9 @@ _METHODS: Final = {
     Kind.QUERY: _Method(execute_planned),
     Kind.WRITE: _Method(execute_planned, writes=True),
     Kind.DELETE_ALL: _Method(_delete_all, writes=True, creates_storage=True),
-    Kind.ANALYZED_WRITE: _Method(_utility, writes=True),
-    Kind.DEFINITION: _Method(_utility, writes=True, creates_storage=True),
-    Kind.UTILITY: _Method(_utility),
+    Kind.ANALYZED_WRITE: _Method(execute_utility, writes=True),
+    Kind.DEFINITION: _Method(execute_utility, writes=True, creates_storage=True),
+    Kind.UTILITY: _Method(execute_utility),
     Kind.PROGRAM: _Method(_do),
 }
 

@@ -168,7 +168,7 @@ class Shell:
 
     def _fail_if_cancelled(self, error: Exception) -> None:
         if isinstance(error, SqlError) and error.state in CANCELLED_STATES and self.session.transaction is not None:
-            self.session.failed = True
+            self.session.abort()
 
     def execute(self, text: str) -> None:
         """Run a SQL statement and print its rows or its status line. Raises `SqlError`."""

@@ -63,8 +63,8 @@ class VersionReader(Revalidation):
 class Schema:
     """The cached descriptors and plans of one catalog version. A None in a cache records a missing object.
 
-    Every entry but `access` is created by `fill`, which keeps it only if it was read at this version. A schema that `is_private`
-    belongs to one piece of work, and to no version.
+    Every entry but `access` is created by `fill`, which keeps it only if it was read at this version. A schema that
+    `is_private` belongs to one piece of work, and to no version.
 
     A schema change reads the catalog through `Schema(caching=False)`. It then sees its own writes, and cannot leave
     them in the cache of the version that it replaces.

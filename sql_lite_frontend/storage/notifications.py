@@ -26,8 +26,6 @@ OVERHEAD_BYTES = 32  # Each notification counts for this much in every limit, in
 _ID_BYTES, _POSITION_BYTES = 16, 4
 _PIECE_BYTES = 400  # The state store needs several entries for a key of 511 bytes or more.
 
-OnUndo = Callable[[Callable[[], None]], None]
-
 
 class Message(NamedTuple):
     """The notifications of one transaction, as pairs of a channel and a payload."""
@@ -43,7 +41,7 @@ def notification_size(channel: str, payload: str) -> int:
 
 
 class NotificationOutbox:
-    """The effects of NOTIFY, LISTEN and UNLISTEN that wait for the commit. `on_undo` lets a savepoint discard them.
+    """The effects of NOTIFY, LISTEN and UNLISTEN that wait for the commit.
 
     `notifications` holds the distinct channels and payloads in the order of their first use. `subscriptions` holds a
     channel and True for each LISTEN, and False for each UNLISTEN. There, the empty name stands for all channels.
@@ -54,7 +52,7 @@ class NotificationOutbox:
         self.subscriptions: list[tuple[str, bool]] = []
         self._size = 0
 
-    def notify(self, channel: str, payload: str, on_undo: OnUndo) -> None:
+    def notify(self, channel: str, payload: str) -> None:
         """Add a notification, unless an equal one is waiting. Raises 22023 or 54000."""
         if not channel:
             raise SqlError("22023", "channel name cannot be empty")
@@ -64,24 +62,29 @@ class NotificationOutbox:
             hint = f"the limit is {PAYLOAD_BYTES_MAX} bytes; store the data in a table, and send its key"
             raise SqlError("22023", "payload string too long", hint=hint)
         if (channel, payload) not in self.notifications:
-            self._count(notification_size(channel, payload), self.notifications.popitem, on_undo)
+            self._count(notification_size(channel, payload))
             self.notifications[channel, payload] = None
 
-    def subscribe(self, channel: str, listens: bool, on_undo: OnUndo) -> None:
+    def subscribe(self, channel: str, listens: bool) -> None:
         """Add a LISTEN or an UNLISTEN. Raises 54000."""
-        self._count(notification_size(channel, ""), self.subscriptions.pop, on_undo)
+        self._count(notification_size(channel, ""))
         self.subscriptions.append((channel, listens))
 
-    def _count(self, size: int, remove_last: Callable[[], object], on_undo: OnUndo) -> None:
+    def _count(self, size: int) -> None:
         if self._size + size > OUTBOX_BYTES_MAX:
             message = f"a transaction can send at most {OUTBOX_BYTES_MAX >> 20} MiB of notifications"
             raise SqlError("54000", message, hint="send fewer or shorter ones, or commit more often")
         self._size += size
-        on_undo(partial(self._undo, size, remove_last))
 
-    def _undo(self, size: int, remove_last: Callable[[], object]) -> None:
-        self._size -= size
-        remove_last()
+    def restorer(self) -> Callable[[], None]:
+        """Return the function that removes all that is added from now on."""
+        return partial(self._restore, len(self.notifications), len(self.subscriptions), self._size)
+
+    def _restore(self, notification_count: int, subscription_count: int, size: int) -> None:
+        while len(self.notifications) > notification_count:
+            self.notifications.popitem()
+        del self.subscriptions[subscription_count:]
+        self._size = size
 
     def write(self, transaction: KvTransaction, process_id: int) -> bytes:
         """Add the notifications to a transaction that is about to commit, and return the id of their message."""

@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from tests.tidy import caches, dead, imports, prose, sizes, thresholds
+from tests.tidy import caches, dead, handlers, imports, prose, sizes, thresholds
 
 CHECKS = (
     sizes.long_functions,
@@ -11,6 +11,7 @@ CHECKS = (
     imports.core_imports,
     imports.root_name_imports,
     imports.imports_between_tests,
+    handlers.waits_in_handlers,
     dead.dead_code,
     caches.unlisted_caches,
     thresholds.unlisted_sizes,

@@ -134,6 +134,7 @@ class TxnState:
         self.fresh_commit = False
         self.timeout = timeout
         self.writes: Any = {}  # A dict is enough for point lookups. The first scan converts it to a SortedDict.
+        self.recent_writes: Any = self.writes  # the part of the write buffer that is in memory
         self.is_large = False  # whether the write buffer has outgrown the memory
         self.write_bytes = 0
         self.savepoint: Savepoint | None = None  # set while `KvTransaction.with_savepoint` runs
@@ -174,12 +175,7 @@ class TxnState:
         """Use another write buffer, after a spill or a rollback."""
         self.writes = writes
         self.is_large = type(writes) is SpilledWrites
-
-    @property
-    def recent_writes(self) -> Any:
-        """The part of the write buffer that is in memory."""
-        writes = self.writes
-        return writes.recent if type(writes) is SpilledWrites else writes
+        self.recent_writes = writes.recent if type(writes) is SpilledWrites else writes
 
     def find_writes(self, keys: Iterable[bytes]) -> dict[bytes, bytes | None]:
         """Return the buffered writes of those `keys` that have one."""
@@ -193,7 +189,7 @@ class TxnState:
         if not self.writes:
             return iter(())
         if type(self.writes) is dict:
-            self.writes = SortedDict(self.writes)
+            self.replace_writes(SortedDict(self.writes))
         keys: Iterator[bytes] = self.writes.irange(first, last, (True, False), reverse)
         return keys
 

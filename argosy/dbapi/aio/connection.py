@@ -22,7 +22,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.joining import run_joined
 from argosy.sql.session.session import SqlEngine
-from argosy.sql.session.transactions.records import Phase
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
@@ -168,11 +167,11 @@ class AsyncConnection(ConnectionBase):
             raise
         except BaseException:
             # The program may catch a timeout and go on. It must not commit only the second half of its transaction.
-            was_open = self.session.transaction is not None and self.session.phase is not Phase.IMPLICIT
+            was_open = self.session.transaction is not None and self.session.is_in_block
             self._rollback()
             if was_open:
                 self.session.begin()
-                self.session.failed = True
+                self.session.abort()
             raise
 
 

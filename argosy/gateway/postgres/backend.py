@@ -200,7 +200,7 @@ class Backend:
 
     def _begin_work(self, step: Message, last: Portal | None) -> None:
         """Prepare for a step that can begin a transaction or take long. `last` is its portal if that may commit."""
-        if self._session.mark(last):
+        if (step[0] != framing.PARSE or self._session.is_in_transaction) and self._session.mark(last):
             self._replay_position = len(self._output)
             self._replay_bytes = 0
             self._record([], step)

@@ -64,7 +64,8 @@ def parameter_status(parameters: Mapping[str, str], encoding: Encoding) -> bytes
 
 def command_complete(tag: str) -> bytes:
     """Return a CommandComplete."""
-    return message(b"C", tag.encode() + b"\0")
+    body = tag.encode() + b"\0"
+    return _HEADER.pack(b"C", len(body) + 4) + body
 
 
 def parameter_description(oids: Sequence[int]) -> bytes:

@@ -3,8 +3,7 @@
 import struct
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from operator import call
-from typing import Any
+from typing import Any, NamedTuple
 from weakref import ref
 
 from mypy_extensions import mypyc_attr
@@ -26,12 +25,18 @@ from argosy.sql.postgres.statements import Prepared
 CACHED_COLUMNS_MAX = 4_096  # the parameters and columns of all statements in one connection's cache
 _ROW_HEADER, _LENGTH = struct.Struct("!ciH").pack, struct.Struct("!i").pack
 
-Decoder = Callable[[bytes | None], Value]
 Codes = tuple[int, ...]
 Types = tuple[TypeInfo, ...]
 
 
 @mypyc_attr(weakrefs=True)
+class Decoder(NamedTuple):
+    """The reader of a parameter that is not NULL. It takes bytes if it `is_binary`, and otherwise text."""
+
+    read: Callable[..., Value]
+    is_binary: bool
+
+
 @dataclass(frozen=True)
 class RowFormat:
     """The RowDescription of a result, and the function that returns the DataRow of a row."""
@@ -128,7 +133,10 @@ class Formats:
         if not isinstance(held, _ParameterFormat) or (held.generation, held.codes) != (self._generation, codes):
             held = self._parameters.get((types, codes)) or self._add_parameters(types, codes)
             prepared.parameter_format = ref(held)
-        return tuple(map(call, held.decoders, values))
+        row: list[Value] = []
+        for (read, is_binary), data in zip(held.decoders, values, strict=True):
+            row.append(None if data is None else read(data if is_binary else decode_text(data, self.encoding)))
+        return tuple(row)
 
     def _add_parameters(self, types: Types, codes: Codes) -> _ParameterFormat:
         pairs = list(zip(types, expand_codes(codes, len(types), "parameters"), strict=True))
@@ -168,12 +176,9 @@ class Formats:
         return found
 
     def _decoder(self, info: TypeInfo, code: int) -> Decoder:
-        encoding = self.encoding
         if code:
-            receive = binary_decoder(info, encoding)
-            return lambda data: None if data is None else receive(data)
-        read = self._session.text_decoder(info)
-        return lambda data: None if data is None else read(decode_text(data, encoding))
+            return Decoder(binary_decoder(info, self.encoding), is_binary=True)
+        return Decoder(self._session.text_decoder(info), is_binary=False)
 
     def _encoder(self, info: TypeInfo, code: int) -> Sender | Writer:
         encoding = self.encoding

@@ -81,7 +81,8 @@ def read_bind(body: bytes, encoding: Encoding) -> Bind:
     except (ValueError, struct.error):
         raise _malformed() from None
     portal_name = decode_text(portal, encoding) if portal else ""
-    return Bind(portal_name, decode_text(statement, encoding), parameter_formats, values, result_formats)
+    statement_name = decode_text(statement, encoding) if statement else ""
+    return Bind(portal_name, statement_name, parameter_formats, values, result_formats)
 
 
 def read_target(body: bytes, encoding: Encoding) -> tuple[bool, str]:

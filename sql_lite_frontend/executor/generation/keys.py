@@ -98,8 +98,7 @@ class KeyGenerator:
         values: list[int] = []
         while len(values) < count:
             values += yield from self._state.take_values(sequence_counter(sequence), count - len(values))
-        session.current_values = {**session.current_values, sequence.counter_id: values[-1]}
-        session.last_value = values[-1]
+        session.note_drawn(sequence.counter_id, values[-1])
         return values
 
     def _hidden_keys(self, count: int, written: Container[bytes]) -> Coro[list[int]]:

@@ -43,8 +43,9 @@ def after_restart(transaction: KvTransaction, counter: Counter, change: Callable
     while True:
         try:
             return (yield from change(guard))
-        except LockTimeout:  # The wait belongs to the statement, not to the counter's short transaction.
-            yield from _pass_lock(transaction, counter, wait=True)
+        except LockTimeout:
+            pass  # The wait belongs to the statement, not to the counter's short transaction.
+        yield from _pass_lock(transaction, counter, wait=True)
 
 
 def _pass_lock(transaction: KvTransaction, counter: Counter, wait: bool) -> Coro[None]:

@@ -19,8 +19,10 @@ from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
 from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.privileges import is_limited, limited_access
+from argosy.sql.executor.session_state import LAST_VALUE
 from argosy.sql.executor.stored_code import require_commit
-from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
+from argosy.sql.executor.undo import ON_RESTART, Effect
 from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.stored.defaults import object_name
@@ -36,6 +38,9 @@ T = TypeVar("T")
 RESTARTS_MAX = 1_000
 EXACT_CYCLE_VALUES = 256  # A statement that draws more from a sequence with CYCLE may leave a gap.
 SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
+# The calls so far stay in effect if a request fails. The reads always stay, because the snapshot does.
+_AFTER_REQUEST = frozenset((Effect.DRAWN_VALUES, Effect.CALLS))
+_BEFORE_REQUEST = ON_RESTART - _AFTER_REQUEST - {Effect.READS}
 
 
 class _Wait(Exception):
@@ -81,14 +86,12 @@ class SessionCalls:
         self._moves: list[tuple[Sequence, int, bool]] = []  # this attempt's calls of setval
         self._moves_done = 0
         self._permitted: set[tuple[str, str]] = set()  # the sequences and privileges that were checked
-        self._current_values: dict[int, int] = {}
-        self._last_value: int | None = None
 
     def run(self, attempt: Callable[[], Coro[T]]) -> Coro[T]:
         """Run a statement, starting it again whenever a function has to wait. Raises 54000 if that never ends."""
         state = self._state
         self._path = yield from state.search_path(self._schema)
-        outer, stack, work = state.session_functions, state.stack, state.atomically(self._run_attempts(attempt))
+        outer, stack, work = state.session_functions, state.stack, self._run_attempts(attempt)
         if self._calls_routines:
             require_commit(state)
             if stack is None:
@@ -103,31 +106,38 @@ class SessionCalls:
                 self._put_back(each)
 
     def _run_attempts(self, attempt: Callable[[], Coro[T]]) -> Coro[T]:
-        rewind = self._state.session.rewinder()
+        undo = self._state.undo
         for _ in range(RESTARTS_MAX):
-            self._moves, self._current_values, self._last_value = [], {}, None
+            self._moves = []
             for each in self._drawn.values():
                 each.used = 0
+            position = undo.open(Checkpoint().attach(self._state))
             try:
-                result = yield from self._state.atomically(attempt())
-            except _Wait as wait:
-                yield from wait.request()
-                rewind()
-                continue
-            if self._calls is not None:
-                yield from self._calls.sleep()
-            yield from self._publish()
-            return result
-        raise SqlError("54000", "the statement uses too many sequences", hint="split it into several statements")
-
-    def _publish(self) -> Coro[None]:
-        """Let the statements that follow see what this one has done to sequences."""
-        session = self._state.session
+                try:
+                    result = yield from attempt()
+                    break
+                except _Wait as wait:
+                    undo.return_to(position, _BEFORE_REQUEST)
+                    request = wait.request()
+                except SqlError as error:
+                    if len(self._moves) <= self._moves_done:
+                        raise
+                    request = self._fail(error)
+                yield from request
+                undo.return_to(position, _AFTER_REQUEST)
+            finally:
+                undo.release(position)
+        else:
+            raise SqlError("54000", "the statement uses too many sequences", hint="split it into several statements")
+        if self._calls is not None:
+            yield from self._calls.sleep()
         yield from self._apply_moves()
-        if self._current_values:
-            session.current_values = {**session.current_values, **self._current_values}
-        session.last_value = session.last_value if self._last_value is None else self._last_value
-        self._current_values, self._last_value = {}, None
+        return result
+
+    def _fail(self, error: SqlError) -> Coro[None]:
+        """Raise the error of a statement, which does not undo its calls of `setval`."""
+        yield from self._apply_moves()
+        raise error
 
     def _put_back(self, drawn: _Drawn) -> None:
         """Return the values that were drawn ahead and not used."""
@@ -207,8 +217,8 @@ class SessionCalls:
         state, stack = self._state, self._state.stack
         assert stack is not None, "the statement runs on a stack"
         if name == "routine":
-            if self._current_values or self._moves:
-                stack.wait(self._publish())
+            if self._moves:
+                stack.wait(self._apply_moves())
             assert state.session.code is not None, "a session can run functions"
             function, values = arguments
             return stack.wait(state.session.code.call(function, values, self._schema, state))
@@ -236,8 +246,9 @@ class SessionCalls:
         if drawn.used == len(drawn.values):
             raise _Wait(partial(self._draw, drawn))
         drawn.used += 1
-        self._current_values[drawn.sequence.counter_id] = self._last_value = drawn.values[drawn.used - 1]
-        return self._last_value
+        value = drawn.values[drawn.used - 1]
+        self._state.session.note_drawn(drawn.sequence.counter_id, value)
+        return value
 
     def setval(self, name: str, value: int, used: bool = True) -> int:
         """Move a sequence, so that `nextval` returns the value after `value` or, unless `used`, `value` itself."""
@@ -251,22 +262,20 @@ class SessionCalls:
         if len(self._moves) > self._moves_done:
             self._put_back(drawn)
         if used:
-            self._current_values[sequence.counter_id] = value
+            self._state.undo.put(Effect.DRAWN_VALUES, self._state.session.drawn, sequence.counter_id, value)
         return value
 
     def currval(self, name: str) -> int:
         """Return the value that this session last got from a sequence."""
         sequence = self._sequence(name, USAGE + SELECT).sequence
-        value = self._current_values.get(
-            sequence.counter_id, self._state.session.current_values.get(sequence.counter_id)
-        )
+        value = self._state.session.drawn.get(sequence.counter_id)
         if value is None:
             raise SqlError("55000", f"this connection has not yet called nextval for sequence {sequence.name}")
         return value
 
     def lastval(self) -> int:
         """Return the value that this session last got from any sequence."""
-        value = self._state.session.last_value if self._last_value is None else self._last_value
+        value = self._state.session.drawn.get(LAST_VALUE)
         if value is None:
             raise SqlError("55000", "this connection has not yet called nextval")
         return value

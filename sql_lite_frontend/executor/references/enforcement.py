@@ -43,14 +43,17 @@ def is_deferred(key: ForeignKey, state: TransactionState) -> bool:
     """Return whether the checks of a foreign key wait for the commit."""
     if state.setting("defer_foreign_keys") == "on":
         return True
-    return key.deferrable and state.modes.defers(key.name, key.initially_deferred)
+    return key.deferrable and state.session.modes.defers(key.name, key.initially_deferred)
 
 
 def check_or_defer(checks: Iterable[Check], state: TransactionState) -> Coro[None]:
     """Run the immediate checks, and leave the deferred ones to the commit. Raises 23503."""
     immediate: list[Check] = []
     for check in checks:
-        (state.deferred_checks if is_deferred(check.link.key, state) else immediate).append(check)
+        if is_deferred(check.link.key, state):
+            state.defer(check)
+        else:
+            immediate.append(check)
     return _run_checks(immediate, state)
 
 
@@ -152,7 +155,7 @@ def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool
     yield from _run_checks(due, state)
     for link in rewritten:
         yield from _check_all_children(link, state)
-    state.deferred_checks = [*waiting.values(), *unique]
+    state.replace_deferred([*waiting.values(), *unique])
 
 
 def _was_converted(link: Link, state: TransactionState) -> bool:
@@ -175,7 +178,7 @@ def _check_all_children(link: Link, state: TransactionState) -> Coro[None]:
 
 def recheck_constraints(state: TransactionState) -> Coro[None]:
     """Repeat the `rechecks` at the snapshot of the commit. Only a lost lock lets one fail, which raises Aborted."""
-    state.deferred_checks = list(state.rechecks)
+    state.replace_deferred(list(state.rechecks))
     try:
         yield from run_deferred_checks((yield from state.current_schema()), state, at_commit=True)
     except SqlError as error:

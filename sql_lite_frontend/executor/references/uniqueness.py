@@ -101,7 +101,8 @@ def check_written(table: Table, index: Index, values: list[bytes], state: Transa
             state.rechecks.append(UniqueCheck(table.id, index.id, values))
     with reading_after_locks(state.transaction):
         waiting = yield from _check(table, index, values, state, at_commit=False)
-    state.deferred_checks.extend(waiting)
+    for check in waiting:
+        state.defer(check)
 
 
 def check_again(checks: list[UniqueCheck], state: TransactionState, at_commit: bool) -> Coro[list[UniqueCheck]]:
@@ -123,6 +124,6 @@ def _check(
     duplicates = yield from find_duplicates(table, index, values, state.transaction)
     if not duplicates:
         return []
-    if at_commit or not state.modes.defers(index.name, index.initially_deferred):
+    if at_commit or not state.session.modes.defers(index.name, index.initially_deferred):
         raise without_hidden_key(unique_violation(table, index, next(iter(duplicates.values()))), table, state)
     return [UniqueCheck(table.id, index.id, tuple(duplicates))]

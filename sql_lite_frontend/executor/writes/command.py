@@ -7,10 +7,11 @@ from argosy.sql.executor.writes.numbers import ChangeTracker
 from argosy.sql.planner.plan import NO_PLAN, PreparedPlan
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.transaction import SqlTransaction
+from argosy.txn.client.savepoint import Savepoint
 
 
 class Command:
-    """One run of a statement. It is a context manager, which undoes the run if that raises.
+    """One run of a statement, as a context manager.
 
     1. `reader` shows the writes of the commands below `number`, and no others.
     2. `trackers` holds one for each table that the statement writes, by id, if anything else can write meanwhile.
@@ -31,6 +32,7 @@ class Command:
         A query of code that is not volatile passes the `reader` of its caller.
         """
         self._inherited = reader
+        self._savepoint: Savepoint | None = None  # The first command of a statement shares that of the statement.
         self.state = state
         self.schema = schema
         self.prepared = prepared
@@ -41,11 +43,14 @@ class Command:
 
     def __enter__(self) -> "Command":
         state = self.state
-        self._savepoint = state.open_savepoint()
+        transaction = state.transaction
+        savepoint = transaction.state.savepoint
+        if savepoint is None or transaction.loading or not savepoint.is_present_state(savepoint):
+            savepoint = self._savepoint = transaction.open_savepoint()
         self._outer_trackers = len(state.numbers.trackers)
         state.numbers.latest += 1
         self.number = state.numbers.latest
-        self.reader = self._inherited or state.transaction.as_of(self._savepoint.writes)
+        self.reader = self._inherited or transaction.as_of(savepoint)
         state.commands.append(self)
         if self.prepared.runs_code or len(self.prepared.targets) > 1:
             for table in {each.id: each for each in self.prepared.targets}.values():
@@ -60,9 +65,8 @@ class Command:
         assert innermost is self, "commands must end in the reverse order of their start"
         if state.numbers.trackers:
             self.stop_tracking()
-        if error is not None:
-            state.restore(self._savepoint)
-        state.transaction.release_savepoint(self._savepoint.writes)
+        if self._savepoint is not None:
+            state.transaction.release_savepoint(self._savepoint)
 
     def track(self, table: Table) -> ChangeTracker:
         """Return a tracker of the changes to a table from now on."""

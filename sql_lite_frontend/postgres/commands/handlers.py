@@ -11,6 +11,7 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.executor.undo import Effect
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Kind, OtherVersion
 from argosy.sql.parser.pg_query.script import parse_script
@@ -39,7 +40,7 @@ from argosy.sql.postgres.statements import (
 from argosy.sql.postgres.templates import TemplateUse, plan_template
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session
-from argosy.sql.session.transactions.records import IN_BLOCK, Phase
+from argosy.sql.session.transactions.machine import IDLE, Active, Fresh, InError
 from argosy.sql.statements.maintenance import maintain
 
 SHOW_ALL_COLUMNS = ("name", "setting", "description")
@@ -62,7 +63,7 @@ class Commands:
 
     def check_allowed(self, statement: Statement | None) -> None:
         """Raise 25P02 if the transaction has failed, unless the statement can end that state."""
-        if self._transactions.phase is Phase.IN_ERROR and statement is not None:
+        if isinstance(self._transactions.phase, InError) and statement is not None:
             ends = isinstance(statement, ast.TransactionStmt) and statement.action != "begin"
             if not ends and not isinstance(statement, ast.RollbackTo):
                 raise in_failed_transaction()
@@ -98,10 +99,10 @@ class Commands:
     def start(self, portal: Portal, last: bool) -> Coro[Result | None]:
         """Return the coroutine that executes a portal's statement. Unless it is the `last`, it opens a transaction."""
         statement = portal.prepared.parsed.statement
-        self._is_alone = last and self._transactions.state is None
+        self._is_alone = last and self._transactions.phase is IDLE
         if not last and not _runs_outside_blocks(statement):
             self._transactions.open()
-        portal.epoch = self._objects.epoch
+        portal.mark = self._objects.mark
         handler = _HANDLERS.get(type(statement))
         if handler is None:
             return self._run_in_engine(portal, portal.prepared, portal.values)
@@ -115,16 +116,14 @@ class Commands:
             yield from objects.detach_portals(ATTACHED_PORTALS_MAX - 1 if is_query else 0)
         is_explain = isinstance(parsed.statement, ast.Explain)
         check = prepared.check_columns if prepared.is_described and not is_explain else None
-        is_first = self._transactions.is_fresh and self._transactions.state is not None
+        is_first = isinstance(self._transactions.phase, Fresh)
         try:
             result = yield from self._transactions.execute_parsed(parsed, values, check)
         except SqlError as error:
             _name_target(error, parsed.statement)
             raise
-        if self._state.locks.version != locks_version:
-            objects.forget_mark()
-            if is_first and result.count < 0:  # Later statements must see the writes of the lock's previous holder.
-                self._transactions.renew_if_unread()
+        if self._state.locks.version != locks_version and is_first and result.count < 0:
+            self._transactions.renew_if_unread()  # Later statements must see the writes of the lock's previous holder.
         if is_explain and parsed.statement.as_json:
             result = plan_as_json(parsed.statement, result)
         if result.columns or is_query:
@@ -162,7 +161,6 @@ class Commands:
         """Commit the open transaction."""
         yield from self._objects.prepare_commit()
         yield from self._transactions.commit()
-        self._objects.forget_mark()  # A later conflict must never repeat this transaction.
         self._objects.end_transaction(committed=True)
 
     def _control_transaction(self, portal: Portal, statement: ast.TransactionStmt) -> Coro[None]:
@@ -172,16 +170,16 @@ class Commands:
         deferrable = statement.deferrable
         if statement.action != "begin":
             if statement.chain:
-                self._require_block(f"{statement.action.upper()} AND CHAIN", transactions.phase in IN_BLOCK)
+                self._require_block(f"{statement.action.upper()} AND CHAIN", transactions.is_in_block)
                 settings = self._state.settings
                 read_only = settings.read_only
                 isolation = settings.isolation
                 deferrable = settings.value("transaction_deferrable") == "on"
             yield from self._end_transaction(portal, statement.action == "commit")
-        elif transactions.phase in IN_BLOCK:
+        elif transactions.is_in_block:
             self._state.warn("there is already a transaction in progress", "25001")
         if statement.action == "begin" or statement.chain:
-            transactions.open(Phase.EXPLICIT)
+            transactions.open(is_explicit=True)
             self._set_modes(read_only, isolation, deferrable)
 
     def _set_modes(self, read_only: bool | None, isolation: str, deferrable: bool | None) -> None:
@@ -191,42 +189,32 @@ class Commands:
             self._state.assign("transaction_deferrable", "on" if deferrable else "off", True, transactions.state)
         if isolation:
             self._state.set_config("transaction_isolation", isolation, True, transactions.state)
-        if read_only is False and self._state.settings.read_only and not transactions.is_fresh:
+        if read_only is False and self._state.settings.read_only and isinstance(transactions.phase, Active):
             raise SqlError("25001", "transaction read-write mode must be set before any query")
         transactions.set_access_mode(read_only)
 
     def _end_transaction(self, portal: Portal, commit: bool) -> Coro[None]:
         transactions = self._transactions
-        if transactions.phase not in IN_BLOCK:
+        if not transactions.is_in_block:
             self._state.warn("there is no transaction in progress", "25P01")
-        if not commit or transactions.phase is Phase.IN_ERROR:
+        if not commit or isinstance(transactions.phase, InError):
             portal.command = "ROLLBACK"
             transactions.rollback()
             self._objects.end_transaction(committed=False)
-        elif transactions.state is not None:
+        elif transactions.phase is not IDLE:
             yield from self.commit()
         if transactions.needs_clean_up:
             yield from transactions.clean_up()
 
     def _use_savepoint(self, _: Portal, statement: ast.Savepoint | ast.Release | ast.RollbackTo) -> Coro[None]:
         transactions = self._transactions
-        self._require_block(_SAVEPOINT_COMMANDS[type(statement)], transactions.phase in IN_BLOCK)
+        self._require_block(_SAVEPOINT_COMMANDS[type(statement)], transactions.is_in_block)
         if isinstance(statement, ast.Release) and self._state.settings.read_only:
-            self._restore_access_mode(statement.name)
-        try:
-            remaining = yield from transactions.use_savepoint(statement)
-        except SqlError as error:
-            missing = f'savepoint "{statement.name}" does not exist' if error.state == "3B001" else ""
-            raise error.for_postgres(missing) from None
-        self._objects.end_savepoints(remaining, isinstance(statement, ast.RollbackTo))
-
-    def _restore_access_mode(self, savepoint: str) -> None:
-        """Undo a SET TRANSACTION READ ONLY since a savepoint. Unlike other settings, it does not outlast RELEASE."""
-        saved = next((each for each in reversed(self._transactions.savepoints) if each.name == savepoint), None)
-        if saved is not None:
-            mode = saved.modes.settings.get("transaction_read_only")
-            default = self._state.settings.read_only_by_default
-            self._transactions.set_access_mode(default if mode is None else mode == "on")
+            # Unlike other settings, SET TRANSACTION READ ONLY does not outlast RELEASE.
+            transactions.set_access_mode(self._state.find_savepoint(statement.name).read_only)
+        transactions.use_savepoint(statement)
+        if transactions.needs_clean_up:
+            yield from transactions.clean_up()
 
     def _set_transaction(self, _: Portal, statement: ast.SetTransaction) -> Coro[None]:
         if statement.snapshot is not None:
@@ -356,7 +344,7 @@ class Commands:
         self._transactions.open()
         prepared = Prepared(replace(portal.prepared.parsed, statement=statement.query), "SELECT", None, from_sql=True)
         cursor = Portal(prepared, portal.values)
-        cursor.savepoints, cursor.epoch = len(self._transactions.savepoints), self._objects.epoch
+        cursor.mark = self._objects.mark
         cursor.holds, cursor.binary = statement.hold, statement.binary
         result = yield from self._run_in_engine(cursor, prepared, portal.values)
         cursor.cursor = Cursor(result, self._engine.workspace, scroll=statement.scroll is not False)
@@ -401,7 +389,8 @@ class Commands:
             yield from state.locks.unlock_all()
             yield from state.release_temporary_schema()
         if statement.target in ("all", "sequences"):
-            state.current_values, state.last_value = {}, None
+            state.undo.save(Effect.DRAWN_VALUES, state, "drawn")
+            state.drawn = {}
 
     def _copy(self, portal: Portal, statement: pg.Copy) -> Coro[Result | None]:
         self._transactions.open()
@@ -428,7 +417,6 @@ class Commands:
 
     def _change_databases(self, portal: Portal, statement: pg.CreateDatabase | pg.DropDatabase) -> Coro[None]:
         self._refuse_block(portal.command)
-        self._objects.forget_mark()
         yield from self._transactions.change_schema(partial(change_databases, statement, self._engine))
 
     def _alter_database(self, _: Portal, statement: pg.AlterDatabase) -> Coro[None]:

@@ -100,7 +100,7 @@ def execute_inside(
         if isinstance(statement, PLANNED_STATEMENTS):
             result = yield from execute_planned(parsed, values, engine, state, reader)
         else:
-            result = yield from state.atomically(_utility(parsed, values, engine, state))
+            result = yield from _utility(parsed, values, engine, state)
         return (yield from _read(result, limit, state))
 
     return (yield from inside(body, state, is_new_command))

@@ -91,15 +91,17 @@ def _deeper(work: Coro[Value], state: TransactionState, place: object) -> Coro[V
 @contextmanager
 def _settings_of(routine: Routine, state: TransactionState) -> Iterator[None]:
     """Apply the SET clauses of a function."""
-    before = state.modes.settings
+    before = state.session.modes.settings
     try:
         for name, value in routine.settings:
             state.session.set_config(name, value, True, state)
         yield
     finally:
         own = {name for name, _ in routine.settings}
-        kept = {name: value for name, value in state.modes.settings.items() if name not in own}
-        state.set_modes(replace(state.modes, settings=kept | {name: before[name] for name in own if name in before}))
+        kept = {name: value for name, value in state.session.modes.settings.items() if name not in own}
+        state.set_modes(
+            replace(state.session.modes, settings=kept | {name: before[name] for name in own if name in before})
+        )
 
 
 class Runner:

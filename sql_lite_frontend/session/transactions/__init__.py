@@ -1,6 +1,7 @@
-"""The transactions of a session, in both dialects.
+"""The transactions of a session, in both dialects (docs/internals/sessions.md).
 
-machine.py   the state machine, and the loop that runs a statement
-records.py   its phases, and the records that it works with
+machine.py   the phases of a session, and the steps between them
+attempts.py  one transaction: its attempts, its retry loop and its commit
 commit.py    the steps before and after a commit
+records.py   the records that these work with
 """

@@ -15,7 +15,6 @@ from argosy.sql.session.transactions.records import (
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.index import run_backfill
 from argosy.sql.statements.table import purge_dropped
-from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.txn.client.revalidation import next_snapshot
 
 
@@ -48,12 +47,6 @@ def prepare_commit(state: TransactionState, engine: EngineResources) -> Coro[boo
 
 def _run_deferred_checks(state: TransactionState) -> Coro[None]:
     return (yield from run_deferred_checks((yield from state.current_schema()), state, at_commit=True))
-
-
-def adopt_outbox(outbox: NotificationOutbox, state: TransactionState) -> Coro[None]:
-    """Take over the notifications of a query. Apart from its reads, they cannot conflict with anything."""
-    yield from ()
-    state.outbox = outbox
 
 
 def finish_schema_change(state: TransactionState, engine: EngineResources, cancellation: Cancellation) -> Coro[None]:

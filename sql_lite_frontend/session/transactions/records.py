@@ -1,32 +1,17 @@
-"""The phases of a session, and the records of its state machine."""
+"""The records that a session's transactions work with."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from enum import IntEnum, auto
 from typing import Final, Generic, NamedTuple, TypeVar
 
+from argosy.node.base.codec import FastStruct
 from argosy.node.protocol.versions import POSTGRES_VERSION
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor.session_state import DrawnValues
-from argosy.sql.executor.transaction_state import Modes
+from argosy.sql.executor.session_state import SessionState
 from argosy.sql.session.loading import Body, StorageAttempts
-from argosy.txn.client.retries.loop import RetryLoop
-from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import Aborted
+from argosy.sql.session.resources import EngineResources
 
 T = TypeVar("T")
-
-
-class Phase(IntEnum):
-    """The place of a session in its transactions. Argosy's dialect uses only IDLE and EXPLICIT."""
-
-    IDLE = auto()  # Each statement is a transaction of its own.
-    IMPLICIT = auto()  # A transaction is open until the next Sync.
-    EXPLICIT = auto()  # BEGIN has opened a block.
-    IN_ERROR = auto()  # The block accepts only its end, or ROLLBACK TO.
-
-
-IN_BLOCK: Final = (Phase.EXPLICIT, Phase.IN_ERROR)
 
 
 class Rules(NamedTuple):
@@ -42,30 +27,12 @@ ARGOSY_RULES: Final = Rules(survives_deadlock=False, retries_blocks=False, write
 POSTGRES_RULES: Final = Rules(survives_deadlock=True, retries_blocks=True, write_version=POSTGRES_VERSION)
 
 
-class Start(NamedTuple):
-    """The state of a session whose transaction has produced no result yet, from which that can begin again."""
-
-    phase: Phase
-    drawn: DrawnValues
-    modes: Modes
-    savepoints: tuple[tuple[str, Modes], ...]
-
-
-class Conflict(NamedTuple):
-    """An aborted attempt of a block."""
-
-    transaction: KvTransaction
-    error: Aborted
-
-
-@dataclass(slots=True)
-class Work(Generic[T]):
+class Work(FastStruct, Generic[T]):
     """A statement, or a step of one, for `Transactions.run`.
 
     1. A read-only transaction refuses work that `writes`. Outside a transaction, the work is committed and retried if
        it `writes` or `commits`, and can create storage if it has `storage`.
     2. `params` is None unless the client gets the result. `check` can refuse the result before any commit.
-    3. `run` sets `start` if the work can be retried, and `retries` if it commits by itself.
     """
 
     body: Body[T]
@@ -75,8 +42,6 @@ class Work(Generic[T]):
     storage: StorageAttempts | None = None
     params: tuple[object, ...] | None = None
     check: Callable[[T], None] | None = None
-    start: Start | None = None
-    retries: RetryLoop | None = None
 
 
 @dataclass(slots=True)
@@ -114,3 +79,13 @@ class Cancellation:
         """Forget the commit, and any request that came too late for it."""
         self.error = None
         self.is_committing = False
+
+
+class Client(NamedTuple):
+    """The things that all transactions of a session share."""
+
+    engine: EngineResources
+    session: SessionState
+    rules: Rules
+    usage: Usage
+    cancellation: Cancellation

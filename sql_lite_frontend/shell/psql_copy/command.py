@@ -118,7 +118,7 @@ def _copy_from(context: TransferContext, copy: Copy, path: Path) -> int:
 
 def _report_partial_copy(context: TransferContext, path: Path, count: int) -> None:
     if context.session.transaction is not None:
-        context.session.failed = True  # A part of the file must not be committed.
+        context.session.abort()  # A part of the file must not be committed.
         outcome = "the transaction holds a part of the file, so it needs ROLLBACK"
     else:
         outcome = f"the first {format_row_count(count)} had already been committed"

@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.copying.decoder import RowDecoder
+from argosy.sql.executor.undo import ON_ROLLBACK
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import lazy_progress
@@ -109,8 +110,8 @@ class InlineCopy:
     def _undo(self) -> None:
         session = self._session
         if session.state is not None and self._is_nested:
-            session.state.rollback_to(SAVEPOINT)
-            session.state.release(SAVEPOINT)
+            session.state.undo.return_to(session.session_state.find_savepoint(SAVEPOINT).position, ON_ROLLBACK)
+            session.state.release_savepoint(SAVEPOINT)
         else:
             with suppress(SqlError):  # The statement also removes the rows that were stored, but Ctrl-C cancels it.
                 self._execute("ROLLBACK")

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.system.qualified import bare_name, sibling_name
+from argosy.sql.executor.undo import ON_ROLLBACK, Effect
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.statements.alter import renaming
@@ -55,7 +56,7 @@ def _alter_in_either_order(
     PostgreSQL refuses a statement such as `ADD c int DEFAULT 1, ALTER c DROP DEFAULT`, but release 0.3.0 accepts it.
     """
     try:
-        yield from context.state.atomically(alter_in_passes(context, target, actions))
+        yield from context.state.atomically(alter_in_passes(context, target, actions), ON_ROLLBACK | {Effect.NOTICES})
     except SqlError as error:
         if not error.state.startswith(DEFINITION_ERRORS):
             raise

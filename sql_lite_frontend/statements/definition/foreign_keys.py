@@ -156,6 +156,6 @@ def set_constraints(statement: ast.SetConstraints, schema: Schema, state: Transa
             deferrable |= any(index.name == name and index.deferrable for each in tables for index in each.indexes)
             if statement.deferred and not deferrable:
                 raise SqlError("42809", f"constraint {name} is not deferrable", hint="declare it DEFERRABLE")
-        modes = {**state.modes.deferred_constraints, **dict.fromkeys(statement.names, statement.deferred)}
-    state.set_modes(replace(state.modes, deferred_constraints=modes))
+        modes = {**state.session.modes.deferred_constraints, **dict.fromkeys(statement.names, statement.deferred)}
+    state.set_modes(replace(state.session.modes, deferred_constraints=modes))
     yield from run_deferred_checks(schema, state, at_commit=False)

@@ -86,30 +86,30 @@ class Argosy(Subject):
     def __init__(self, database: Database, database_id: int) -> None:
         super().__init__()
         self.engine = PostgresEngine(database.router, database_id)
-        self._client = PostgresClient(self.engine, database.runner.run, LoginSettings(postgres_defaults=True))
+        self.client = PostgresClient(self.engine, database.runner.run, LoginSettings(postgres_defaults=True))
 
     @property
     def status(self) -> str:
-        return self._client.session.status
+        return self.client.session.status
 
     def send(self, text: str, data: str = "") -> Outcome:
         try:
-            answer = self._client.answers(text, [data.encode()])[-1]
+            answer = self.client.answers(text, [data.encode()])[-1]
             outcome = Outcome(tag=answer.tag, rows=format_rows(answer.texts))
         except SqlError as error:
             outcome = Outcome(*error.postgres_wording)
         except Exception:  # A gateway would report this as an internal error.
             outcome = Outcome(INTERNAL_ERROR, traceback.format_exc(limit=-3))
-        outcome.notices = self._client.notices()
+        outcome.notices = self.client.notices()
         return outcome
 
     def close(self) -> None:
-        self._client.wait(self._client.session.close())
+        self.client.wait(self.client.session.close())
 
     def find_damage(self) -> str:
         """Return what `argosy check --sql` finds in the committed data."""
         check = SqlCheck(self.engine.workspace)
-        self._client.wait(check.check_database(self.engine.database.begin()))
+        self.client.wait(check.check_database(self.engine.database.begin()))
         report = check.report
         return "; ".join(f"{each.table}: {each.problem}" for each in (*report.damaged, *report.unchecked))
 

@@ -385,7 +385,7 @@ def test_statement_that_is_closed_after_its_rollback_leaves_the_settings_alone(t
 def test_only_a_change_that_scans_a_table_gets_more_time_and_only_once(table, monkeypatch, text, attempts):
     failures = []
 
-    def fail(retries, transaction):
+    def fail(retries, transaction, **_options):
         raise Aborted("conflict with another transaction")
 
     def give_up(retries, transaction, error):
@@ -394,5 +394,5 @@ def test_only_a_change_that_scans_a_table_gets_more_time_and_only_once(table, mo
 
     table("INSERT INTO t VALUES (1, 'a')")
     loop = type("ExpiredLoop", (RetryLoop,), {"commit": fail, "prepare_retry": give_up})
-    monkeypatch.setattr("argosy.sql.session.transactions.machine.RetryLoop", loop)
+    monkeypatch.setattr("argosy.sql.session.transactions.attempts.RetryLoop", loop)
     assert (error_state(table, text), len(failures)) == ("40001", attempts)

@@ -8,6 +8,7 @@
 - `holds`: the holds that keep the snapshots of active work readable.
 - `pinned`: a key that rarely changes, and that most snapshots therefore need not read.
 - `earlier_writes`: the write buffer as it was at a savepoint.
+- `position`: an earlier state of the read set.
 - `spans`: the first pages of many spans, with one request for each range.
 - `count`: the count of a span, in several ranges at once.
 - `compute`: a program over the values of a span, in several ranges at once.

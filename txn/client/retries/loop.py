@@ -60,15 +60,15 @@ class RetryLoop:
             self._ensure_turns().attach(attempt.state)
         return attempt
 
-    def commit(self, attempt: KvTransaction) -> Coro[int]:
-        """Commit like `KvDatabase.commit_resolving`. Also raises Aborted if the attempt should queue first."""
+    def commit(self, attempt: KvTransaction, may_defer: bool = True) -> Coro[int]:
+        """Commit like `KvDatabase.commit_resolving`. If it `may_defer`, Aborted makes the attempt queue first."""
         if self._turns is None:
             return self._database.commit_resolving(attempt, find_conflict=True)
-        return self._commit_in_turn(attempt, self._turns)
+        return self._commit_in_turn(attempt, self._turns, may_defer)
 
-    def _commit_in_turn(self, attempt: KvTransaction, turns: "Turns") -> Coro[int]:
+    def _commit_in_turn(self, attempt: KvTransaction, turns: "Turns", may_defer: bool) -> Coro[int]:
         has_time = self._deadline is None or self._database.router.now() < self._deadline
-        if has_time and not attempt.finished and turns.should_defer(attempt.state):
+        if may_defer and has_time and not attempt.finished and turns.should_defer(attempt.state):
             self._deferred = True
             raise Aborted("transaction aborted because others are waiting for its keys; retry the transaction")
         commit_ts = yield from self._database.commit_resolving(attempt, find_conflict=True)

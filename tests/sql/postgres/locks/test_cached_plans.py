@@ -6,7 +6,7 @@ import pytest
 
 from argosy.sql.parser.pg_query.script import parse_script
 from argosy.sql.postgres.statements import cached_statement
-from argosy.sql.session.transactions import machine
+from argosy.sql.session.transactions import attempts
 from tests.sql.support.postgres_client import simple_query
 
 
@@ -16,14 +16,14 @@ from tests.sql.support.postgres_client import simple_query
 def test_a_change_between_two_snapshots(connect, cluster, monkeypatch, text, change, earlier_snapshots):
     connections = connect()
     snapshots = count()
-    run_statement = machine.run_statement
+    run_statement = attempts.run_statement
 
     def run_after_change(*arguments, **options):
         if next(snapshots) == earlier_snapshots:
             yield from simple_query(connections.session("admin"), f"ALTER TABLE t {change}")
         return (yield from run_statement(*arguments, **options))
 
-    monkeypatch.setattr(machine, "run_statement", run_after_change)
+    monkeypatch.setattr(attempts, "run_statement", run_after_change)
     answers = [cluster.run(simple_query(connections.session("reader"), text)) for _ in range(4)]
     assert answers[-1] == cluster.run(simple_query(connections.session("other gateway"), text))
 

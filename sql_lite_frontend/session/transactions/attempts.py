@@ -1,0 +1,206 @@
+"""One transaction over all its attempts: the retry loop and the commit."""
+
+from functools import partial
+from typing import NamedTuple, TypeVar
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import HeldError
+from argosy.sql.executor.session_state import DEFAULT_MODES
+from argosy.sql.executor.stored_code import NeedsCommit
+from argosy.sql.executor.transaction_state import NO_WORK, TransactionState
+from argosy.sql.executor.undo import ON_COMMIT, ON_RESTART, Effects, Position
+from argosy.sql.session.loading import StorageAttempts, reclaim
+from argosy.sql.session.statement_runs import run_statement
+from argosy.sql.session.transactions.commit import finish_schema_change, prepare_commit
+from argosy.sql.session.transactions.records import Client, Work
+from argosy.sql.session.versions import require_postgres_version
+from argosy.sql.storage.catalog import SchemaCache
+from argosy.sql.storage.catalog_dependency import CatalogDependency
+from argosy.txn.client.retries.loop import RetryLoop
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted, Deadlock, PermissionDenied, Unavailable
+
+T = TypeVar("T")
+
+
+class Failure(NamedTuple):
+    """The end of an attempt that no savepoint can undo. After a `conflict`, another attempt can succeed."""
+
+    conflict: Aborted | None = None
+
+
+class Transaction:
+    """A transaction, which owns its present attempt, `state`.
+
+    `retries` holds its priority and its places in the queues of contended keys. A client that repeats a block after a
+    conflict is recognized by its `first_statement`, and the new transaction inherits them.
+    """
+
+    def __init__(self, client: Client, autocommit: bool, commits: bool = True, is_explicit: bool = False) -> None:
+        self._client = client
+        self._autocommit = autocommit
+        self._commits = commits
+        self.is_explicit = is_explicit
+        self.first_statement: object = None
+        self.failure: Failure | None = None
+        self.retries = self._new_retries()
+        self.state = self._new_state((self.retries if autocommit and commits else client.engine.database).begin())
+
+    def _new_retries(self) -> RetryLoop:
+        database = self._client.engine.database
+        deadline = database.router.now() + database.timeout if self._autocommit else None
+        return RetryLoop(database, None, database.timeout, deadline)
+
+    def _new_state(self, attempt: KvTransaction) -> TransactionState:
+        engine = self._client.engine
+        schemas = SchemaCache() if attempt.state.read_only else engine.schemas  # No plan of the past is kept.
+        catalog = CatalogDependency(schemas, engine.catalog_version, engine.workspace.pace)
+        state = TransactionState(
+            attempt,
+            self._autocommit,
+            engine.sources,
+            self._client.session,
+            engine.workspace,
+            engine.statistics,
+            catalog,
+        )
+        state.commits = self._commits
+        return state
+
+    def run(self, work: Work[T], may_retry: bool) -> Coro[T]:
+        """Execute work, and commit it if it is the whole transaction. If it `may_retry`, a conflict repeats it."""
+        engine, session, rules, _, _ = self._client
+        start = session.undo.open(Position()) if may_retry else None
+        try:
+            while True:
+                if work.writes and engine.database.context.cluster_version < rules.write_version:
+                    yield from require_postgres_version(engine)
+                body = partial(work.storage.run, work.body) if self._autocommit and work.storage else work.body
+                try:
+                    if work.writes:
+                        self.state.require_writable()
+                    result = yield from run_statement(body, self.state)
+                    if work.check is not None:
+                        work.check(result)
+                    if self._autocommit:
+                        yield from self.commit()
+                    return result
+                except Exception as error:
+                    held = HeldError(error)
+                self.note_error(held.error)
+                yield from session.locker.release_unwanted()
+                if start is None or not (
+                    (yield from self.retry(start)) or (yield from self._widen(work, held.error, start))
+                ):
+                    raise held.take()
+                del held
+        finally:
+            if start is not None and start.is_open:
+                session.undo.release(start)
+            for each in session.participants if self.state.epoch == session.undo.epoch else ():
+                each.end_statement()
+
+    def note_error(self, error: BaseException) -> None:
+        """Set `failure` if an error of a statement or of the commit has ended the attempt."""
+        rules = self._client.rules
+        is_deadlock = isinstance(error, Deadlock)
+        if self._autocommit:
+            self.end_attempt()
+        elif not isinstance(error, Aborted | Unavailable | PermissionDenied) or (
+            is_deadlock and rules.survives_deadlock
+        ):
+            return
+        self.state.give_up_locks(0)
+        self.failure = Failure()
+        if isinstance(error, Aborted) and (self.state.commits if self._autocommit else rules.retries_blocks):
+            self._client.cancellation.is_committing = False
+            conflict = Aborted(str(error), error.key)  # This copy has no traceback.
+            conflict.__cause__ = error.__cause__
+            self.failure = Failure(conflict)
+
+    def retry(self, position: Position) -> Coro[bool]:
+        """Return to a position before the first result, in a new attempt. Returns False without a conflict or time."""
+        if not (yield from self.wait_after_conflict()):
+            return False
+        self._client.usage.retries += 1
+        self.renew(self.retries.begin(), position)
+        return True
+
+    def wait_after_conflict(self) -> Coro[bool]:
+        """Back off, or choose the turns of the next attempt. Returns whether there was a conflict, and time is left."""
+        if self.failure is None or (conflict := self.failure.conflict) is None:
+            return False
+        self.failure = Failure()
+        self._client.cancellation.enter(is_committing=False)
+        try:
+            yield from self.retries.prepare_retry(self.state.transaction.published, conflict)
+        except (Aborted, Unavailable):
+            return False
+        return True
+
+    def _widen(self, work: Work[T], error: Exception, start: Position) -> Coro[bool]:
+        """Begin an attempt that has what the last one lacked, if possible: a commit, new storage or more time."""
+        yield from self.retries.leave_queues()
+        if isinstance(error, NeedsCommit):  # Only running a statement shows what its functions and triggers do.
+            self._commits = True
+            if error.creates_storage:
+                work.writes = True
+                work.storage = StorageAttempts(self._client.engine)
+        elif work.storage is None or not self._autocommit:
+            return False
+        elif not (isinstance(error, Aborted) and work.storage.take_more_time()):
+            yield from reclaim(self._client.engine, self._client.session.progress)
+            return False
+        self.retries = self._new_retries()
+        self.renew(self.retries.begin(), start)
+        return True
+
+    def renew(self, attempt: KvTransaction, position: Position | None = None) -> None:
+        """Return to a position, if there is one, and replace the attempt. It must not have written before that."""
+        session = self._client.session
+        if position is not None:
+            session.undo.return_to(position, ON_RESTART)
+        self.end_attempt()
+        self.state = self._new_state(attempt)
+        self.failure = None
+        for savepoint in reversed(list(session.savepoints())):
+            savepoint.position.attach(self.state).is_open = True  # The restart may have undone its RELEASE.
+
+    def commit(self) -> Coro[None]:
+        """Commit the attempt. `after_commit` must follow."""
+        engine, session, rules, _, cancellation = self._client
+        state = self.state
+        assert self.failure is None, "a failed attempt cannot commit"
+        attempt = state.transaction.published
+        if state.outbox is not None and not state.commits:  # The notifications of a query cannot conflict.
+            attempt.state.forget_reads()
+            state.commits = True
+        if state.commits:
+            cancellation.enter(is_committing=(yield from prepare_commit(state, engine)))
+            resolves = self._autocommit or rules.retries_blocks
+            yield from self.retries.commit(attempt, may_defer=self._autocommit) if resolves else attempt.commit()
+            cancellation.error = None
+        if session.modes is not DEFAULT_MODES:
+            session.commit_settings()
+        for each in session.participants:
+            each.on_commit()
+        self.end(ON_COMMIT)
+
+    def after_commit(self) -> Coro[None]:
+        """Do the work that a committed transaction has left."""
+        engine, session, _, _, cancellation = self._client
+        if engine.ended_leases:
+            yield from reclaim(engine, session.progress)
+        if self.state.pending is not NO_WORK:
+            yield from finish_schema_change(self.state, engine, cancellation)
+
+    def end_attempt(self) -> None:
+        """Roll back whatever the attempt has not committed. A query without locks stays open for its further rows."""
+        if self.state.commits or self.state.transaction.has_locks:
+            self.state.transaction.rollback()
+
+    def end(self, undone: Effects) -> None:
+        """End the attempt and, unless the session has already moved on, the transaction."""
+        self.end_attempt()
+        if self.state.epoch == self.state.undo.epoch:
+            self._client.session.end_transaction(undone)

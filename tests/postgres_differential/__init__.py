@@ -16,4 +16,5 @@ comparison.py   the answers of both servers, and the documented differences betw
 dumps.py        a round trip through pg_dump, with a command line of its own
 histories/      write histories that combine all features, with a command line of its own
 locks/          the same for concurrent connections, with a command line of its own
+restarts/       the generated statements with and without forced restarts, with a command line of its own
 """

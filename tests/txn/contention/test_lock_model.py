@@ -1,11 +1,12 @@
-"""An exhaustive check of rules N7, N8, N13 and N14 (docs/internals/locks.md), on a model of a few transactions.
+"""An exhaustive check of rules N7, N8, N10 and N13 to N15 (docs/internals/locks.md), on a model of transactions.
 
 The model runs every interleaving of their steps, and can lose any lock at any time. It takes the ordinary commit as
 one atomic step, which the commit protocol's own tests justify. A commit in one request has two steps: the leader checks
-and proposes it, and the entry is later applied without any check, or lost.
+and proposes it, and the entry is later applied without any check, or lost. The node may have room for only a few locks.
 """
 
-from itertools import combinations, combinations_with_replacement
+from itertools import combinations, combinations_with_replacement, product
+from math import inf
 from typing import NamedTuple
 
 import pytest
@@ -17,6 +18,7 @@ NUMBERS = range(FIRST_NUMBER, FIRST_NUMBER + 3)  # the key that each transaction
 INITIAL_ROWS = tuple((value, 0) for value in (0, 0, 0, None, None, None, None))  # the value and version of each key
 RULES = frozenset(("validate locks", "validate parents", "recheck constraints", "marks"))
 RULES |= {"leader checks", "leader waits for proposed writes", "reread only under a lock"}
+RULES |= {"validate without room", "pages list their keys", "no table lock without room"}
 
 # A program is a series of statements. Each locks a key in a mode, or nothing, and then acts on its snapshot.
 PROGRAMS = {
@@ -31,6 +33,8 @@ PROGRAMS = {
     "insert child": ((PARENT, KEY_SHARE, "insert child"),),
     "update parent": ((PARENT, NO_KEY_UPDATE, "update parent"),),
     "delete parent": ((PARENT, UPDATE, "delete parent"),),
+    "odd keys": ((1, UPDATE, ""), (3, UPDATE, "")),
+    "even keys": ((2, UPDATE, ""), (0, UPDATE, "")),
 }
 GROUPS = (
     ("increment", "read, then write", "increment without a lock", "lock, then increment", "lock only"),
@@ -57,6 +61,7 @@ class State(NamedTuple):
     rows: tuple = INITIAL_ROWS
     locks: frozenset = frozenset()  # transaction, key and mode
     overlaps: frozenset = frozenset()  # pairs of transactions that have held one key exclusively at the same time
+    room: float = inf  # the number of locks that the node can hold
 
 
 def has_changed(keys, snapshot, rows):
@@ -89,14 +94,26 @@ def act(txn, number, action):
     return txn._replace(reads=frozenset(() if txn.is_read_committed else reads), writes=tuple(sorted(writes.items())))
 
 
-def run_statement(state, number, txn):
+def covered_keys(txn, key, has_room, rules):
+    """Return the keys that a request for `key` locks. The rules allow no others (rules N10 and N15)."""
+    if not has_room and "no table lock without room" not in rules:
+        return range(len(INITIAL_ROWS))
+    page = [key, *(each[0] for each in txn.locked)]
+    return [key] if "pages list their keys" in rules else range(min(page), max(page) + 1)
+
+
+def run_statement(state, number, txn, rules):
     """Take the statement's lock, and then run it or start it again. Returns None while it waits."""
     key, mode, action = PROGRAMS[txn.program][txn.position]
     if key is not None and (key, mode) not in [each[:2] for each in txn.locked]:
-        if any(owner != number and other == key and held & conflicts(mode) for owner, other, held in state.locks):
+        has_room = len(state.locks) < state.room
+        keys = covered_keys(txn, key, has_room, rules)
+        if any(owner != number and other in keys and held & conflicts(mode) for owner, other, held in state.locks):
             return None
-        state = state._replace(locks=state.locks | {(number, key, mode)})
-        txn = txn._replace(locked=(*txn.locked, (key, mode, state.rows[key][1])))
+        if has_room:
+            state = state._replace(locks=state.locks | {(number, each, mode) for each in keys})
+        if has_room or "validate without room" in rules:
+            txn = txn._replace(locked=(*txn.locked, (key, mode, state.rows[key][1])))
         if has_changed([key], txn.snapshot, state.rows):
             return state, txn._replace(phase="refresh")
     txn = act(txn, number, action)
@@ -192,7 +209,7 @@ def step(state, number, rules):
             is_valid = not has_changed(txn.reads, txn.snapshot, state.rows)
             return state, txn._replace(phase="statement" if is_valid else "aborted", snapshot=state.rows)
         case "statement":
-            return run_statement(state, number, txn)
+            return run_statement(state, number, txn, rules)
         case "validate":
             return state, validate(txn, state.rows, rules)
         case "commit" if not must_follow_a_proposal(state, txn) and not proposed_keys(state) & txn.reads:
@@ -212,8 +229,8 @@ def successors(state, rules, loses_locks):
         yield after._replace(txns=txns, overlaps=after.overlaps | overlaps)
 
 
-def reachable(txns, rules=RULES, loses_locks=True):
-    pending, seen = [State(txns)], set()
+def reachable(txns, rules=RULES, loses_locks=True, room=inf):
+    pending, seen = [State(txns, room=room)], set()
     while pending:
         yield (state := pending.pop())
         new = set(successors(state, rules, loses_locks)) - seen
@@ -241,8 +258,8 @@ def mixes(group, size):
     return combinations_with_replacement(txns, size)
 
 
-def all_violations(groups, size, rules):
-    states = (state for group in groups for txns in mixes(group, size) for state in reachable(txns, rules))
+def all_violations(groups, size, rules, **options):
+    states = (state for group in groups for txns in mixes(group, size) for state in reachable(txns, rules, **options))
     return set().union(*map(violations, states))
 
 
@@ -283,3 +300,27 @@ def test_row_that_is_read_again_is_current_while_its_lock_holds(rules):
         if may_reread(state.txns[0], rules)
     ]
     assert is_current and all(is_current) == (rules == RULES)
+
+
+@pytest.mark.parametrize("room", [0, 1])
+def test_lack_of_room_breaks_nothing(room):
+    assert not all_violations(GROUPS, 2, RULES, loses_locks=False, room=room)
+
+
+def test_keys_without_room_must_be_validated():
+    found = all_violations(GROUPS, 2, RULES - {"validate without room"}, loses_locks=False, room=0)
+    assert found == {"lost update", "two holders committed", "duplicate number", "orphan"}
+
+
+@pytest.mark.parametrize("omitted", [None, "pages list their keys", "no table lock without room"])
+def test_transactions_without_a_common_key_both_commit(omitted):
+    rules = RULES - {omitted}
+    last_phases = {
+        txn.phase
+        for levels in product((False, True), repeat=2)
+        for room in range(5)
+        for state in reachable(tuple(map(Txn, ("odd keys", "even keys"), levels)), rules, loses_locks=False, room=room)
+        if not any(successors(state, rules, loses_locks=False))
+        for txn in state.txns
+    }
+    assert last_phases == ({"committed", "statement"} if omitted else {"committed"})  # Only a deadlock ends earlier.

@@ -85,6 +85,8 @@ class StateView(Protocol):
 class Caller(Protocol):
     """The user who has sent a request, as access control sees it (node/raftstore/access.py)."""
 
+    user: str
+
     def check(self, message: Any) -> Any:
         """Return the `Denied` reply for a request or a part of one, or None if the user may send it."""
         ...

@@ -70,7 +70,7 @@ class AuditedCaller:
     """The `Caller` of an admin request, which logs the request when it is answered."""
 
     def __init__(self, audit: AuditLog, user: str, message: Any) -> None:
-        self._audit, self._user, self._message = audit, user, message
+        self._audit, self.user, self._message = audit, user, message
 
     def check(self, message: Any) -> Any:
         """Permit everything, because the user is an admin."""
@@ -80,5 +80,5 @@ class AuditedCaller:
         kind = type(reply)
         if kind not in (NotLeader, GroupNotFound, Busy):
             result = "done" if kind is Done else f"refused: {reply.reason}" if kind is Refused else str(reply)
-            self._audit.acted(self._user, str(self._message), result)
+            self._audit.acted(self.user, str(self._message), result)
         return reply

@@ -16,10 +16,16 @@ CommitBound = tuple[int, bool]
 
 @dataclass(slots=True)
 class Liveness:
-    """The last heartbeat of a large transaction, and the time until which it holds pushes back."""
+    """The last heartbeat of a large transaction, and the time until which it holds pushes back.
+
+    `pushed_ts` is at or above all its pushes, for as long as the range has `range_version`. The timestamp cache has
+    them too, but cannot tell them from the reads that it has evicted.
+    """
 
     heard_at: float
     sealed_until: float = 0.0
+    pushed_ts: int = 0
+    range_version: int | None = None
 
 
 class LargeTxnAgent:

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.catalog_dependency import dependency_of
@@ -19,7 +20,6 @@ from argosy.sql.storage.key_encoding import (
     VIEWS_PREFIX,
     table_key,
     table_lock_key,
-    table_prefix,
     writers_key,
 )
 from argosy.sql.storage.transaction import loading_of
@@ -28,10 +28,13 @@ from argosy.txn.client.locks.records import Acquired
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention import modes
 from argosy.txn.contention.modes import Mode, Modes
+from argosy.txn.contention.room import NO_ROOM_MESSAGE
+from argosy.txn.protocol.errors import LockTimeout
 
 if TYPE_CHECKING:
     from argosy.sql.executor.transaction_state import TransactionState
 
+BRIEF_WAIT_SECONDS: Final = 0.4  # So short a wait is never reported, and cannot complete a deadlock (rule N6).
 ROW_MODES: Final = {
     "key share": modes.KEY_SHARE,
     "share": modes.SHARE,
@@ -91,31 +94,26 @@ def keep_open(transaction: KvTransaction, table: Table) -> None:
     dependency_of(transaction).open(table).is_kept = True
 
 
-def escalate(transaction: KvTransaction, table: Table, mode: Mode = modes.PREFIX_EXCLUSIVE) -> None:
-    """Let a lock on the table stand in for those of its keys (rule N10). Raises StaleSnapshot to have it taken.
-
-    A session whose locks are not firm asks only once, because it may not get the lock.
-    """
-    held = locks_of(transaction)
-    prefix = transaction.range_key(table.prefix)
-    asks = prefix not in held.escalated or (transaction.state.locker is not None and transaction.state.locker.is_firm)
-    held.escalated[prefix] = transaction.range_key(table_prefix(table.storage_id))
-    if asks and not is_escalated(transaction, table, mode):
-        raise StaleSnapshot(table, mode)
-
-
-def is_escalated(transaction: KvTransaction, table: Table, mode: Mode = modes.PREFIX_EXCLUSIVE) -> bool:
-    """Return whether a lock on the table, in at least this mode, stands in for those of its keys."""
-    held = transaction.state.locks
-    if held is None or not held.escalated or (prefix := transaction.range_key(table.prefix)) not in held.escalated:
-        return False
-    return prefix in held.wanted and bool(held.wanted[prefix].wanted & (mode | modes.PREFIX_EXCLUSIVE))
+def require_room(transaction: KvTransaction, acquired: Acquired) -> None:
+    """Raise 53200 if locks that must keep others waiting are not held (rule N15). Only firm locks promise that."""
+    locker = transaction.state.locker
+    if acquired.lacks_room and locker is not None and locker.is_firm:
+        raise SqlError(
+            "53200",
+            NO_ROOM_MESSAGE,
+            hint="lock fewer rows or tables in one transaction, or use LOCK TABLE for many rows",
+        )
 
 
 def lock_keys(
-    transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: Mode, were_read: bool = False
+    transaction: KvTransaction,
+    table: Table,
+    keys: Collection[bytes],
+    mode: Mode,
+    were_read: bool = False,
+    will_write: bool = False,
 ) -> Coro[Acquired]:
-    """Lock rows or index entries that a write depends on, or else their table if they are too many.
+    """Lock rows or index entries that a write depends on. Without room for the locks, only the commit checks them.
 
     The result has range keys. Raises like `HeldLocks.acquire`, and StaleSnapshot if the table has changed, or if keys
     that `were_read` by the statement may have.
@@ -124,11 +122,8 @@ def lock_keys(
     catalog = dependency_of(transaction)
     catalog.open(table).is_kept = True
     held = locks_of(transaction)
-    may_escalate = held.escalated or len(held.wanted) + len(keys) > state.keys_max
-    if may_escalate and _locks_table_instead(transaction, table, len(keys), mode):
-        return Acquired()
     scope, *range_keys = transaction.keyspace.range_keys([table.prefix, *keys])
-    acquired = yield from held.acquire(range_keys, mode, scope)
+    acquired = yield from held.acquire(range_keys, mode, scope, will_write=will_write)
     is_after_snapshot = held.latest_ts > min(state.start_ts, catalog.version_ts)
     if is_after_snapshot and state.is_read_committed and not held.is_committing:
         yield from _require_unchanged(transaction, table, held.latest_ts)
@@ -140,17 +135,41 @@ def lock_keys(
 lock_current: Final = partial(lock_keys, were_read=True)
 
 
-def _locks_table_instead(transaction: KvTransaction, table: Table, key_count: int, mode: Mode) -> bool:
-    """Return whether a lock on the table stands in for so many more locks of keys. Raises like `escalate`."""
-    held = locks_of(transaction)
-    limit = transaction.state.keys_max
-    table_mode = modes.PREFIX_SHARE if mode == modes.KEY_SHARE else modes.PREFIX_EXCLUSIVE
-    total = len(held.wanted) + key_count
-    own = held.scopes[transaction.range_key(table.prefix)].key_count + key_count
-    # A table with few locks keeps them for as long as the transaction's limit allows.
-    if total > limit and (4 * own > limit or 4 * total > 7 * limit) and not held.is_committing:
-        escalate(transaction, table, table_mode)
-    return is_escalated(transaction, table, table_mode)
+def prepare_large_restart(transaction: KvTransaction, table: Table) -> Coro[None]:
+    """Prepare the restart of a large statement that has locked all its rows, some of which have changed (rule N10).
+
+    Rows that others keep adding and changing could outdate every run. From the third run on, the statement therefore
+    tries to keep writers out. That lock is not wanted after the restart, and so ends with the statement.
+    """
+    scope = locks_of(transaction).scopes[transaction.range_key(table.prefix)]
+    scope.stale_runs += 1
+    if scope.stale_runs > 1:
+        yield from try_lock_storage(transaction, table, modes.PREFIX_SHARE_ROW_EXCLUSIVE, BRIEF_WAIT_SECONDS)
+
+
+def protect_full_scan(transaction: KvTransaction, table: Table) -> None:
+    """Have a table locked of which a large serializable write reads every row, because any writer would abort it."""
+    state = transaction.state
+    if state.is_read_committed or state.locker is None or not state.locker.is_firm:
+        return
+    if transaction.range_key(table.prefix) not in locks_of(transaction).protected_prefixes():
+        raise StaleSnapshot(table, modes.PREFIX_SHARE_ROW_EXCLUSIVE)
+
+
+def claim_empty_table(transaction: KvTransaction, table: Table) -> Coro[bool]:
+    """Return whether a load may replace the table's storage, which aborts its other writers. Raises StaleSnapshot.
+
+    With firm locks, the table must have no such writer. To wait for one could be a deadlock of two loads.
+    """
+    locker = transaction.state.locker
+    if locker is None or not locker.is_firm:
+        return True
+    acquired = yield from try_lock_storage(transaction, table, modes.PREFIX_EXCLUSIVE, seconds=0.0)
+    if acquired is None:
+        return False
+    if acquired.keys:
+        raise StaleSnapshot(table)
+    return True
 
 
 def _require_unchanged(transaction: KvTransaction, table: Table, locked_ts: int) -> Coro[None]:
@@ -165,12 +184,12 @@ def announce_write(
     """Make the transaction a writer of the table (rule N11). Every write calls this first. Raises StaleSnapshot.
 
     `contested` holds the keys that the write may delete from a unique index which is still being built.
-    READ COMMITTED needs the lock only if the call `is_early`: code or a client may run before the first row is locked.
+    A call that `is_early` takes the lock at every level: code or a client may run before the first row is written.
     """
     handle = state.catalog.open(table)
     if handle.outdated and not handle.may_write(table):
         raise StaleSnapshot
-    needs_lock = state.announces_writes or (is_early and state.is_read_committed)
+    needs_lock = state.announces_writes or (is_early and state.session.locker.is_firm)
     if needs_lock and is_lockable(state.transaction, table) and not is_temporary(table.name):
         transaction = state.transaction
         held = locks_of(transaction, fences=False)
@@ -186,10 +205,13 @@ def announce_write(
 def lock_for_user(
     transaction: KvTransaction, table: Table, keys: Collection[bytes], mode: Mode, wait: bool
 ) -> Coro[None]:
-    """Lock like `lock_current`, but always the keys themselves, because the commit must mark them (rule N8)."""
+    """Lock like `lock_current`, for a locking clause. Raises 53200 if there is no room."""
     keep_open(transaction, table)
     scope = transaction.range_key(table.prefix)
-    if (yield from locks_of(transaction).acquire(map(transaction.range_key, keys), mode, scope, wait)).is_stale:
+    acquired = yield from locks_of(transaction).acquire(map(transaction.range_key, keys), mode, scope, wait)
+    if acquired.lacks_room:
+        require_room(transaction, acquired)
+    if acquired.is_stale:
         raise StaleSnapshot
 
 
@@ -218,16 +240,37 @@ def lock_storage(transaction: KvTransaction, table: Table, mode: Modes, wait: bo
     return locks_of(transaction).acquire_prefix(transaction.range_key(table.prefix), mode, wait)
 
 
+def try_lock_storage(transaction: KvTransaction, table: Table, mode: Modes, seconds: float) -> Coro[Acquired | None]:
+    """Lock like `lock_storage`, but return None if a range is not free within `seconds`, or has no room."""
+    locker = transaction.state.locker
+    assert locker is not None, "a transaction needs a locker before it takes a lock"
+    held = locks_of(transaction)
+    position = held.position
+    timeout = locker.timeout
+    locker.timeout = min(timeout, seconds)
+    try:
+        acquired = yield from lock_storage(transaction, table, mode)
+    except LockTimeout:
+        return None
+    finally:
+        locker.timeout = timeout
+    if acquired.lacks_room:
+        held.restore(position)
+        return None
+    return acquired
+
+
 def lock_table(transaction: KvTransaction, table: Table, mode: Mode, wait: bool, may_write: bool = True) -> Coro[None]:
     """Lock a table for its user. Raises StaleSnapshot if the lock is new, because the snapshot must follow it.
 
     A mode that conflicts with itself also locks one key, whose mark keeps two holders from both committing.
     """
     keep_open(transaction, table)
-    is_new = bool((yield from lock_storage(transaction, table, mode, wait)).keys)
+    acquired = yield from lock_storage(transaction, table, mode, wait)
+    require_room(transaction, acquired)
     if may_write and modes.conflicts(mode) & mode:
         yield from lock_for_user(transaction, table, (table_lock_key(table.storage_id),), modes.UPDATE, wait)
-    if is_new:
+    if acquired.keys:
         raise StaleSnapshot
 
 

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.executor.locks import claim_empty_table
 from argosy.sql.executor.privileges import may_write_directly
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
@@ -95,6 +96,10 @@ def prepare_load(name: str, engine: EngineResources, state: TransactionState) ->
     if not (yield from may_write_directly(table, INSERT, schema, state)):
         return False
     state.catalog.open(table)
+    if (yield from state.transaction.peek_last_key(table.prefix, prefix_end(table.prefix))) is not None:
+        return False
+    if not (yield from claim_empty_table(state.transaction, table)):
+        return False
     # The scan is in the read set, so a row that another client inserts meanwhile fails the commit and is not lost.
     if (yield from state.transaction.scan(table.prefix, prefix_end(table.prefix), 1)):
         return False

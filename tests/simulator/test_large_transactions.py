@@ -37,7 +37,7 @@ def run_with_races(seed, seconds=20.0):
 # The planted bugs name these scenarios.
 SCENARIOS = {
     f"large-{name}": lambda seed, name=name: Simulation(seed, name, large=True).run()
-    for name in ("bank", "crowd", "lists", "sets", "watches", "backups", "sql-rows")
+    for name in ("bank", "crowd", "lists", "sets", "watches", "backups", "sql-rows", "sql-rows")
 } | {"large-races": run_with_races}
 
 

@@ -6,14 +6,17 @@ from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner import simulation
 from argosy.testing.workloads.sql.row_locks import CONSTRAINT_STATES, UNRELATED_CHANGES, RowLockWorkload
 from argosy.txn.client.context import DEFAULT_LIMITS
+from argosy.txn.contention import service
+from argosy.txn.contention.room import LOCKS_MAX
 
 BALANCING = dict.fromkeys(("split", "merge", "move leader", "move replica"), 1)
 
 
 class HealthyWorkload(RowLockWorkload):
-    """The workload without the three things that may cause a 40001, which therefore fails the run."""
+    """The workload without the four things that may cause a 40001, which therefore fails the run."""
 
     serializable_probability = loss_probability = 0.0
+    lock_rooms = (LOCKS_MAX,)
     schema_changes = UNRELATED_CHANGES
     expected_states = ("40P01", "55P03", *CONSTRAINT_STATES)
 
@@ -32,3 +35,12 @@ def test_no_transaction_fails_to_serialize(seed, calm_network, monkeypatch):
     totals = simulation.Simulation(seed, HealthyWorkload, nodes=4, ranges=4).run().totals()
     assert totals["committed"] > 100
     assert sum(totals.get(each, 0) for each in ("AdminSplit", "AdminMerge", "MoveLeader", "MoveReplica")) > 5
+
+
+@pytest.mark.parametrize("large", [False, True], ids=["recorded", "logged"])
+def test_the_rules_hold_with_little_room_for_locks(large, monkeypatch):
+    monkeypatch.setattr(RowLockWorkload, "lock_rooms", (4,))
+    answers, has_room = [], service.has_room
+    monkeypatch.setattr(service, "has_room", lambda *given: answers.append(has_room(*given)) or answers[-1])
+    assert simulation.Simulation(0, RowLockWorkload, seconds=10.0, large=large).run().totals()["committed"]
+    assert set(answers) == {False, True}

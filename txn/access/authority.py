@@ -108,7 +108,7 @@ class UserCaller:
     def __init__(self, authority: NodeAuthority, sender: Sender, is_refreshed: bool) -> None:
         self._authority = authority
         self._sender = sender
-        self._user = sender.user
+        self.user = sender.user
         self._is_refreshed = is_refreshed
 
     def check(self, message: Any) -> Denied | Busy | None:
@@ -138,8 +138,8 @@ class UserCaller:
             if not rights.first_lease_id:
                 return self._deny("have a lease, which needs the write role")
             # This is how a client learns the ids of its leases, so it is not logged.
-            reason = f"permission denied: user {self._user} may not choose the id of a lease; let the cluster choose it"
-            return Denied(self._user, reason, rights.first_lease_id)
+            reason = f"permission denied: user {self.user} may not choose the id of a lease; let the cluster choose it"
+            return Denied(self.user, reason, rights.first_lease_id)
         return self._deny(action)
 
     def filter_reply(self, reply: Any) -> Any:
@@ -184,16 +184,16 @@ class UserCaller:
         return answer.replace(changes=tuple(changes))
 
     def _deny(self, action: str) -> Denied:
-        return self._authority.deny(self._user, f"user {self._user} may not {action}")
+        return self._authority.deny(self.user, f"user {self.user} may not {action}")
 
     def _deny_unknown(self) -> Denied:
         rules = self._authority.follower.rules
         if self._sender.key_id in rules.revoked_keys:
             return self._deny("use this certificate, which was revoked; create one in a new directory")
-        if rules.find(self._user) is not None:
+        if rules.find(self.user) is not None:
             return self._deny("connect, because it has NOLOGIN")
         return self._authority.deny(
-            self._user, f"there is no user {self._user}; an admin can add it with `argosy auth user add`"
+            self.user, f"there is no user {self.user}; an admin can add it with `argosy auth user add`"
         )
 
 

@@ -247,7 +247,7 @@ class KvDatabase:
     def begin(self, priority: int = 0) -> KvTransaction:
         """Begin a transaction. A retry passes the `priority` of the previous attempt."""
         selector = self._fresh_selector if self._nearest else None
-        state = TxnState(self.router, self.holds, self.timeout, priority, 0, selector, self.limits.keys)
+        state = TxnState(self.router, self.holds, self.timeout, priority, 0, selector, self.limits)
         return KvTransaction(state, self._committer, self.keyspace, self)
 
     def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> Coro[KvTransaction]:

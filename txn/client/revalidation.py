@@ -36,7 +36,7 @@ def move_to_present(transaction: "KvTransaction") -> Coro[None]:
         if hook is not None:
             yield from hook.read(transaction)
         yield from state.ensure_start_ts()
-        checks = [transaction.validate(each) for each in sets if each.keys or each.spans]
+        checks = [transaction.validate(each) for each in sets if each.keys or each.spans or each.key_spans]
         for first in range(0, len(checks), CONCURRENT_CHECKS):
             yield from Gather(tuple(checks[first : first + CONCURRENT_CHECKS]))
     except BaseException:
@@ -85,18 +85,19 @@ def commit_revalidating(transaction: "KvTransaction", find_conflict: bool) -> Co
     state = transaction.state
     if state.locks is not None:
         state.locks.is_committing = True
+    failure = None
     try:
-        try:
-            commit_ts = yield from _commit_until_decided(transaction, find_conflict)
-        finally:
-            if state.locks is not None:
-                state.locks.is_committing = False
-            state.finish()
-    except ArgosyError:
-        yield from transaction.release_locks()
-        raise
+        commit_ts = yield from _commit_until_decided(transaction, find_conflict)
+    except ArgosyError as error:
+        failure = error
+    finally:
+        if state.locks is not None:
+            state.locks.is_committing = False
+        state.finish()
     if state.locks is not None:
         yield from transaction.release_locks()
+    if failure is not None:
+        raise failure
     return commit_ts
 
 

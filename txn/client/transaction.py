@@ -10,7 +10,7 @@ from operator import index
 from typing import TYPE_CHECKING, Any, Final, SupportsIndex, TypeVar
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.config import SCAN_ROWS_MAX
+from argosy.ranges.base.config import KEY_BYTES_MAX, SCAN_ROWS_MAX
 from argosy.ranges.routing.range_cache import key_before
 from argosy.txn.client.commit.committer import CommitSet, KeyWrite, TxnCommitter
 from argosy.txn.client.context import CommitGuard, CommitHook
@@ -19,11 +19,12 @@ from argosy.txn.client.reads.count import SpanCount
 from argosy.txn.client.reads.earlier_writes import EarlierWrites
 from argosy.txn.client.revalidation import ALL_KEYS, commit_revalidating, move_to_present, next_snapshot
 from argosy.txn.client.savepoint import Savepoint
+from argosy.txn.client.spill.reads import cover_unwritten, find_listed, listed_keys, unlisted_spans
 from argosy.txn.client.spill.runs import RunFile, RunSet
-from argosy.txn.client.spill.spans import coalesce_spans
+from argosy.txn.client.spill.spans import coalesce_spans, condense_keys
 from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites, spill
 from argosy.txn.client.txn_state import ReadSet, TxnState
-from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+from argosy.txn.protocol.config import READ_SET_KEY_BYTES_MAX, TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.errors import Aborted, BadInput
 from argosy.txn.protocol.replies import ScanResponse
 from argosy.txn.requests.read import ReadRequest, ScanRequest
@@ -506,36 +507,60 @@ class KvTransaction:
         if not writes and not state.fresh_commit:
             return state.start_ts
         yield from self.ensure_start_ts()
+        reads = state.read_set()
+        if reads.key_spans or len(reads.keys) * KEY_BYTES_MAX > READ_SET_KEY_BYTES_MAX:
+            reads = yield from self._bounded(reads)
         if type(writes) is SpilledWrites:
-            return (yield from self._commit_large(writes))
-        commit_set = self._commit_set(state.read_set(), tuple(sorted(writes.items())), find_conflict)
+            return (yield from self._commit_large(reads, writes))
+        commit_set = self._commit_set(reads, tuple(sorted(writes.items())), find_conflict)
         commit = self.committer.commit_fresh if state.fresh_commit else self.committer.commit
         state.timestamp = yield from commit(commit_set, state.timeout)
         return state.timestamp
 
-    def _commit_large(self, writes: SpilledWrites) -> Coro[int]:
+    def _bounded(self, reads: ReadSet) -> Coro[ReadSet]:
+        """Return a read set that fits into a commit, in which spans replace only keys that are not written (rule B8).
+
+        It leaves out the spilled keys that a large transaction writes, because its prewrites look those up themselves.
+        """
+        state = self.state
+        unwritten, spans = yield from cover_unwritten(reads.key_spans, state.find_writes, state.keys_max)
+        written = state.find_writes(reads.keys)
+        unwritten.update({key: None for key in reads.keys if key not in written})
+        if not state.is_large:
+            written.update(find_listed(reads.key_spans, sorted(state.writes)))
+        count = len(unwritten)
+        if count > TRANSACTION_KEYS_MAX or sum(map(len, unwritten)) > READ_SET_KEY_BYTES_MAX:
+            spans += condense_keys(unwritten, READ_SET_KEY_BYTES_MAX // KEY_BYTES_MAX)
+        spans += reads.spans + unlisted_spans(reads.key_spans)
+        return ReadSet(reads.ts, unwritten | dict.fromkeys(written), spans, reads.rows + count - len(unwritten))
+
+    def _commit_large(self, reads: ReadSet, writes: SpilledWrites) -> Coro[int]:
         from argosy.txn.client.commit import large  # A program without large transactions never loads it.
 
         state = self.state
-        commit_set = self._commit_set(state.read_set(), (), False)
+        commit_set = self._commit_set(reads, (), False)
         on_cancellable = None if state.locker is None else state.locker.on_commit_wait
-        commit = large.LargeCommit(self.database, self.committer, commit_set, writes, on_cancellable, state.activity)
+        commit = large.LargeCommit(
+            self.database, self.committer, commit_set, writes, on_cancellable, state.activity, state.key_spans
+        )
         state.timestamp = yield from commit.run()
         return state.timestamp
 
     def _commit_set(self, reads: ReadSet, writes: tuple[KeyWrite, ...], find_conflict: bool) -> CommitSet:
-        (start_ts, keys, spans, rows), state = reads, self.state
-        if len(keys) > TRANSACTION_KEYS_MAX:
-            spans, rows = spans + [(key, key + b"\x00") for key in keys], rows + len(keys)
-            keys = {}
+        (start_ts, keys, spans, rows, _), state = reads, self.state
         coalesced, waits = coalesce_spans(spans) if spans else (), state.waits_for_locks
         return CommitSet(start_ts, state.priority, tuple(sorted(keys)), coalesced, writes, rows, find_conflict, waits)
 
     def validate(self, reads: ReadSet) -> Coro[None]:
         """Raise Aborted unless what was read at an earlier snapshot is unchanged at the present one."""
+        if reads.key_spans:
+            for keys in listed_keys(reads.key_spans):
+                self.state.activity.note()
+                yield from self.validate(ReadSet(reads.ts, dict.fromkeys(keys), []))
+            reads = ReadSet(reads.ts, reads.keys, reads.spans + unlisted_spans(reads.key_spans), reads.rows)
         commit_set = self._commit_set(reads, (), False)
         commit_set.min_commit_ts = self.state.start_ts
-        return self.committer.validate_reads(commit_set, self.state.timeout + commit_set.refresh_seconds)
+        yield from self.committer.validate_reads(commit_set, self.state.timeout + commit_set.refresh_seconds)
 
     def refresh(self) -> Coro[None]:
         """Move the snapshot to the present. Raises Aborted if anything in the read set has changed (rule C8)."""

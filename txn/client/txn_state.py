@@ -20,16 +20,17 @@ from argosy.ranges.routing.batching import send_to_leaders
 from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.committer import read_error
-from argosy.txn.client.context import CommitGuard, CommitHook, Revalidation
+from argosy.txn.client.context import DEFAULT_LIMITS, CommitGuard, CommitHook, MemoryLimits, Revalidation
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.reads.activity import Activity
 from argosy.txn.client.reads.holds import HoldClient
 from argosy.txn.client.reads.position import ReadPosition
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.savepoint import Savepoint
+from argosy.txn.client.spill.reads import KeySpans, spill_reads
 from argosy.txn.client.spill.spans import coalesce_spans, condense_keys
 from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites
-from argosy.txn.protocol.config import SPANS_MAX, TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.config import SPANS_MAX
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import (
     READ_RESPONSES,
@@ -56,21 +57,21 @@ class ReadSet(NamedTuple):
     keys: dict[bytes, None]
     spans: list[tuple[bytes, bytes]]
     rows: int = 0
+    key_spans: tuple[KeySpans, ...] = ()  # further keys, which have left the memory
 
     def without(self, key: bytes) -> "ReadSet":
         """Return the read set without one of its keys."""
-        return ReadSet(self.ts, {each: None for each in self.keys if each != key}, self.spans, self.rows)
+        return ReadSet(
+            self.ts, {each: None for each in self.keys if each != key}, self.spans, self.rows, self.key_spans
+        )
 
     def under(self, prefixes: tuple[bytes, ...]) -> "ReadSet":
         """Return the keys and spans that start with one of `prefixes`. A span that reaches beyond is cut."""
         if not prefixes:
             return ReadSet(self.ts, {}, [])
         keys = {key: None for key in self.keys if key.startswith(prefixes)}
-        cut = [
-            (max(start, each), min(end, after_prefix(each) or MAX_KEY))
-            for each in prefixes
-            for start, end in self.spans
-        ]
+        spans = self.spans + [span for part in self.key_spans for span in part.spans]
+        cut = [(max(start, each), min(end, after_prefix(each) or MAX_KEY)) for each in prefixes for start, end in spans]
         return ReadSet(self.ts, keys, [span for span in cut if span[0] < span[1]], self.rows)
 
     def joined(self, later: "ReadSet", keys_max: int) -> "ReadSet":
@@ -114,7 +115,7 @@ class TxnState:
         ones and still depends on. Its commit checks those, its `locks` and its `revalidation` (rule N7).
     11. `on_snapshot` is called once, as soon as `start_ts` is assigned. If it raises, the read has no result.
     12. `writes` is a dict, a SortedDict, or the `SpilledWrites` of a large transaction. `write_bytes` counts only what
-        is in memory. Beyond `keys_max` keys, most of `reads` is replaced by `key_spans`.
+        is in memory. Beyond `keys_max` keys, most of `reads` moves to `key_spans` (rule B8).
     """
 
     def __init__(
@@ -125,7 +126,7 @@ class TxnState:
         priority: int = 0,
         read_ts: int = 0,
         selector: ReplicaSelector | None = None,
-        keys_max: int = TRANSACTION_KEYS_MAX,
+        limits: MemoryLimits = DEFAULT_LIMITS,
     ) -> None:
         self.start_ts = self.timestamp = read_ts
         self.priority = priority or read_ts
@@ -147,8 +148,9 @@ class TxnState:
         self.earlier_reads: tuple[ReadSet, ...] = ()
         self.reads: dict[bytes, None] = {}
         self.spans: list[tuple[bytes, bytes]] = []
-        self.key_spans: tuple[tuple[bytes, bytes], ...] = ()
-        self.keys_max = keys_max
+        self.key_spans: tuple[KeySpans, ...] = ()
+        self.keys_max = limits.keys
+        self._open_file = limits.open_file
         self.kept_under: tuple[bytes, ...] = ()  # the locked prefixes that have kept the last of `earlier_reads`
         self.scanned_rows = 0  # the number of rows found in `spans`
         # The rows fetched for the last page, if buffered deletes left that page short of its limit. Otherwise 0.
@@ -271,7 +273,7 @@ class TxnState:
             reads.update(dict.fromkeys(keys))
             if (count := len(reads)) > self.keys_max:
                 reads = self.reads = dict(reads)  # A `ReadPosition` may refer to the old keys.
-                self.key_spans = coalesce_spans([*self.key_spans, *condense_keys(reads, self.keys_max // 2)])
+                self.key_spans = spill_reads(reads, self.keys_max // 2, self.key_spans, self._open_file)
                 self.scanned_rows += count - len(reads)
 
     def get_many(
@@ -329,8 +331,7 @@ class TxnState:
 
     def read_set(self) -> ReadSet:
         """Return the read set."""
-        spans = [*self.spans, *self.key_spans] if self.key_spans else self.spans
-        return ReadSet(self.start_ts, self.reads, spans, self.scanned_rows)
+        return ReadSet(self.start_ts, self.reads, self.spans, self.scanned_rows, self.key_spans)
 
     def read_position(self) -> ReadPosition:
         """Return the present state of the read set, for `restore_reads`."""
@@ -377,6 +378,7 @@ class TxnState:
         """Add keys and spans that are known to be unchanged at `start_ts` to the read set."""
         self.reads.update(reads.keys)
         self.spans += reads.spans
+        self.key_spans += reads.key_spans
         self.scanned_rows += reads.rows
 
     def continue_scan(self, ahead: "ReadAhead | None", scan: ScanKey, rows_left: int | None) -> Coro[None]:

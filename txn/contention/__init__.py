@@ -1,4 +1,4 @@
-"""The locks on keys and prefixes (rules N1 to N6), and the turns on contended keys (rules Q1 to Q5).
+"""The locks on keys and prefixes (rules N1 to N6, N10, N15), and the turns on contended keys (rules Q1 to Q5).
 
 A *turn* is a short lock that a retried transaction takes before its next attempt, so that the attempts on a contended
 key run one after the other. A *firm* lock refuses other writers, whereas any other lock only delays them briefly.
@@ -8,6 +8,8 @@ client's side is in `txn/client/locks/` and `txn/client/retries/`.
 
 - `modes`: the modes of locks, and their conflicts.
 - `messages`, `lock_messages`: the requests and replies for turns and for locks, and their limits.
+- `packed_keys`: the pages in which an owner holds many keys.
+- `room`: the memory for locks, and each user's share.
 - `records`: the owners, waiters and queues of the lock table.
 - `lock_table`: the holders and waiters of each key.
 - `range_gate`: the delay of a range's commits by that table.

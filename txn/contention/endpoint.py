@@ -20,6 +20,7 @@ from argosy.txn.contention.lock_messages import (
 from argosy.txn.contention.messages import AwaitTurn, EndTurn, GetContendedKeys
 
 if TYPE_CHECKING:
+    from argosy.txn.contention.room import LockLimits
     from argosy.txn.contention.service import LockService
 
 
@@ -34,6 +35,7 @@ class LockEndpoint(LeaderObserver):
         self, store: Callable[[], Store], nodes: Callable[[], Sequence[int]], observer: LeaderObserver
     ) -> None:
         self.service: LockService | None = None
+        self.limits: LockLimits | None = None  # The simulator sets lower ones before the first request.
         self._store = store
         self._nodes = nodes
         self._observer = observer
@@ -58,5 +60,5 @@ class LockEndpoint(LeaderObserver):
         if self.service is None:
             from argosy.txn.contention import service
 
-            self.service = service.LockService(self._store(), self._nodes)
+            self.service = service.LockService(self._store(), self._nodes, self.limits)
         return self.service.handlers.get(type(request.message), self.service.serve_at_once)(request)

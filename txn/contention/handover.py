@@ -25,14 +25,17 @@ from argosy.txn.contention.lock_messages import (
 from argosy.txn.contention.lock_table import LockTable
 from argosy.txn.contention.modes import PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
-from argosy.txn.contention.records import Waiter
+from argosy.txn.contention.records import Owner, Waiter
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
 
 TAKE_OVER_SECONDS: Final = 1.0  # The locks of a node that does not answer within this time are lost.
+PACKED_KEYS_MAX: Final = 16_384  # in one reply
 
 
-def hand_over(table: LockTable, message: TakeOverLocks, now: float) -> LocksHandedOver:
+def hand_over(table: LockTable, message: TakeOverLocks, now: float, may_pack: bool = True) -> LocksHandedOver:
     """Remove and return locks in a span. A lock on a prefix also stays, since it may cover another range here."""
+    if table.packers and (reply := _hand_over_packed(table, message, may_pack)):
+        return reply
     locks: list[HeldLock] = []
     removed = 0
     for owner in list(table.owners.values()):
@@ -47,25 +50,49 @@ def hand_over(table: LockTable, message: TakeOverLocks, now: float) -> LocksHand
     return LocksHandedOver(tuple(locks), False)
 
 
-def ask_for_locks(machine: RangeStateMachine, nodes: Sequence[int]) -> Coro[list[HeldLock]]:
+def _hand_over_packed(table: LockTable, message: TakeOverLocks, may_pack: bool) -> LocksHandedOver | None:
+    """Remove and return some packed keys in a span, if there are any. A node of release 0.4.0 needs them one by one."""
+    limit = PACKED_KEYS_MAX if may_pack else CHECK_KEYS_MAX
+    for owner in table.packers:
+        for modes, packed in owner.packed.items():
+            keys = list(islice(packed.within(message.start, message.end), limit))
+            if not keys:
+                continue
+            del keys[count_fitting(keys, limit) :]
+            table.forget_packed(owner, keys, modes)
+            lock = HeldLock(owner.id, owner.priority, owner.write_delay == FIRM, keys[0], modes)
+            if may_pack:
+                return LocksHandedOver((), True, ((lock, tuple(keys)),))
+            return LocksHandedOver(tuple([lock.replace(key=key) for key in keys]), True)
+    return None
+
+
+def ask_for_locks(machine: RangeStateMachine, nodes: Sequence[int]) -> Coro[list[LocksHandedOver]]:
     """Return the locks that the other nodes have in a range. A node that once led it may no longer have a replica."""
     message = TakeOverLocks(machine.group_id, machine.start, machine.end)
-    locks: list[HeldLock] = []
+    found: list[LocksHandedOver] = []
     while nodes:
         replies = yield from Gather(tuple([Send(node, 0, 0, message, TAKE_OVER_SECONDS) for node in nodes]))
         answered = [(node, each) for node, each in zip(nodes, replies, strict=True) if type(each) is LocksHandedOver]
-        locks += [lock for _, each in answered for lock in each.locks]
+        found += [each for _, each in answered]
         nodes = [node for node, each in answered if each.has_more]
-    return locks
+    return found
 
 
-def install(table: LockTable, locks: Sequence[HeldLock], now: float) -> None:
+def install(table: LockTable, replies: Sequence[LocksHandedOver], now: float) -> None:
     """Add locks that were handed over. They last until their owners' next renewals are overdue."""
-    for each in locks:
-        owner = table.owner(each.owner_id, each.priority)
+
+    def owner_of(lock: HeldLock) -> Owner:
+        owner = table.owner(lock.owner_id, lock.priority)
         owner.expires_at = now + LOCK_SECONDS
-        owner.write_delay = FIRM if each.is_firm else BRIEF_DELAY_SECONDS
-        table.grant(owner, each.key, each.modes)
+        owner.write_delay = FIRM if lock.is_firm else BRIEF_DELAY_SECONDS
+        return owner
+
+    for reply in replies:
+        for lock in reply.locks:
+            table.grant(owner_of(lock), lock.key, lock.modes)
+        for lock, keys in reply.packed:
+            table.grant_packed(owner_of(lock), keys, lock.modes)
 
 
 def list_locks(table: LockTable, message: ListLocks, now: float) -> LocksListed:
@@ -78,11 +105,17 @@ def list_locks(table: LockTable, message: ListLocks, now: float) -> LocksListed:
     def rows() -> Iterator[ListedLock]:
         for key in (*waiters, *(each for each in table.queues if each not in waiters)):
             if message.start <= key < message.end:
-                holders = table.queues[key].holders if key in table.queues else {}
+                holders = table.holders(key)
                 yield from (ListedLock(party_of(each.id), key, modes, True) for each, modes in holders.items())
                 yield from (
                     ListedLock(party_of(each.owner.id), key, each.modes, False) for each in waiters.get(key, ())
                 )
+        for owner in table.packers:
+            party = party_of(owner.id)
+            for modes, packed in owner.packed.items():
+                for key in packed.within(message.start, message.end):
+                    if key not in waiters and key not in table.queues:
+                        yield ListedLock(party, key, modes, True)
 
     locks = tuple(islice((each for each in rows() if each.modes != TURN), LISTED_LOCKS_MAX))
     return LocksListed(locks[: count_fitting([each.key for each in locks], LISTED_LOCKS_MAX)])

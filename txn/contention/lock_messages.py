@@ -47,7 +47,7 @@ def _check_owner(owner_id: bytes, at: bytes) -> None:
 class LockKeys(ServiceRequest, Message, frozen=True, tag=Tag.LOCK_KEYS):
     """A request to the leader of the range of `at` for locks on `keys`, in their order, or on one prefix (rule N2).
 
-    Replies: KeysLocked, LockBlocked, or Refused if the node has too many locks.
+    Replies: KeysLocked, LockBlocked, or Refused if the node has too many owners or waiters.
     """
 
     owner_id: bytes
@@ -99,6 +99,9 @@ class LockAndRead(LockKeys, Message, frozen=True, tag=Tag.LOCK_AND_READ):
 
 
 SKIPPED: Final = 4  # as a state in `KeysLocked`, beside those of `KeysChecked`
+# A bit in such a state: the key was free, but the node has no room for its lock (rule N15). A client of release 0.4.0
+# ignores it, and so acts as if it had lost the lock.
+NO_ROOM: Final = 8
 
 
 class KeysLocked(Message, frozen=True, tag=Tag.KEYS_LOCKED):
@@ -192,6 +195,7 @@ class LocksHandedOver(Message, frozen=True, tag=Tag.LOCKS_HANDED_OVER):
 
     locks: tuple[HeldLock, ...]
     has_more: bool
+    packed: tuple[tuple[HeldLock, tuple[bytes, ...]], ...] = ()  # each lock stands for those of the keys beside it
     since: ClassVar[int] = LOCKS_VERSION
 
 

@@ -1,4 +1,4 @@
-"""The locks and turns of one node, and the requests that wait for them (rules N1 to N3 and Q2 to Q4).
+"""The locks and turns of one node, and the requests that wait for them (rules N1 to N3, N10 and Q2 to Q4).
 
 The table is indexed by key, not by range, so a split or a merge leaves it unchanged.
 """
@@ -12,7 +12,9 @@ from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import key_weight
 from argosy.ranges.state.observer import KeyWrite
 from argosy.txn.contention.modes import KEY_MODES, NO_KEY_UPDATE, NO_MODES, PREFIX_MODES, TURN, UPDATE, Modes, conflicts
+from argosy.txn.contention.packed_keys import PackedKeys
 from argosy.txn.contention.records import Owner, Queue, Waiter
+from argosy.txn.contention.room import LOCK_BYTES, PREFIX_WEIGHT
 
 _PRIORITY: Final = attrgetter("priority")
 
@@ -25,13 +27,16 @@ class LockTable:
        therefore always raise its mode. It does wait behind a waiter for a prefix, which would otherwise starve.
     3. `_contended` holds the keys whose queues have waiters. Each is examined again when a lock on it, or on any
        prefix, is released. A waiter for a prefix is examined by `expire`, since that visits all keys.
+    4. `packers` holds the owners that have packed keys. No queue lists them as holders of those.
     """
 
     def __init__(self) -> None:
         self.owners: dict[bytes, Owner] = {}
         self.queues: dict[bytes, Queue] = {}
-        self.weight = 0  # the total `key_weight` of their keys
+        self.weight = 0  # the total of the owners' weights
         self.prefixes: dict[bytes, Queue] = {}
+        self.packers: dict[Owner, None] = {}
+        self._prefix_lengths: dict[int, int] = {}  # the number of `prefixes` of each length
         self._contended: dict[bytes, None] = {}
 
     def owner(self, owner_id: bytes, priority: int) -> Owner:
@@ -40,6 +45,15 @@ class LockTable:
         if owner is None:
             owner = self.owners[owner_id] = Owner(owner_id, priority)
         return owner
+
+    def holders(self, key: bytes) -> dict[Owner, Modes]:
+        """Return the modes of each owner that holds a key, in its queue or in a page."""
+        found = dict(self.queues[key].holders) if key in self.queues else {}
+        for owner in self.packers:
+            for modes, keys in owner.packed.items():
+                if key in keys:
+                    found[owner] = found.get(owner, NO_MODES) | modes
+        return found
 
     # -- Taking locks ------------------------------------------------------------------------------------------------
 
@@ -50,13 +64,13 @@ class LockTable:
         its locked keys to this node since the last request.
         """
         refused = conflicts(modes)
-        queue = self.queues.get(key)
-        is_new = owner.held.get(key, 0) & modes != modes
+        holders = self.holders(key)
+        is_new = holders.get(owner, NO_MODES) & modes != modes
         # A table is locked range by range. If this owner holds one of its rows in another range, a conflicting lock on
         # the table is still waiting there. To wait for that lock here would be a deadlock, so the request passes it.
         passed = conflicts(inside) & PREFIX_MODES
-        if is_new and queue is not None:
-            yield from _others(queue.holders.items(), owner, refused, passed)
+        if is_new and holders:
+            yield from _others(holders.items(), owner, refused, passed)
         if modes & PREFIX_MODES and refused & KEY_MODES:
             for other in self.owners.values():
                 if other is not owner and _holds_under(other, key, refused & KEY_MODES):
@@ -68,17 +82,64 @@ class LockTable:
 
     def try_lock(self, owner: Owner, key: bytes, modes: Modes, inside: Modes = NO_MODES) -> bool:
         """Grant a lock if nothing is in its way, and return whether the owner has it."""
-        may_be_blocked = key in self.queues or self.prefixes or modes & PREFIX_MODES
+        may_be_blocked = key in self.queues or self.prefixes or self.packers or modes & PREFIX_MODES
         if may_be_blocked and next(self.blockers(owner, key, modes, inside), None) is not None:
             return False
         self.grant(owner, key, modes)
         return True
 
+    def blocked_keys(self, owner: Owner, keys: Sequence[bytes], modes: Modes, inside: Modes) -> Iterator[bytes]:
+        """Yield those of `keys` that have `blockers`, in the same order. Free keys cost no call each."""
+        refused = conflicts(modes)
+        doubtful = self._find_packed(keys, refused, [each for each in self.packers if each is not owner])
+        doubtful.update(keys if modes & PREFIX_MODES else filter(self.queues.__contains__, keys))
+        for length in self._prefix_lengths:
+            doubtful.update([key for key in keys if key[:length] in self.prefixes])
+        for key in filter(doubtful.__contains__, keys):
+            if next(self.blockers(owner, key, modes, inside), None) is not None:
+                yield key
+
+    def _find_packed(self, keys: Sequence[bytes], modes: Modes, owners: list[Owner]) -> set[bytes]:
+        """Return those of `keys` that one of `owners` has packed with any of `modes`."""
+        ordered = sorted(keys)
+        found: set[bytes] = set()
+        for owner in owners:
+            for held, packed in owner.packed.items():
+                if held & modes:
+                    found.update(packed.find(ordered))
+        return found
+
+    def grant_packed(self, owner: Owner, keys: Sequence[bytes], modes: Modes) -> None:
+        """Grant keys like `grant`, but in pages."""
+        assert modes and not modes & ~KEY_MODES, "only the locks of keys can be packed"
+        if not keys:
+            return
+        ordered = sorted(keys)
+        before = _packed_weight(owner)
+        owner.packed.setdefault(modes, PackedKeys()).add(ordered)
+        self._on_repacked(owner, before)
+        owner.returning = None
+        owner.lowest = min(owner.lowest, ordered[0])
+        owner.highest = max(owner.highest, ordered[-1])
+
+    def _on_repacked(self, owner: Owner, weight_before: int) -> None:
+        owner.packed = {modes: keys for modes, keys in owner.packed.items() if keys.size}
+        added = _packed_weight(owner) - weight_before
+        owner.weight += added
+        self.weight += added
+        if owner.packed:
+            self.packers[owner] = None
+        else:
+            self.packers.pop(owner, None)
+
     def grant(self, owner: Owner, key: bytes, modes: Modes) -> None:
         """Add to the modes that an owner holds, whatever others hold."""
         assert modes, "a lock needs a mode"
-        owner.held[key] = owner.held.get(key, NO_MODES) | modes
-        self._queue(key, modes).holders[owner] = owner.held[key]
+        queue = self._queue(key, modes)
+        if key not in owner.held:
+            owner.weight += queue.weight
+            self.weight += queue.weight
+        queue.holders[owner] = owner.held[key] = owner.held.get(key, NO_MODES) | modes
         owner.returning = None
         owner.lowest = min(owner.lowest, key)
         owner.highest = max(owner.highest, after_prefix(key) if modes & PREFIX_MODES else key)
@@ -96,14 +157,15 @@ class LockTable:
     def _queue(self, key: bytes, modes: Modes) -> Queue:
         queue = self.queues.get(key)
         if queue is None:
-            queue = self.queues[key] = Queue(key_weight(key))
-            self.weight += queue.weight
-        if modes & PREFIX_MODES:
+            queue = self.queues[key] = Queue(key_weight(key) * (PREFIX_WEIGHT if modes & PREFIX_MODES else 1))
+        if modes & PREFIX_MODES and key not in self.prefixes:
             self.prefixes[key] = queue
+            self._prefix_lengths[len(key)] = self._prefix_lengths.get(len(key), 0) + 1
         return queue
 
     def _covering(self, key: bytes) -> list[Queue]:
-        return [queue for prefix, queue in self.prefixes.items() if key.startswith(prefix)]
+        starts = [key[:length] for length in self._prefix_lengths if length <= len(key)]
+        return [self.prefixes[each] for each in starts if each in self.prefixes]
 
     # -- Releasing locks ---------------------------------------------------------------------------------------------
 
@@ -113,8 +175,10 @@ class LockTable:
             self._dequeue(waiter)
             self._remove_unused((waiter.key,))
 
-    def release(self, owner: Owner, keys: Iterable[bytes], kept_modes: Modes, now: float) -> None:
+    def release(self, owner: Owner, keys: Sequence[bytes], kept_modes: Modes, now: float) -> None:
         """Reduce an owner's locks on `keys` to `kept_modes`, and grant what that makes possible."""
+        if owner.packed:
+            self._release_packed(owner, sorted(keys), kept_modes, now)
         had_prefix = False
         released = []
         for key in keys:
@@ -127,6 +191,8 @@ class LockTable:
                     holders[owner] = owner.held[key] = modes & kept_modes
                 else:
                     del holders[owner], owner.held[key]
+                    owner.weight -= self.queues[key].weight
+                    self.weight -= self.queues[key].weight
                 released.append(key)
                 if key in self._contended:
                     self._serve(key, now)
@@ -138,17 +204,38 @@ class LockTable:
             owner.released = None
         owner.returning = None
 
+    def _release_packed(self, owner: Owner, keys: list[bytes], kept_modes: Modes, now: float) -> None:
+        before = _packed_weight(owner)
+        for modes, packed in list(owner.packed.items()):
+            removed = packed.remove(keys) if modes & ~kept_modes else []
+            if removed and modes & kept_modes:
+                owner.packed.setdefault(modes & kept_modes, PackedKeys()).add(removed)
+        self._on_repacked(owner, before)
+        for key in filter(self._contended.__contains__, keys):
+            self._serve(key, now)
+
+    def forget_packed(self, owner: Owner, keys: Sequence[bytes], modes: Modes) -> None:
+        """Remove sorted keys that were packed with `modes`, because another node takes them over."""
+        before = _packed_weight(owner)
+        owner.packed[modes].remove(keys)
+        self._on_repacked(owner, before)
+
     def remove(self, owner: Owner, now: float) -> None:
         """End all locks and waits of an owner."""
         for waiter in list(owner.waiters):
             self.withdraw(waiter)
+        if owner.packed:
+            before = _packed_weight(owner)
+            owner.packed = {}
+            self._on_repacked(owner, before)
+            self._serve_all(now)
         self.release(owner, list(owner.held), NO_MODES, now)
-        assert not owner.held and not owner.waiters, "a removed owner must be in no queue"
+        assert not owner.weight and not owner.waiters, "a removed owner must be in no queue"
         self.owners.pop(owner.id, None)
 
     def expire(self, closed: Iterable[Owner], now: float) -> None:
         """Remove the owners that are `closed` or whose time is up, and examine all waiters again."""
-        ended = [each for each in self.owners.values() if now >= each.expires_at and (each.held or not each.waiters)]
+        ended = [each for each in self.owners.values() if now >= each.expires_at and (each.weight or not each.waiters)]
         ended += closed
         for waiter in [waiter for owner in ended for waiter in owner.waiters]:
             self.withdraw(waiter)
@@ -186,9 +273,10 @@ class LockTable:
             queue = self.queues[key]
             if not queue.holders and not queue.waiters:
                 del self.queues[key]
-                self.weight -= queue.weight
-                self.prefixes.pop(key, None)
-        assert self.weight >= len(self.queues), "each queue must count towards the weight"
+                if self.prefixes.pop(key, None) is not None:
+                    self._prefix_lengths[len(key)] -= 1
+                    if not self._prefix_lengths[len(key)]:
+                        del self._prefix_lengths[len(key)]
 
     # -- Commits -----------------------------------------------------------------------------------------------------
 
@@ -197,6 +285,10 @@ class LockTable:
         if self.prefixes:
             return writes
         found = []
+        if self.packers:
+            others = [each for each in self.packers if each.priority != priority]
+            packed = self._find_packed([write[0] for write in writes], KEY_MODES, others)
+            found = [write for write in writes if write[0] in packed]
         for write in writes:
             queue = self.queues.get(write[0])
             if queue is not None and set(map(_PRIORITY, queue.holders)) != {priority}:
@@ -209,8 +301,7 @@ class LockTable:
         A commit belongs to the owners with its priority. An autocommit write has the priority 0, and ignores turns.
         """
         refused = conflicts(UPDATE if is_delete else NO_KEY_UPDATE) | (TURN if priority else 0)
-        queue = self.queues.get(key)
-        holders = [] if queue is None else list(queue.holders.items())
+        holders = list(self.holders(key).items())
         if self.prefixes and not any(each.priority == priority and modes & KEY_MODES for each, modes in holders):
             holders += [holder for covering in self._covering(key) for holder in covering.holders.items()]
         for owner, modes in holders:
@@ -241,4 +332,11 @@ def _others(holders: Iterable[tuple[Owner, Modes]], owner: Owner, refused: Modes
 
 
 def _holds_under(owner: Owner, prefix: bytes, modes: Modes) -> bool:
-    return any(held & modes for _, held in owner.locks_in(prefix, after_prefix(prefix)))
+    end = after_prefix(prefix)
+    if any(held & modes and any(keys.within(prefix, end)) for held, keys in owner.packed.items()):
+        return True
+    return any(held & modes for _, held in owner.locks_in(prefix, end))
+
+
+def _packed_weight(owner: Owner) -> int:
+    return sum([1 + keys.size // LOCK_BYTES for keys in owner.packed.values()])

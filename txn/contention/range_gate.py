@@ -51,7 +51,7 @@ class RangeGate(WriteGate):
         """Return how the writes must wait, or their refusal once they have waited for a firm lock for too long."""
         if self.taken_over is not None and not self.taken_over.is_set and self._now() < self._held_back_until:
             return Wait(("locks", self.range_version), _wait_for(self.taken_over), self._held_back_until - self._now())
-        if not self._table.queues:
+        if not self._table.weight:
             return None
         is_large = len(writes) > len(self._table.owners) + FEW_WRITES
         if is_large and not self._table.has_other_owner(writes[0][0], writes[-1][0], priority):

@@ -7,6 +7,7 @@ from argosy.node.base.codec import FastStruct, field
 from argosy.node.base.coroutine import Signal
 from argosy.node.base.spans import after_prefix
 from argosy.txn.contention.modes import KEY_MODES, NO_MODES, TURN, Modes
+from argosy.txn.contention.packed_keys import PackedKeys
 
 NO_CONNECTION: Final = -1
 
@@ -21,6 +22,9 @@ class Owner(FastStruct, eq=False):
     expires_at: float = 0.0
     write_delay: float = 0.0  # the longest time for which its locks delay the commit of another transaction
     held: dict[bytes, Modes] = field(default_factory=dict)  # It mirrors `Queue.holders` of each key.
+    packed: dict[Modes, PackedKeys] = field(default_factory=dict)  # the keys that it holds without a queue (rule N10)
+    weight: int = 0  # the room that `held` and `packed` take
+    user: str = ""  # It is empty without access control.
     # No key that it has locked is outside [`lowest`, `highest`].
     lowest: bytes = b"\xff"
     highest: bytes = b""
@@ -32,12 +36,17 @@ class Owner(FastStruct, eq=False):
     released: Signal | None = None  # Delayed writes create this signal. The next release of a lock sets and removes it.
 
     def locks_in(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, Modes]]:
-        """Yield the locked keys in [start, end) and the locked prefixes that reach into it, with their modes."""
+        """Yield the keys of `held` in [start, end) and its prefixes that reach into it, with their modes."""
         if self.highest < start or end <= self.lowest:
             return
         for key, modes in self.held.items():
             if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < after_prefix(key)):
                 yield key, modes
+
+    def count_in(self, start: bytes, end: bytes) -> int:
+        """Return the number of `locks_in` a span, and of the packed keys there."""
+        packed = sum([keys.count_below(end) - keys.count_below(start) for keys in self.packed.values()])
+        return packed + len(list(self.locks_in(start, end)))
 
 
 class Waiter(FastStruct, eq=False):
@@ -56,6 +65,6 @@ class Waiter(FastStruct, eq=False):
 class Queue(FastStruct, eq=False):
     """The holders and waiters of one key or prefix."""
 
-    weight: int  # the `key_weight` of the key
+    weight: int  # the room that each holder takes
     holders: dict[Owner, Modes] = field(default_factory=dict)
     waiters: list[Waiter] = field(default_factory=list)  # in the order of their ranks

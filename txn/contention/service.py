@@ -9,12 +9,14 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Signal, Sleep, Spawn, Wait
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, Refused
 from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.node.raftstore.store import Store
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.contention import handover
 from argosy.txn.contention.lock_messages import (
     BLOCKERS_MAX,
     LOCK_SECONDS,
+    NO_ROOM,
     SKIPPED,
     Deadlocked,
     KeysLocked,
@@ -45,17 +47,14 @@ from argosy.txn.contention.modes import PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
 from argosy.txn.contention.records import Owner, Waiter
+from argosy.txn.contention.room import LOCK_BYTES, OWNERS_MAX, LockLimits, has_room
 from argosy.txn.contention.wait_graph import WaitGraph
-from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.replies import PRESENT, KeysChecked, ReadResponse
 from argosy.txn.requests.check import CheckKeys
 from argosy.txn.requests.read import ReadRequest
 
-# The limits of one node. A lock takes about 600 bytes.
-LOCKS_MAX: Final = 4 * TRANSACTION_KEYS_MAX
-PREFIXES_MAX: Final = 1_024
-OWNERS_MAX: Final = 16_384
 WAITERS_MAX: Final = 8_192
+SINGLE_LOCKS_MAX: Final = 16_384  # An owner with this many locks gets all further keys in pages (rule N10).
 SWEEP_SECONDS: Final = 0.05  # the interval between checks for expired owners and for waiters of lost ranges
 READ_SECONDS: Final = 0.1  # A slower read for a turn, such as one that meets an intent, is left to the client.
 AT_LIMIT: Final = Refused("too many transactions hold or wait for locks on this node", retryable=True)
@@ -69,7 +68,8 @@ class LockService:
     No request confirms the leadership before it locks, because the locks of a deposed leader do no harm.
     """
 
-    def __init__(self, store: Store, nodes: Callable[[], Sequence[int]]) -> None:
+    def __init__(self, store: Store, nodes: Callable[[], Sequence[int]], limits: LockLimits | None) -> None:
+        self.limits = limits or LockLimits()
         self.table = LockTable()
         self.waiting: dict[Waiter, RangeGate] = {}
         self.ranking = ContentionRanking()
@@ -108,7 +108,8 @@ class LockService:
             self._withdraw_from_lost_ranges()  # Those waiters must not get the locks that are handed over.
             replica = self._store.replicas.by_group.get(message.group_id)
             is_leader = replica is not None and not replica.is_follower  # The sender was deposed.
-            return LocksHandedOver((), False) if is_leader else handover.hand_over(table, message, now)
+            may_pack = self._store.hooks.versions.version >= PLANES_VERSION
+            return LocksHandedOver((), False) if is_leader else handover.hand_over(table, message, now, may_pack)
         if isinstance(message, ReportWait):
             return self._report_wait(request, message)
         if isinstance(message, ListLocks):
@@ -142,17 +143,18 @@ class LockService:
     def _now(self) -> float:
         return self._store.now
 
-    def _admit(self, request: Request, owner_id: bytes, priority: int, key_count: int) -> Owner | None:
-        """Return the owner of a request, or None if the node is at one of its limits."""
+    def _admit(self, request: Request, owner_id: bytes, priority: int) -> Owner | None:
+        """Return the owner of a request, or None if the node has too many."""
         table = self.table
-        is_full = table.weight + key_count > LOCKS_MAX or len(self.waiting) >= WAITERS_MAX
         owner = table.owners.get(owner_id)
-        if is_full or (owner is None and len(table.owners) >= OWNERS_MAX):
+        if owner is None and len(table.owners) >= OWNERS_MAX:
             return None
         if owner is None:
             owner = table.owner(owner_id, priority)
             self._start_sweep()
         owner.conn_id = request.conn_id
+        if request.caller is not None:
+            owner.user = request.caller.user
         return owner
 
     def _wait(self, request: Request, gate: RangeGate, waiter: Waiter, seconds: float) -> Coro[None]:
@@ -199,8 +201,8 @@ class LockService:
         gate = self._find_gate(request, key)
         if not isinstance(gate, RangeGate):
             return gate
-        owner = self._admit(request, message.waiter_id + key, message.priority, 1)
-        if owner is None:
+        owner = self._admit(request, message.waiter_id + key, message.priority)
+        if owner is None or len(self.waiting) >= WAITERS_MAX:
             return AT_LIMIT
         owner.priority = message.priority
         owner.write_delay = BRIEF_DELAY_SECONDS if message.protect else 0.0
@@ -245,9 +247,9 @@ class LockService:
         if isinstance(message, RenewLocks):
             if owner is None:
                 return LocksRenewed(0)
-            owner.conn_id = request.conn_id
+            self._admit(request, owner.id, owner.priority)
             owner.expires_at = now + LOCK_SECONDS
-            return LocksRenewed(len(list(owner.locks_in(gate.machine.start, gate.machine.end))))
+            return LocksRenewed(owner.count_in(gate.machine.start, gate.machine.end))
         if owner is not None and message.keys:
             self.table.release(owner, message.keys, message.kept_modes, now)
         elif owner is not None:
@@ -273,16 +275,20 @@ class LockService:
             return TAKING_OVER
         table = self.table
         keys = message.keys
-        if message.modes & PREFIX_MODES:
-            if keys[0] not in table.prefixes and len(table.prefixes) >= PREFIXES_MAX:
-                return AT_LIMIT
-        elif not (gate.machine.start <= min(keys) and max(keys) < gate.machine.end):
+        is_for_keys = not message.modes & PREFIX_MODES
+        if is_for_keys and not (gate.machine.start <= min(keys) and max(keys) < gate.machine.end):
             return gate.machine.routing_error(request.range_version)
-        owner = self._admit(request, message.owner_id, message.priority, len(keys))
+        owner = self._admit(request, message.owner_id, message.priority)
         if owner is None:
             return AT_LIMIT
         owner.expires_at = self._store.now + LOCK_SECONDS
         owner.write_delay = FIRM if message.is_firm else BRIEF_DELAY_SECONDS
+        count = min(len(keys), message.limit) if message.limit else len(keys)
+        packs = is_for_keys and (count >= self.limits.packed_keys_min or len(owner.held) >= SINGLE_LOCKS_MAX)
+        weight = 1 + sum(map(len, keys)) // LOCK_BYTES if packs else count
+        fits = has_room(owner, weight, table.owners.values(), table.weight, self.limits.room)
+        if packs or not fits:
+            return (yield from self._lock_page(request, message, gate, owner, fits))
         if message.limit:
             free = (key for key in keys if table.try_lock(owner, key, message.modes, message.inside))
             return (yield from self._check(request, message, tuple(islice(free, message.limit)), waited=False))
@@ -297,6 +303,40 @@ class LockService:
         if message.returns_value:
             return _with_value((yield _read(request, keys[0])), is_locked=True, waited=waited)
         return (yield from self._check(request, message, keys, waited))
+
+    def _lock_page(
+        self, request: Request, message: LockKeys, gate: RangeGate, owner: Owner, fits: bool
+    ) -> Coro[Message]:
+        """Grant each run of free keys at once (rule N10). Unless the request `fits`, only wait for them (rule N15)."""
+        table = self.table
+        keys = message.keys
+        modes = message.modes
+        if message.limit:
+            taken = set(table.blocked_keys(owner, keys, modes, message.inside))
+            keys = tuple([key for key in keys if key not in taken][: message.limit])
+        deadline = self._store.now + message.wait_seconds
+        waited = False
+        rest = keys
+        while rest:
+            blocked = next(table.blocked_keys(owner, rest, modes, message.inside), None)
+            count = len(rest) if blocked is None else rest.index(blocked)
+            if fits:
+                table.grant_packed(owner, rest[:count], modes)
+            rest = rest[count + 1 :]
+            if blocked is not None:  # A contended key gets its lock in any case, so that its waiters stay in order.
+                waited = True
+                waiter = Waiter(owner, blocked, modes, message.rank, LOCK_SECONDS, message.inside)
+                if (reply := (yield from self._wait_for_lock(request, message, gate, waiter, deadline))) is not None:
+                    return reply
+        is_held = fits or all(table.holders(key).get(owner, 0) & modes == modes for key in keys)
+        if not fits and not owner.weight and not owner.waiters:
+            owner.expires_at = self._store.now + SWEEP_SECONDS
+        if message.returns_value:
+            return _with_value((yield _read(request, keys[0])), is_locked=is_held, waited=waited)
+        reply = yield from self._check(request, message, keys, waited)
+        if is_held or not isinstance(reply, KeysLocked):
+            return reply
+        return reply.replace(states=bytes([each if each == SKIPPED else each | NO_ROOM for each in reply.states]))
 
     def _wait_for_lock(
         self, request: Request, message: LockKeys, gate: RangeGate, waiter: Waiter, deadline: float
@@ -313,6 +353,8 @@ class LockService:
             if table.try_lock(owner, waiter.key, waiter.modes, waiter.inside):  # It was released during the read.
                 return None
         if deadline > self._store.now:
+            if len(self.waiting) >= WAITERS_MAX:
+                return AT_LIMIT
             yield from self._wait(request, gate, waiter, deadline - self._store.now)
         if waiter.granted and gate.is_current and table.owners.get(owner.id) is owner:
             return None

@@ -13,6 +13,7 @@ TRANSACTION_KEYS_MAX = 100_000
 TRANSACTION_BYTES_MAX = 64 << 20
 # The total size of a transaction's written keys, all of which its primary intent lists.
 WRITE_SET_KEY_BYTES_MAX = 5 << 20
+READ_SET_KEY_BYTES_MAX = 32 << 20  # Spans replace larger reads, so that any commit fits into its coordinator's buffer.
 LARGE_TRANSACTION_KEYS_MAX = 50_000_000
 LARGE_TRANSACTION_BYTES_MAX = 16 << 30
 WRITE_SPANS_MAX = 128  # spans in the span record of a large transaction

@@ -82,7 +82,20 @@ class AtPrimary:
             return commit_ts, None
         if self.txn_id not in live_txns and len(live_txns) >= REMEMBERED_TXNS_MAX:
             del live_txns[next(iter(live_txns))]
-        return None, live_txns.setdefault(self.txn_id, Liveness(now))
+        pushed_ts = self.pushed_ts(machine)
+        liveness = live_txns.setdefault(self.txn_id, Liveness(now))
+        liveness.pushed_ts = pushed_ts
+        # The cache lacks the pushes under earlier leaders until writes are enabled (rule L2).
+        liveness.range_version = machine.range_version if machine.active_leader_state.writes_enabled else None
+        return None, liveness
+
+    def pushed_ts(self, machine: RangeStateMachine) -> int:
+        """Return a timestamp at or above all pushes of the transaction."""
+        leader_state = machine.active_leader_state
+        liveness = leader_state.live_txns.get(self.txn_id)
+        if liveness is not None and liveness.range_version == machine.range_version:
+            return liveness.pushed_ts
+        return leader_state.max_read_ts(push_key(self.txn_id))
 
 
 # -- Requests of the owner -------------------------------------------------------------------------------------------
@@ -228,7 +241,7 @@ class CommitLargeTxn(AtPrimary, ResolutionCommand, Message, frozen=True, tag=Tag
             return Answer(StartTsTooOld(0))
         leader_state, key = machine.active_leader_state, push_key(self.txn_id)
         # No push has `commit_ts` itself. The owner's refresh has, and an eviction makes that apply to every key.
-        if leader_state.max_read_ts(key) > self.commit_ts:
+        if self.pushed_ts(machine) > self.commit_ts:
             if (liveness := leader_state.live_txns.get(self.txn_id)) is not None:
                 liveness.sealed_until = 0.0
             return Answer(TimestampPushed())
@@ -290,6 +303,8 @@ class PushTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.PUSH_TXN):
         if liveness is not None and now < liveness.sealed_until:  # A refused commit ends the seal without a wake-up.
             return machine.wait_for_txn(self.txn_id, min(liveness.sealed_until - now + 1e-6, SEAL_POLL_SECONDS))
         leader_state.record_read(key, request.ts)
+        if liveness is not None:
+            liveness.pushed_ts = max(liveness.pushed_ts, request.ts)
         return Answer(LargeTxnStatus(None, request.ts))
 
 

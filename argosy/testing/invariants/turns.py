@@ -13,7 +13,7 @@ from argosy.node.base.coroutine import Coro, Send, Wait
 from argosy.node.protocol.state_machine import Request
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimNode
-from argosy.txn.contention import service
+from argosy.txn.contention import room, service
 from argosy.txn.contention.lock_messages import LOCK_SECONDS
 from argosy.txn.contention.messages import RANKED_KEYS_MAX, TURN_SECONDS_MAX, AwaitTurn, TurnResponse
 
@@ -83,7 +83,7 @@ class TurnChecker:
     def _check_bounds(self) -> None:
         turns = self._endpoint.service
         sizes = len(turns.table.owners), sum(map(len, self._waiting.values())), len(turns.ranking.totals)
-        if sizes[0] > service.OWNERS_MAX or sizes[1] > service.WAITERS_MAX or sizes[2] > RANKED_KEYS_MAX:
+        if sizes[0] > room.OWNERS_MAX or sizes[1] > service.WAITERS_MAX or sizes[2] > RANKED_KEYS_MAX:
             raise Violation(f"a node exceeds its limits with these numbers of owners, waiters and ranked keys: {sizes}")
 
 
@@ -96,4 +96,8 @@ def check_turns_freed(nodes: Sequence[SimNode], advance: Callable[[float, Callab
 
 def _are_freed(nodes: Sequence[SimNode]) -> bool:
     services = [node.store.hooks.services[AwaitTurn].service for node in nodes if node.up]
-    return not any(each.table.queues or each.table.owners or each.waiting for each in services if each is not None)
+    return not any(
+        each.table.queues or each.table.weight or each.table.owners or each.waiting
+        for each in services
+        if each is not None
+    )

@@ -55,6 +55,9 @@ from argosy.testing.workloads import WORKLOADS, Workload
 from argosy.txn.client.connection.client import Client
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.contention.endpoint import LockEndpoint
+from argosy.txn.contention.lock_messages import LockKeys
+from argosy.txn.contention.room import LockLimits
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.collector import CHECK_SECONDS, DEFERRED_SAFE_POINTS_MAX
 from argosy.txn.gc.safe_point import SafePointTracker
@@ -277,6 +280,14 @@ class Simulation:
                 keys, batch_keys = rng.choice((1, 1, 3)), rng.choice((1, 4, 64))
                 client.database.limits = MemoryLimits(keys, batch_keys=batch_keys, open_file=BytesIO)
 
+    def _lower_lock_limits(self, endpoint: object) -> None:
+        """Let a node keep all locks in pages, or have room for only a few, in some runs (rules N10 and N15)."""
+        assert isinstance(endpoint, LockEndpoint), "every node serves locks"
+        rng = Random(f"lock limits of {self.world.seed}")
+        if self.workload.lock_rooms:
+            packed_keys_min = rng.choice((1, 2, LockLimits().packed_keys_min))
+            endpoint.limits = LockLimits(rng.choice(self.workload.lock_rooms), packed_keys_min)
+
     def _check_convergence(self, watch_checker: WatchReplyChecker) -> None:
         """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
         router = self.admin_client.client.router
@@ -400,6 +411,7 @@ class Simulation:
         if self._watch_checker is not None:
             self._watch_checker.attach(store)
             TurnChecker(store).attach()
+        self._lower_lock_limits(store.hooks.services[LockKeys])
         self.durability_checker.attach(node, store)
         if self._precondition_checker is not None:
             self.cluster.safety.mvcc_model.attach(store)

@@ -33,6 +33,7 @@ class Workload:
     clocks_are_bounded = True  # False if clock rates may differ by more than the nodes assume
     disks_may_fill = False  # whether the run has a fault that fills a disk
     large_bytes_per_second = 0.0  # the network's rate for large messages, if the workload sends any
+    lock_rooms: tuple[int, ...] = ()  # the sizes from which a run chooses the nodes' room for locks, if it may
     keyspace = USER_SPACE
     keys: list[bytes]
 

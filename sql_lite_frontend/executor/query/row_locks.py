@@ -1,6 +1,7 @@
 """FOR UPDATE and its variants."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro
@@ -11,9 +12,9 @@ from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import tuple_getter
 from argosy.txn.client.locks.held import locks_of
-from argosy.txn.contention.modes import EXCLUSIVE_MODES, PREFIX_EXCLUSIVE, PREFIX_SHARE, Mode
+from argosy.txn.contention.modes import Mode
 
-ROW_LOCKS_MAX = 25_000  # A query that would bring its transaction above so many locks takes one on the table instead.
+LARGE_QUERY_ROWS = 25_000  # A query that has locked so many rows locks the others too before it starts again.
 SPARE_CANDIDATES: Final = 64  # SKIP LOCKED offers this many more rows in one request than it needs.
 
 
@@ -37,6 +38,7 @@ class LockRows:
         self._targets = [each for each in targets if locks.is_lockable(execution.transaction, each.table)]
         self._skips = any(each.policy == "skip" for each in self._targets)
         self._rest = Rows()
+        self._count = 0
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
@@ -52,11 +54,24 @@ class LockRows:
         else:
             count = 1 if self._skips else count
             rows, self._rest = rows[:count], rows[count:]
-            rows = yield from self._lock_all(rows)
+            is_large = self._count >= LARGE_QUERY_ROWS and self._wanted is None and not self._skips
+            rows = yield from (self._lock_many(rows) if is_large else self._lock_all(rows))
+            self._count += count
         if self._wanted is not None:
             self._wanted -= len(rows)
         self.exhausted = self._wanted == 0 or (self._source.exhausted and not self._rest)
         return rows
+
+    def _lock_many(self, rows: Rows) -> Coro[Rows]:
+        """Lock like `_lock_all`. After a changed row, lock all that follow, so that each cannot cause a restart."""
+        with suppress(locks.StaleSnapshot):
+            return (yield from self._lock_all(rows))
+        while (more := (yield from self._source.next())) is not None:
+            with suppress(locks.StaleSnapshot):
+                yield from self._lock_all(more)
+        for target in self._targets:
+            yield from locks.prepare_large_restart(self._transaction, target.table)
+        raise locks.StaleSnapshot
 
     def _lock_all(self, rows: Rows) -> Coro[Rows]:
         """Lock the rows of all tables. With SKIP LOCKED there is one row, which is dropped unless all are free."""
@@ -71,9 +86,6 @@ class LockRows:
                 if not (yield from self._lock_free(target, rows, 1)):
                     held.restore(position)
                     return []
-            elif len(held.wanted) + len(keys) > ROW_LOCKS_MAX:
-                mode = PREFIX_EXCLUSIVE if target.mode & EXCLUSIVE_MODES else PREFIX_SHARE
-                yield from locks.lock_table(transaction, target.table, mode, wait)
             else:
                 yield from locks.lock_for_user(transaction, target.table, keys, target.mode, wait)
         return rows
@@ -84,6 +96,7 @@ class LockRows:
         keys = [key and transaction.range_key(key) for key in map(target.key, rows)]
         scope = transaction.range_key(target.table.prefix)
         acquired = yield from locks_of(transaction).acquire_free(filter(None, keys), target.mode, scope, limit)
+        locks.require_room(transaction, acquired)
         if acquired.is_stale:
             raise locks.StaleSnapshot
         if acquired.keys:

@@ -238,8 +238,6 @@ class Link:
         if self.parent is None or self._parent_index is not None or not locks_writes(transaction, self.parent):
             return []
         held = locks_of(transaction)
-        if len(held.wanted) > transaction.state.keys_max:  # `without_parent` may lock the table instead.
-            return []
         keys = map(transaction.range_key, self.parent_keys(values).values())
         return [key for key in keys if key not in transaction.state.writes and key not in held.wanted]
 

@@ -6,13 +6,16 @@ write the same values conflict. Only the values that have a duplicate are looked
 """
 
 from collections.abc import Collection
+from itertools import chain, islice
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LOOKUP_SPANS
-from argosy.sql.executor.locks import is_escalated, lock_keys, locks_writes, reading_after_locks
+from argosy.sql.base.rows import Rows
+from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
 from argosy.sql.executor.privileges import without_hidden_key
+from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_searches import table_with_id
@@ -27,7 +30,7 @@ class UniqueCheck(NamedTuple):
 
     table_id: int
     index_id: int
-    values: Collection[bytes]
+    values: Rows | StoredRows  # each in a row of its own
 
 
 def unique_violation(table: Table, index: Index, value: bytes) -> SqlError:
@@ -91,14 +94,14 @@ def _first_entries(
     return list(entries.values())
 
 
-def check_written(table: Table, index: Index, values: list[bytes], state: TransactionState) -> Coro[None]:
+def check_written(table: Table, index: Index, rows: Rows | StoredRows, state: TransactionState) -> Coro[None]:
     """Check encoded values whose entries have reached the transaction. Raises 23505, unless that is deferred."""
+    values = [value for (value,) in rows]
     if locks_writes(state.transaction, table):
         buckets = table.buckets(index)
         keys = sorted({stored_key(table.index_prefix(index) + each, buckets) for each in values})
         yield from lock_keys(state.transaction, table, keys, NO_KEY_UPDATE)
-        if not is_escalated(state.transaction, table):  # The commit would validate the reads themselves.
-            state.rechecks.append(UniqueCheck(table.id, index.id, values))
+        state.rechecks.append(UniqueCheck(table.id, index.id, rows))
     with reading_after_locks(state.transaction):
         waiting = yield from _check(table, index, values, state, at_commit=False)
     for check in waiting:
@@ -113,7 +116,8 @@ def check_again(checks: list[UniqueCheck], state: TransactionState, at_commit: b
         if table is None:
             continue
         for index in table.indexes:
-            if values := [value for each in checks if each[:2] == (table.id, index.id) for value in each.values]:
+            rows = chain.from_iterable([each.values for each in checks if each[:2] == (table.id, index.id)])
+            while values := [value for (value,) in islice(rows, state.transaction.database.limits.keys)]:
                 waiting += yield from _check(table, index, values, state, at_commit)
     return waiting
 
@@ -126,4 +130,4 @@ def _check(
         return []
     if at_commit or not state.session.modes.defers(index.name, index.initially_deferred):
         raise without_hidden_key(unique_violation(table, index, next(iter(duplicates.values()))), table, state)
-    return [UniqueCheck(table.id, index.id, tuple(duplicates))]
+    return [UniqueCheck(table.id, index.id, [(each,) for each in duplicates])]

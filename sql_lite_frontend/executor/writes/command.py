@@ -1,6 +1,5 @@
 """Commands: the runs of statements that write or that call stored code (rules S1 and S2)."""
 
-from argosy.sql.executor.locks import is_escalated
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.events import EventQueue
 from argosy.sql.executor.writes.numbers import ChangeTracker
@@ -15,7 +14,6 @@ class Command:
 
     1. `reader` shows the writes of the commands below `number`, and no others.
     2. `trackers` holds one for each table that the statement writes, by id, if anything else can write meanwhile.
-       `locked_tables` holds the ids of those that were locked as a whole at the start.
     3. Stored code must not change the definitions of `tables`.
     """
 
@@ -39,7 +37,6 @@ class Command:
         self.tables = prepared.tables
         self.queue = queue or EventQueue()
         self.trackers: dict[int, ChangeTracker] = {}
-        self.locked_tables: set[int] = set()
 
     def __enter__(self) -> "Command":
         state = self.state
@@ -55,8 +52,6 @@ class Command:
         if self.prepared.runs_code or len(self.prepared.targets) > 1:
             for table in {each.id: each for each in self.prepared.targets}.values():
                 self.trackers[table.id] = self.track(table)
-                if is_escalated(state.transaction, table):
-                    self.locked_tables.add(table.id)
         return self
 
     def __exit__(self, error_type: object, error: BaseException | None, traceback: object) -> None:

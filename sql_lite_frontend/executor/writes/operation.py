@@ -10,7 +10,7 @@ from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.system.qualified import bare_name
-from argosy.sql.executor.locks import StaleSnapshot, announce_write, is_escalated, lock_current, locks_writes
+from argosy.sql.executor.locks import announce_write, lock_current, locks_writes
 from argosy.sql.executor.references.links import NO_LINKS, table_links
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.command import Command
@@ -78,7 +78,7 @@ class RowOperation:
             if table.triggers or change.has_deferrable_keys or links is not NO_LINKS:
                 self._events = self._events or TableEvents(table, links, self._triggers, state)
         if self.is_observed:
-            yield from announce_write(state, table, contested=(), is_early=True)
+            yield from announce_write(state, table, contested=(), is_early=state.is_read_committed)
 
     def _open_triggers(self, change: RowChange) -> Coro[None]:
         triggers = yield from choose_triggers(self.table, change.event, self._state, change.assigned)
@@ -179,15 +179,13 @@ class RowOperation:
                 tracker.record(change.encoder.old_keys(old_rows), command.number)
 
     def _require_unchanged(self, keys: Collection[bytes]) -> None:
-        """Check that rows are still as the statement has read them. Raises 27000, 0A000 or StaleSnapshot."""
+        """Check that rows are still as the statement has read them. Raises 27000 or 0A000."""
         table = self.table
         if self._tracker is not None and self._tracker.find(keys):
             self._refuse_changes_by_code(keys)
             # PostgreSQL applies only one of the two changes, and leaves open which.
             message = f"changing a row of {table.name} in two parts of a statement with WITH is not supported"
             raise SqlError("0A000", message, hint="let the parts choose different rows, or use several statements")
-        if table.id not in self.command.locked_tables and is_escalated(self._state.transaction, table):
-            raise StaleSnapshot(table)  # Code has locked the table later than this statement has read it.
 
     def _refuse_changes_by_code(self, keys: Collection[bytes]) -> None:
         if self._tracker is not None and max(self._tracker.find(keys).values(), default=0) > self.command.number:

@@ -36,7 +36,7 @@ class EventRunner:
             events = queue.pending.popleft()
             for index, log in events.unique.items():
                 for part in log.parts:
-                    yield from check_written(events.table, index, [value for (value,) in part], self._state)
+                    yield from check_written(events.table, index, part, self._state)
             if events.removed:
                 yield from self._run_actions(events)
             if events.gained or events.removed:

@@ -7,7 +7,16 @@ from operator import methodcaller
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor.locks import announce_write, escalate, is_escalated, is_lockable, lock_current, locks_writes
+from argosy.sql.executor.locks import (
+    StaleSnapshot,
+    announce_write,
+    is_lockable,
+    lock_keys,
+    locks_writes,
+    prepare_large_restart,
+    protect_full_scan,
+    require_room,
+)
 from argosy.sql.executor.privileges import without_hidden_key
 from argosy.sql.executor.references.uniqueness import unique_violation
 from argosy.sql.executor.spill.key_map import KeyMap
@@ -18,7 +27,7 @@ from argosy.sql.storage.versions import require_infinite_times
 from argosy.txn.client.commit.large import require_large_transactions
 from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
 
-UNLOCKED_BATCH_KEYS = 2_000  # Keys that need no locks gain nothing from a larger batch.
+BATCH_KEYS = 2_000  # Only a first batch with locks is larger, so that most statements lock in key order.
 
 
 class RowStore:
@@ -32,17 +41,19 @@ class RowStore:
        sql_lite_frontend/statements/index.py).
     4. A write that `frees_keys` may later remove the key that a batch collides with. That batch and all later ones
        then wait for `finish`, in `_waiting_deletes` and `_waiting_puts`. A put in place counts as a delete there too.
+    5. A large write that has met a changed row `_is_stale`. It only locks its further batches, and then starts again.
     """
 
     def __init__(self, table: Table, state: TransactionState, frees_keys: bool = False) -> None:
         self.has_infinite_time = False
+        self.reads_all_rows = False
         self._table = table
         self._state = state
         self._transaction = state.transaction
         self._frees_keys = frees_keys
         self._handle = state.catalog.open(table)
         self._handle.removals += frees_keys
-        self._has_removed = self._is_large = self._is_waiting = False
+        self._has_removed = self._is_large = self._is_waiting = self._is_stale = False
         self.known_absent: set[bytes] = set()
         self.conditional_deletes: dict[bytes, set[bytes]] = {}
         self._puts: dict[bytes, bytes] = {}
@@ -75,25 +86,26 @@ class RowStore:
         return key in self._deletes or (self._is_waiting and bool(self._waiting_deletes.find((key,))))
 
     def make_room(self) -> Coro[None]:
-        """Flush the batch if it is full. Its table is then locked in place of its keys (rule N10)."""
+        """Flush the batch if it is full."""
         transaction = self._transaction
         limits = transaction.database.limits
         self._put_bytes += sum(map(len, islice(reversed(self._puts.values()), len(self._puts) - self._measured_puts)))
         self._measured_puts = len(self._puts)
         needs_locks = not self._is_large and is_lockable(transaction, self._table)
-        keys_max = limits.keys if needs_locks else min(limits.keys, UNLOCKED_BATCH_KEYS)
+        keys_max = limits.keys if needs_locks else min(limits.keys, BATCH_KEYS)
         if max(len(self._puts), len(self._deletes)) > keys_max or self._put_bytes > limits.size:
             if needs_locks:
-                escalate(transaction, self._table)
+                if self.reads_all_rows:
+                    protect_full_scan(transaction, self._table)
                 yield from require_large_transactions(transaction.database)
                 self._is_large = True
-            yield from self.flush()
+            yield from self.flush(may_stay_stale=True)
         elif self._state.workspace.clock is not None:
             yield from self._state.reserve_writes(len(self._puts) + len(self._deletes), self._put_bytes)
 
-    def flush(self) -> Coro[None]:
+    def flush(self, may_stay_stale: bool = False) -> Coro[None]:
         """Pass the batch on, and begin the next one. Raises 23505 or StaleSnapshot."""
-        yield from self.pass_on()
+        yield from self.pass_on(may_stay_stale)
         self.known_absent = set()
         self.conditional_deletes = {}
         self._puts = {}
@@ -101,17 +113,23 @@ class RowStore:
         self._new_keys = {}
         self._measured_puts = self._put_bytes = 0
 
-    def pass_on(self) -> Coro[None]:
+    def pass_on(self, may_stay_stale: bool = False) -> Coro[None]:
         """Lock and check the keys of the batch, and write them or set them aside. Unlike `flush`, it keeps them."""
         transaction = self._transaction
-        if not (self._puts or self._deletes):
+        if not (self._puts or self._deletes or self._is_stale):
             return
         yield from announce_write(self._state, self._table, self.conditional_deletes)
         self._handle.is_kept = True
         if self.has_infinite_time:
             yield from require_infinite_times(transaction)
-        if locks_writes(transaction, self._table) and not (self._is_large and is_escalated(transaction, self._table)):
+        if locks_writes(transaction, self._table):
             yield from self._lock()
+        if self._is_stale:
+            if may_stay_stale:
+                return
+            if self._is_large:
+                yield from prepare_large_restart(transaction, self._table)
+            raise StaleSnapshot
         if self.conditional_deletes:
             yield from self._resolve_conditional_deletes()
         self._has_removed = self._has_removed or not self._deletes.keys() <= self._puts.keys()
@@ -174,13 +192,7 @@ class RowStore:
 
     def _first_taken(self, keys: list[bytes]) -> Coro[bytes | None]:
         """Return the first of `keys` that exists."""
-        transaction = self._transaction
-        # The read set is about to be widened, and any concurrent insert could then abort the transaction.
-        if len(transaction.state.reads) + len(keys) > transaction.state.keys_max and is_lockable(
-            transaction, self._table
-        ):
-            escalate(transaction, self._table)
-        values = yield from get_values(transaction, keys)
+        values = yield from get_values(self._transaction, keys)
         if values.count(None) == len(values):
             return None
         return next(key for key, value in zip(keys, values, strict=True) if value is not None)
@@ -200,9 +212,15 @@ class RowStore:
         # As in PostgreSQL, a statement holds no new key while it waits for a row.
         stored_rows = set(filter(is_row, removed.union(self._puts))) - added
         keys = sorted(stored_rows) + sorted(removed.union(added, self.conditional_deletes) - stored_rows)
-        acquired = yield from lock_current(transaction, self._table, keys, UPDATE if removed else NO_KEY_UPDATE)
-        if added:
-            absent = {each: key for key in added if acquired.exists.get(each := transaction.range_key(key)) is False}
+        mode = UPDATE if removed else NO_KEY_UPDATE
+        acquired = yield from lock_keys(transaction, self._table, keys, mode, will_write=True)
+        if acquired.is_stale:
+            if self._is_large:  # Without the locks, the next run would fare no better.
+                require_room(transaction, acquired)
+            self._is_stale = True
+        elif added:
+            pairs = zip(transaction.keyspace.range_keys(added), added, strict=True)
+            absent = {each: key for each, key in pairs if acquired.exists.get(each) is False}
             written = transaction.state.find_writes(absent)
             self.known_absent.update(map(absent.__getitem__, absent.keys() - written.keys()))
 

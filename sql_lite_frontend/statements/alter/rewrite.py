@@ -101,7 +101,7 @@ def _copy_rows(context: SchemaContext, compiled: Executable) -> Coro[None]:
             yield from store.flush()
             yield from state.workspace.pace(len(part))
         for index, values in change.encoder.deferrable_values(rows):
-            yield from check_written(table, index, values, state)
+            yield from check_written(table, index, [(each,) for each in values], state)
         count += len(rows)
 
 

@@ -120,7 +120,7 @@ SHORTCUTS = (
         "absent-keys",
         "A key that was absent when it was locked needs no read.",
         "new-order",
-        never(f"{STORE}._lock", "acquired.exists.get(each := transaction.range_key(key)) is False"),
+        never(f"{STORE}._lock", "acquired.exists.get(each) is False"),
     ),
     Shortcut(
         "column-encoding",

@@ -41,8 +41,12 @@ def steady_cluster():
         return ReadyCluster(1, 1)
 
 
+def lock_service(cluster):
+    return cluster.cluster.nodes[0].store.hooks.services[LockKeys].service
+
+
 def lock_table(cluster):
-    return cluster.cluster.nodes[0].store.hooks.services[LockKeys].service.table
+    return lock_service(cluster).table
 
 
 def format_rows(rows):

@@ -27,6 +27,7 @@ from argosy.txn.client.commit.committer import (
 )
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.reads.activity import Activity
+from argosy.txn.client.spill.reads import KeySpans, find_listed
 from argosy.txn.client.spill.spans import Span, coalesce_spans
 from argosy.txn.client.spill.writes import SpilledWrites
 from argosy.txn.client.timestamps import fresh_timestamp
@@ -85,7 +86,7 @@ def require_large_transactions(database: KvDatabase) -> Coro[None]:
 
 
 class LargeCommit:
-    """One commit of `writes`, with the read set of `commit_set`.
+    """One commit of `writes`, with the read set of `commit_set` and those `spilled_reads` that it writes.
 
     1. `on_cancellable` is called with True when the commit begins, and with False before it may take effect. It may
        raise an ArgosyError to end the commit.
@@ -102,7 +103,9 @@ class LargeCommit:
         writes: SpilledWrites,
         on_cancellable: Callable[[bool], None] | None,
         activity: Activity,
+        spilled_reads: tuple[KeySpans, ...],
     ) -> None:
+        self._spilled_reads = spilled_reads
         self._activity = activity
         self._database, self._router, self._committer = database, database.router, committer
         self._set, self._writes = commit_set, writes
@@ -169,6 +172,7 @@ class LargeCommit:
         for changes, first, last in self._writes.pages(MIN_KEY, MAX_KEY):
             keys, read = sorted(changes), self._unwritten_reads.intersection(changes)
             self._unwritten_reads -= read
+            read.update(find_listed(self._spilled_reads, keys))
             for start, end in spans[max(bisect_left(spans, (first,)) - 1, 0) : bisect_left(spans, (last,))]:
                 read.update(keys[bisect_left(keys, start) : bisect_left(keys, end)])
             for index in range(0, len(keys), batch_keys):

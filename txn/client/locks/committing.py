@@ -1,6 +1,6 @@
 """The part that locks play in a commit: the check of their keys, and their marks (rules N7, N8 and N13)."""
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Sleep
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.txn.client.cluster_version import has_cluster_version
@@ -32,16 +32,35 @@ def _unmarked_keys(locks: HeldLocks, state: TxnState) -> list[bytes]:
 
 def validate_locks(transaction: KvTransaction, locks: HeldLocks) -> Coro[None]:
     """Check at the attempt's snapshot that the locks have protected their keys, and add those to its read set."""
-    since_ts = _locked_keys(locks)
-    for key, found in (yield from check_keys(transaction.database.router, since_ts, transaction.state)).items():
-        if not dependency_holds(since_ts[key], found):
+    yield from _validate(transaction, _locked_keys(locks))
+    if locks.log is not None:
+        for entries in locks.log.pages():
+            # A key that must exist has a check of its own. Of its other entries, the oldest counts.
+            yield from _validate(transaction, {key: ts for key, _, ts, _ in reversed(entries) if ts != MUST_EXIST})
+            yield from _validate(transaction, {key: ts for key, _, ts, _ in entries if ts == MUST_EXIST})
+
+
+def _validate(transaction: KvTransaction, since_ts: dict[bytes, int]) -> Coro[None]:
+    states = yield from check_keys(transaction.database.router, since_ts, transaction.state)
+    for (ts, found), key in {(since_ts[key], found): key for key, found in states.items()}.items():
+        if not dependency_holds(ts, found):
             raise conflict_error(key)
-    transaction.state.reads.update(dict.fromkeys(since_ts))
+    transaction.state.activity.note()
+    transaction.state.record_keys(since_ts)
 
 
 def write_marks(transaction: KvTransaction, locks: HeldLocks) -> Coro[None]:
     """Write each exclusively locked key that has no write yet, with the value that it has (rule N8)."""
-    unmarked = _unmarked_keys(locks, transaction.state)
+    if unmarked := _unmarked_keys(locks, transaction.state):
+        yield from _mark(transaction, unmarked)
+    if locks.log is not None:
+        for entries in locks.log.pages():
+            keys = [key for key, _, _, may_need_mark in entries if may_need_mark]
+            yield from _mark(transaction, sorted(keys - transaction.state.find_writes(keys).keys()))
+            yield Sleep(0.0)
+
+
+def _mark(transaction: KvTransaction, unmarked: list[bytes]) -> Coro[None]:
     for space in sorted({key[:1] for key in unmarked}):
         view = transaction.in_keyspace(space)
         keys = [key[1:] for key in unmarked if key[:1] == space]
@@ -88,7 +107,7 @@ def commit_in_one_request(transaction: KvTransaction, locks: HeldLocks) -> Coro[
 
 def _terms(state: TxnState, locks: HeldLocks) -> LockTerms | None:
     """Return the terms of a commit in one request, or None if the attempt depends on more than a few single keys."""
-    if not state.fresh_commit or state.is_large or locks.prefixes:
+    if not state.fresh_commit or state.is_large or locks.prefixes or locks.log is not None:
         return None
     if state.spans or state.key_spans or state.earlier_reads:
         return None

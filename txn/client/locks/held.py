@@ -1,20 +1,24 @@
-"""The locks of one attempt (rules N2 and N4). All keys are range keys."""
+"""The locks of one attempt (rules N2, N4, N10 and N15). All keys are range keys."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from itertools import chain
 from math import inf
 from typing import Final
 
-from argosy.node.base.coroutine import Coro, Gather
-from argosy.node.base.spans import after_prefix
+from argosy.node.base.coroutine import Coro, Gather, Sleep
+from argosy.node.base.spans import Span, after_prefix
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
 from argosy.txn.client.locks import requests
+from argosy.txn.client.locks.key_log import KeyLog
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.locks.records import Acquired, Demand, EarlierModes, Lock, Scope
+from argosy.txn.client.spill.spans import coalesce_spans
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.lock_messages import (
+    NO_ROOM,
     SKIPPED,
     KeysLocked,
     LockAndRead,
@@ -34,11 +38,14 @@ from argosy.txn.contention.modes import (
     conflicts,
     with_weaker,
 )
-from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
-from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.config import CHECK_KEYS_MAX
+from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.protocol.replies import CHANGED, PRESENT
+from argosy.txn.requests.check import MUST_EXIST
 
-LOCKS_PER_TRANSACTION_MAX: Final = 2 * TRANSACTION_KEYS_MAX  # Each written row may also lock a row that it refers to.
+BULK_KEYS_MIN: Final = 32  # So many keys get no records, unless the attempt can still commit in one request.
+RECORDS_MAX: Final = 16_384  # An attempt with this many records treats all further keys in that way.
+LOGGED_SPANS_MAX: Final = 64
 KEPT_VALUE_BYTES_MAX: Final = 256 << 10  # the total size of the locked values that an attempt remembers
 
 
@@ -47,6 +54,8 @@ class HeldLocks:
 
     `_locks` has a record for each key or prefix that was asked for. `wanted`, `prefixes` and `_unwanted` index the same
     records, so that a statement need not visit the locks of all earlier ones.
+
+    Keys that are locked in bulk have entries in `log` instead. `logged_spans` covers all that were asked for.
     """
 
     def __init__(self, locker: Locker, state: TxnState) -> None:
@@ -61,20 +70,30 @@ class HeldLocks:
         self.prefixes: dict[bytes, Lock] = {}  # the locks on prefixes
         self._unwanted: dict[bytes, Lock] = {}  # the locks of which a node may hold more than is wanted
         self.scopes: defaultdict[bytes, Scope] = defaultdict(Scope)
-        # Each prefix whose lock stands in for locks of keys, with the prefix of the reads that it protects (rule N10).
-        self.escalated: dict[bytes, bytes] = {}
+        self.log: KeyLog | None = None
+        self.logged_spans: tuple[Span, ...] = ()
+        self._records_max = min(RECORDS_MAX, state.keys_max)
         self.latest_ts = 0  # It is at or above every write of a key before the key was locked.
         self._undo_log: list[EarlierModes] = []
-        self.position = 0  # the length of the undo log, as the argument for a later `restore`
+        self.position = 0  # the lengths of the undo log and of `log` together, as the argument for a later `restore`
         self._kept_value_bytes = 0
         self._was_renewed = False
 
     # -- Taking locks ------------------------------------------------------------------------------------------------
 
-    def acquire(self, keys: Iterable[bytes], mode: Mode, scope: bytes = b"", wait: bool = True) -> Coro[Acquired]:
+    def acquire(
+        self,
+        keys: Iterable[bytes],
+        mode: Mode,
+        scope: bytes = b"",
+        wait: bool = True,
+        will_write: bool = False,
+        needs_record: bool = False,
+    ) -> Coro[Acquired]:
         """Lock keys in the given order. `scope` is the prefix under which others may lock all of them at once.
 
-        Raises LockTimeout, Deadlock, BadInput, Aborted or Unavailable.
+        A key is sure to appear in `wanted` only with `needs_record`. Raises LockTimeout, Deadlock, Aborted or
+        Unavailable.
         """
         state = self._state
         if state.before_snapshot is not None or not state.is_read_committed:
@@ -95,7 +114,8 @@ class HeldLocks:
         if held:
             self._want(held, modes, result)
         if missing:
-            yield from self._request(missing, Demand(modes, self.scopes[scope], wait=wait), result)
+            demand = Demand(modes, self.scopes[scope], wait=wait, will_write=will_write)
+            yield from self._request(missing, demand, result, needs_record)
         return result
 
     def acquire_unread(self, key: bytes, mode: Mode, scope: bytes = b"", wait: bool = True) -> Coro[None]:
@@ -105,7 +125,7 @@ class HeldLocks:
         """
         was_read = key in self._state.reads
         scope = scope or max([each for each in self.scopes if key.startswith(each)], default=b"")
-        yield from self.acquire((key,), mode, scope, wait)
+        yield from self.acquire((key,), mode, scope, wait, needs_record=True)
         if not was_read:
             self._state.reads.pop(key, None)
 
@@ -116,7 +136,9 @@ class HeldLocks:
         """
         state = self._state
         demand = Demand(with_weaker(mode), self.scopes[scope])
-        if state.start_ts or key in state.writes or not demand.modes & ~self._locks[key].held:
+        if state.start_ts or key in state.writes or len(self.wanted) >= self._records_max:
+            return
+        if not demand.modes & ~self._locks[key].held:
             return
         message = self._message(LockAndRead, (key,), demand)
         reply = yield from self._send(message, demand)
@@ -138,22 +160,26 @@ class HeldLocks:
         return result
 
     def acquire_all_or_none(self, keys_by_scope: Mapping[bytes, Sequence[bytes]], mode: Mode) -> Coro[None]:
-        """Lock keys of several scopes if all are free, with one request to each of their ranges at the same time."""
+        """Lock keys of several scopes if all are free, with one request to each of their ranges at the same time.
+
+        This only saves a later `acquire` its requests, so it does nothing if the keys would get no records.
+        """
         yield from self._state.ensure_start_ts()
         keys = sorted(set(chain.from_iterable(keys_by_scope.values())))
+        if len(self.wanted) + len(keys) > self._records_max:
+            return
         position = self.position
         result = Acquired()
         demand = Demand(with_weaker(mode), Scope(), wait=False, limit=len(keys))
         groups = yield from requests.split_by_range(self._router, keys, self._state.timeout)
-        yield from Gather(tuple([self._request(each, demand, result) for each in groups]))
-        if len(result.keys) < len(keys):
+        yield from Gather(tuple([self._request(each, demand, result, needs_record=True) for each in groups]))
+        if len(result.keys) < len(keys) or result.lacks_room:
             self.restore(position)
             yield from self.release_unwanted()
             return
         for prefix, locked in keys_by_scope.items():
             assert locked, "a scope without keys must not gain a mode"
             self.scopes[prefix].modes |= demand.modes
-            self.scopes[prefix].key_count += len(locked)
 
     def acquire_prefix(self, prefix: bytes, mode: Modes, wait: bool = True) -> Coro[Acquired]:
         """Lock all keys with a prefix, range by range. Raises like `acquire`.
@@ -165,7 +191,7 @@ class HeldLocks:
         lock = self.prefixes[prefix] = self._locks[prefix]
         demand = Demand(mode, self.scopes[prefix], wait=wait)
         is_new = bool(mode & ~lock.held)
-        has_waited = False
+        has_waited = lacks_room = False
         at = prefix
         while is_new and at < after_prefix(prefix):
             self._state.activity.note()
@@ -177,16 +203,26 @@ class HeldLocks:
             if reply is not None:  # The range may have split during the wait.
                 at = min(end, (yield from requests.find_range(self._router, at, self._state.timeout)).end)
                 has_waited = has_waited or reply.waited
-        lock.held |= mode
-        demand.scope.modes |= mode
+                lacks_room = lacks_room or bool(reply.states[0] & NO_ROOM)
+        if lacks_room:
+            is_new = bool(mode & ~lock.missed)
+            lock.missed |= mode
+        else:
+            lock.held |= mode
+            demand.scope.modes |= mode
         self._want((prefix,), mode, Acquired())
-        return Acquired(keys=[prefix] if is_new else [], is_stale=has_waited)
+        return Acquired(keys=[prefix] if is_new else [], is_stale=has_waited, lacks_room=lacks_room)
 
-    def _request(self, keys: Sequence[bytes], demand: Demand, result: Acquired) -> Coro[None]:
+    def _request(
+        self, keys: Sequence[bytes], demand: Demand, result: Acquired, needs_record: bool = False
+    ) -> Coro[None]:
         """Lock and want keys in their order, with one request for each run of them that lies in one range."""
         assert not demand.modes & ~KEY_MODES, "keys cannot be locked in a mode of a prefix"
-        if len(self.wanted) + min(len(keys), demand.limit or len(keys)) > LOCKS_PER_TRANSACTION_MAX:
-            raise BadInput(f"transaction too large: it can lock at most {LOCKS_PER_TRANSACTION_MAX} keys")
+        count = min(len(keys), demand.limit or len(keys))
+        total = len(self.wanted) + count
+        is_bulk = not needs_record and (
+            total > self._records_max or (count >= BULK_KEYS_MIN and total > CHECK_KEYS_MAX)
+        )
         position = 0
         while position < len(keys) and not 0 < demand.limit <= len(result.keys):
             self._state.activity.note()
@@ -194,6 +230,9 @@ class HeldLocks:
             message = self._message(LockKeys, batch, demand)
             if demand.limit:
                 message = message.replace(limit=demand.limit - len(result.keys))
+            if is_bulk:
+                position += yield from self._request_in_bulk(message, demand, result)
+                continue
             try:
                 reply = yield from self._send(message, demand)
             except requests.GaveUp as gave_up:
@@ -204,6 +243,59 @@ class HeldLocks:
             if reply is not None:
                 self._want(self._record(message, reply, demand.scope, result), demand.modes, result)
                 position += len(reply.states)
+
+    def _request_in_bulk(self, message: LockKeys, demand: Demand, result: Acquired) -> Coro[int]:
+        """Send one request, and add its keys to the log. Returns how many of them it has dealt with."""
+        log = self.log = self.log or KeyLog(self._locker.database.limits)
+        keys = message.keys
+        self.logged_spans = coalesce_spans([*self.logged_spans, (min(keys), max(keys) + b"\x00")], LOGGED_SPANS_MAX)
+        try:
+            reply = yield from self._send(message, demand, is_bulk=True)
+        except requests.GaveUp as gave_up:
+            keys = keys[: message.limit or None]
+            if gave_up.may_write:
+                self._want_in_bulk(log, dict.fromkeys(keys, 0), demand)
+            result.keys += keys
+            return len(keys)
+        except BaseException:
+            self._drop(log, list(keys))
+            raise
+        if reply is None:
+            return 0
+        states = {key: found for key, found in zip(keys, reply.states, strict=False) if found != SKIPPED}
+        result.exists.update({key: found & PRESENT != 0 for key, found in states.items()})
+        kinds = set(states.values())
+        result.is_stale |= any(found & CHANGED for found in kinds)
+        if demand.modes == KEY_SHARE:  # A key without a value has nothing to protect.
+            self._drop(log, [key for key, found in states.items() if not found & PRESENT])
+            since_ts = {key: MUST_EXIST for key, found in states.items() if found & PRESENT}
+        else:
+            since_ts = dict.fromkeys(states, reply.read_ts)
+        if any(found & NO_ROOM for found in kinds):
+            result.lacks_room = True
+        elif since_ts:
+            demand.scope.modes |= demand.modes
+            demand.scope.logged.setdefault(demand.modes, log.length)
+        self._want_in_bulk(log, since_ts, demand)
+        result.keys += since_ts
+        self.latest_ts = max(self.latest_ts, reply.read_ts)
+        if message.since_ts == TIMESTAMP_MAX:
+            self._state.accept_read_ts(reply.read_ts)
+        else:
+            result.is_stale |= reply.waited
+        return len(reply.states)
+
+    def _want_in_bulk(self, log: KeyLog, since_ts: dict[bytes, int], demand: Demand) -> None:
+        may_need_mark = bool(demand.modes & EXCLUSIVE_MODES) and not demand.will_write
+        log.extend([(key, demand.modes, ts, may_need_mark) for key, ts in since_ts.items()])
+        self.position += len(since_ts)
+        if not self._state.is_read_committed:
+            self._state.record_keys(since_ts)
+
+    def _drop(self, log: KeyLog, keys: list[bytes]) -> None:
+        if keys:
+            self._locker.has_unwanted = True
+            log.drop(keys)
 
     def _message(self, kind: type[LockKeys], keys: tuple[bytes, ...], demand: Demand) -> LockKeys:
         state = self._state
@@ -224,7 +316,7 @@ class HeldLocks:
             since_ts=(state.start_ts or TIMESTAMP_MAX) if demand.modes & KEY_MODES else 0,
         )
 
-    def _send(self, message: LockKeys, demand: Demand) -> Coro[KeysLocked | None]:
+    def _send(self, message: LockKeys, demand: Demand, is_bulk: bool = False) -> Coro[KeysLocked | None]:
         """Send a request under the locker's rules for waiting. Returns None if its range has changed.
 
         The request may take effect without a reply, so its keys count as unwanted until `_want` is called for them.
@@ -232,9 +324,9 @@ class HeldLocks:
         locker = self._locker
         if self not in locker.attempts:
             locker.add(self)
-        if demand.limit:  # Most candidates will stay free. One record is enough to find their range at the end.
+        if demand.limit and not is_bulk:  # Most candidates will stay free. One record is enough to find their range.
             self._locks.setdefault(message.keys[0], Lock())
-        else:
+        elif not is_bulk:
             for key in message.keys:
                 self._unwanted[key] = self._locks[key]
             locker.has_unwanted = True
@@ -257,16 +349,19 @@ class HeldLocks:
                 self._unwanted[key] = lock
                 self._locker.has_unwanted = True
                 continue
-            if not lock.held & SHARE:  # Other transactions could write the key until now.
+            if not (lock.held | (lock.missed & lock.wanted)) & SHARE:  # Others were free to write the key until now.
                 lock.valid_from = message.since_ts if has_snapshot and not found & CHANGED else reply.read_ts
                 lock.value = None
                 lock.is_value_known = not found & PRESENT
             elif not found & CHANGED:
                 lock.valid_from = min(lock.valid_from, message.since_ts)
-            lock.held |= message.modes
-            scope.modes |= message.modes
+            if found & NO_ROOM:
+                lock.missed |= message.modes
+                result.lacks_room = True
+            else:
+                lock.held |= message.modes
+                scope.modes |= message.modes
             granted.append(key)
-        scope.key_count += len(granted)
         if has_snapshot:
             result.is_stale |= reply.waited
         else:
@@ -279,17 +374,17 @@ class HeldLocks:
         for key in keys:
             lock = self._locks[key]
             if modes & ~lock.wanted:
-                self._undo_log.append(EarlierModes(key, lock.wanted))
+                self._undo_log.append(EarlierModes(key, lock.wanted, self.position))
+                self.position += 1
                 lock.wanted |= modes
                 self.wanted[key] = lock
             if not lock.held & ~lock.wanted:
                 self._unwanted.pop(key, None)
             result.is_stale |= lock.valid_from > state.start_ts > 0
-        self.position = len(self._undo_log)
         result.keys += keys
         if modes & KEY_MODES and not state.is_read_committed:
             state.reads.update(dict.fromkeys(keys))
-        if not self._unwanted and not state.finished and self._locker.attempts.keys() <= {self}:
+        if not self._unwanted and self.log is None and not state.finished and self._locker.attempts.keys() <= {self}:
             self._locker.has_unwanted = False
 
     # -- Using them --------------------------------------------------------------------------------------------------
@@ -313,23 +408,28 @@ class HeldLocks:
 
     def protected_prefixes(self) -> tuple[bytes, ...]:
         """Return the prefixes under which the attempt keeps other writers out."""
-        locked = [prefix for prefix, lock in self.prefixes.items() if conflicts(lock.wanted) & EXCLUSIVE_MODES]
-        return tuple([self.escalated.get(prefix, prefix) for prefix in locked])
+        return tuple([prefix for prefix, lock in self.prefixes.items() if conflicts(lock.wanted) & EXCLUSIVE_MODES])
 
     # -- Keeping and releasing them ----------------------------------------------------------------------------------
 
     def restore(self, position: int) -> None:
         """Give up the locks that were taken after `position`. They stay held until `release_unwanted`."""
-        assert self.position == len(self._undo_log), "the position must follow the undo log"
-        while self.position > position:
+        if position >= self.position:
+            return
+        self.position = position
+        self._locker.has_unwanted = True
+        while self._undo_log and self._undo_log[-1].position >= position:
             earlier = self._undo_log.pop()
-            self.position -= 1
             lock = self._unwanted[earlier.key] = self.wanted[earlier.key]
             assert not earlier.wanted & ~lock.wanted, "the wanted modes only grow between two restores"
             lock.wanted = earlier.wanted
             if not lock.wanted:
                 del self.wanted[earlier.key]
-            self._locker.has_unwanted = True
+        if self.log is not None:
+            length = position - len(self._undo_log)
+            self.log.truncate(length)
+            for scope in self.scopes.values():
+                scope.logged = {modes: first for modes, first in scope.logged.items() if first < length}
 
     def on_finished(self) -> None:
         """Note that the attempt has ended, so that it wants none of its locks."""
@@ -350,29 +450,51 @@ class HeldLocks:
         self._locker.remove(self)
         self._locks.clear()  # A renewal that is under way must not take a lock again.
         self._unwanted = {}
+        self.log = None
 
     def release_unwanted(self) -> Coro[None]:
         """Release what the attempt no longer wants, which is everything once it has ended. This never raises."""
         if self._state.finished and not self.is_committing:
             asked_for = list(self._locks)
             self._forget()
-            if asked_for:
-                yield from requests.unlock(self._router, self.owner_id, asked_for, self.prefixes, kept_modes=None)
+            if asked_for or self.logged_spans:
+                yield from requests.unlock(
+                    self._router, self.owner_id, asked_for, self.prefixes, None, self.logged_spans
+                )
             return
-        by_kept_modes: dict[Modes, list[bytes]] = {}
-        for key, lock in self._unwanted.items():
-            lock.held &= lock.wanted
-            by_kept_modes.setdefault(lock.held, []).append(key)
+        keys = list(self._unwanted)
         self._unwanted = {}
-        if by_kept_modes:
-            for prefix, scope in self.scopes.items():
-                scope.modes = self._modes_under(prefix)
-        for kept_modes, keys in by_kept_modes.items():
-            yield from requests.unlock(self._router, self.owner_id, keys, self.prefixes, kept_modes)
+        with suppress(Unavailable):  # If the log cannot be read, the locks stay until the attempt ends.
+            if keys:
+                yield from self._reduce(keys)
+            while self.log is not None and (keys := self.log.take_dropped(self._state.keys_max)):
+                yield from self._reduce(keys)
+
+    def _reduce(self, keys: list[bytes]) -> Coro[None]:
+        """Reduce the locks on keys to the modes that their records and their entries in the log want."""
+        kept = dict.fromkeys(keys, NO_MODES)
+        for key in filter(self._locks.__contains__, keys):
+            lock = self._locks[key]
+            lock.held &= lock.wanted
+            kept[key] = lock.held
+        for prefix, scope in self.scopes.items():
+            scope.modes = self._modes_under(prefix)
+        if self.log is not None:
+            for entries in self.log.pages(min(keys), max(keys)):
+                for key, modes, _, _ in entries:
+                    if key in kept:
+                        kept[key] |= modes
+                yield Sleep(0.0)
+        by_kept_modes: dict[Modes, list[bytes]] = {}
+        for key, modes in kept.items():
+            by_kept_modes.setdefault(modes, []).append(key)
+        for modes, group in by_kept_modes.items():
+            yield from requests.unlock(self._router, self.owner_id, group, self.prefixes, modes)
 
     def _modes_under(self, prefix: bytes) -> Modes:
         found = NO_MODES
-        for modes in {lock.held for key, lock in self._locks.items() if key.startswith(prefix)}:
+        held = {lock.held for key, lock in self._locks.items() if key.startswith(prefix)}
+        for modes in held.union(self.scopes[prefix].logged):
             found |= modes
         return found
 
@@ -382,7 +504,7 @@ class HeldLocks:
             return self.release_unwanted()
         self._was_renewed = True
         template = self._message(LockKeys, (b"",), Demand(NO_MODES, self.scopes[b""], wait=False))
-        return requests.renew(self._router, template, self._locks, self.prefixes)
+        return requests.renew(self._router, template, self._locks, self.prefixes, self.logged_spans)
 
 
 def locks_of(transaction: KvTransaction, fences: bool = True) -> HeldLocks:

@@ -15,6 +15,7 @@ class Lock(FastStruct):
 
     held: Modes = NO_MODES  # the modes that a node has granted
     wanted: Modes = NO_MODES  # the modes that the attempt relies on, and that its commit therefore checks
+    missed: Modes = NO_MODES  # the modes for which a node has had no room
     # The key has not changed since this timestamp, unless the lock was lost or is only KEY_SHARE.
     valid_from: int = 0
     # The committed value since `valid_from`, if `is_value_known`. None means that the key does not exist.
@@ -26,7 +27,9 @@ class Scope(FastStruct):
     """A summary of an attempt's locks under a prefix that others may lock as a whole, such as that of a table."""
 
     modes: Modes = NO_MODES  # all modes that the attempt holds on the prefix or on keys under it
-    key_count: int = 0  # how many locks on keys were granted
+    # The modes of its keys in the attempt's `KeyLog`, each with the length of that log before their first entry.
+    logged: dict[Modes, int] = field(default_factory=dict)
+    stale_runs: int = 0  # how often a large statement on these keys has had to start again
 
 
 class Demand(FastStruct):
@@ -36,6 +39,7 @@ class Demand(FastStruct):
     scope: Scope
     wait: bool = True
     limit: int = 0  # If this is not 0, at most so many keys are locked, and those that are not free are skipped.
+    will_write: bool = False  # whether the caller writes the keys, which then need no marks
 
 
 class Acquired(FastStruct):
@@ -44,6 +48,7 @@ class Acquired(FastStruct):
     keys: list[bytes] = field(default_factory=list)
     # Whether the attempt's snapshot may show an outdated state of a key, which a newer snapshot would not.
     is_stale: bool = False
+    lacks_room: bool = False  # whether a node holds no lock for some of the keys, although they were free (rule N15)
     # For some of the keys, whether they had a committed value when they were locked.
     exists: dict[bytes, bool] = field(default_factory=dict)
 
@@ -53,3 +58,4 @@ class EarlierModes(FastStruct):
 
     key: bytes
     wanted: Modes
+    position: int  # that of the attempt's locks before this entry

@@ -8,7 +8,7 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.base.errors import ClusterTooOld, PermissionDenied, RequestRejected
-from argosy.node.base.spans import after_prefix
+from argosy.node.base.spans import Span, after_prefix
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
@@ -169,9 +169,14 @@ def _failure(result: SendResult) -> Exception:
 
 
 def unlock(
-    router: Router, owner_id: bytes, keys: Collection[bytes], prefixes: Container[bytes], kept_modes: Modes | None
+    router: Router,
+    owner_id: bytes,
+    keys: Collection[bytes],
+    prefixes: Container[bytes],
+    kept_modes: Modes | None,
+    spans: Sequence[Span] = (),
 ) -> Coro[None]:
-    """Reduce some locks to `kept_modes`. With None, release all that the owner has on the nodes of those locks."""
+    """Reduce some locks to `kept_modes`. With None, release all of the owner's on their nodes and those of `spans`."""
 
     def send(descriptor: RangeDescriptor, found: list[bytes]) -> Coro[bool]:
         for first in range(0, 1 if kept_modes is None else len(found), CHECK_KEYS_MAX):
@@ -181,13 +186,15 @@ def unlock(
                 return False
         return True
 
-    return _in_each_range(router, keys, prefixes, send)
+    return _in_each_range(router, keys, prefixes, spans, send)
 
 
-def renew(router: Router, template: LockKeys, locks: Mapping[bytes, Lock], prefixes: Container[bytes]) -> Coro[None]:
+def renew(
+    router: Router, template: LockKeys, locks: Mapping[bytes, Lock], prefixes: Container[bytes], spans: Sequence[Span]
+) -> Coro[None]:
     """Renew the locks of the owner of `template`, and take those again that were lost and are free (rule N4).
 
-    `locks` may change meanwhile.
+    `locks` may change meanwhile. The owner's other locks are in `spans`, and are only renewed.
     """
 
     def held(key: bytes) -> Modes:
@@ -206,39 +213,41 @@ def renew(router: Router, template: LockKeys, locks: Mapping[bytes, Lock], prefi
                         yield from call(template.replace(at=descriptor.start, keys=batch, modes=modes, limit=size))
         return reply is not MOVED
 
-    return _in_each_range(router, locks, prefixes, send)
+    return _in_each_range(router, locks, prefixes, spans, send)
 
 
 def _in_each_range(
     router: Router,
     locks: Collection[bytes],
     all_prefixes: Container[bytes],
+    spans: Sequence[Span],
     send: Callable[[RangeDescriptor, list[bytes]], Coro[bool]],
 ) -> Coro[None]:
     """Call `send` for each range with the locks that concern it, until none returns False. Failures are ignored."""
     prefixes = [key for key in locks if key in all_prefixes]
     keys = sorted([key for key in locks if key not in all_prefixes])
+    if prefixes:
+        spans = [*spans, *[(each, after_prefix(each)) for each in prefixes]]
     with suppress(RequestRejected, Unavailable):
         for _ in range(MOVES_MAX):
-            ranges = yield from _ranges_of(router, keys, prefixes, BRIEF_SECONDS)
+            ranges = yield from _ranges_of(router, keys, spans, BRIEF_SECONDS)
             parts = [send(each, _within(keys, each) + _overlapping(prefixes, each)) for each in ranges]
             if all((yield from Gather(tuple(parts)))):
                 return
 
 
 def _ranges_of(
-    router: Router, keys: Sequence[bytes], prefixes: Sequence[bytes], timeout: float
+    router: Router, keys: Sequence[bytes], spans: Sequence[Span], timeout: float
 ) -> Coro[list[RangeDescriptor]]:
-    """Return the ranges of some sorted keys, and of all keys with one of the prefixes."""
+    """Return the ranges of some sorted keys, and of some spans."""
     ranges: dict[int, RangeDescriptor] = {}
     position = 0
     while position < len(keys):
         descriptor = yield from find_range(router, keys[position], timeout)
         ranges[descriptor.group_id] = descriptor
         position = bisect_left(keys, descriptor.end, position)
-    for prefix in prefixes:
-        key = prefix
-        while key < after_prefix(prefix):
+    for key, end in spans:
+        while key < end:
             descriptor = yield from find_range(router, key, timeout)
             ranges[descriptor.group_id] = descriptor
             key = descriptor.end

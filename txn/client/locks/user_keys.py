@@ -9,6 +9,9 @@ from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import UPDATE
+from argosy.txn.contention.room import NO_ROOM_MESSAGE
+from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.errors import BadInput, Unavailable
 
 MARK_KEY_BYTES: Final = 160  # A mark's key has this much of the user's key, so that a role's prefix covers both.
 
@@ -27,7 +30,15 @@ def get_for_update(transaction: KvTransaction, key: bytes) -> Coro[bytes | None]
         state.locker.timeout = state.timeout
     mark = LOCK_MARKS + key[:MARK_KEY_BYTES] + blake2b(key, digest_size=16).digest()
     unread = [each for each in (range_key, mark) if each not in state.reads]
-    if (yield from locks_of(transaction).acquire((range_key, mark), UPDATE)).is_stale:
+    locks = locks_of(transaction)
+    if len(locks.wanted) >= 2 * TRANSACTION_KEYS_MAX and range_key not in locks.wanted:
+        raise BadInput(f"transaction too large: it can lock at most {TRANSACTION_KEYS_MAX} keys")
+    position = locks.position
+    acquired = yield from locks.acquire((range_key, mark), UPDATE, needs_record=True)
+    if acquired.lacks_room:
+        locks.restore(position)
+        raise Unavailable(f"{NO_ROOM_MESSAGE}; lock fewer keys in one transaction")
+    if acquired.is_stale:
         for each in unread:
             del state.reads[each]
         try:

@@ -2,6 +2,7 @@
 
 from argosy.node.base.codec import FastStruct
 from argosy.node.base.spans import Span
+from argosy.txn.client.spill.reads import KeySpans
 
 
 class ReadPosition(FastStruct):
@@ -11,5 +12,5 @@ class ReadPosition(FastStruct):
     key_count: int
     spans: list[Span]
     span_count: int
-    key_spans: tuple[Span, ...]
+    key_spans: tuple[KeySpans, ...]
     scanned_rows: int

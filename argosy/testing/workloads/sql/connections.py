@@ -51,7 +51,8 @@ class SimulatedSession(PostgresSession):
         transaction = self._transactions.transaction
         locks = None if transaction is None else transaction.state.locks
         if locks is not None:
-            yield from unlock(self.database.router, locks.owner_id, list(locks.wanted), locks.prefixes, None)
+            keys = list(locks.wanted)
+            yield from unlock(self.database.router, locks.owner_id, keys, locks.prefixes, None, locks.logged_spans)
             self.has_lost_locks = True
         return locks is not None
 

@@ -23,6 +23,7 @@ from argosy.testing.workloads.sql.connections import (
     query,
 )
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.contention.room import LOCKS_MAX
 from argosy.txn.protocol.errors import Aborted
 
 ACCOUNTS, PARENTS, TAGS = 5, 2, 4
@@ -66,6 +67,7 @@ RULES = {
 }
 CONSTRAINT_STATES = ("23503", "23505")
 INTERRUPTED_CHANGE_STATE = "55000"
+NO_ROOM_STATE = "53200"
 PAUSE_SECONDS = (0.0, 0.0, 0.01, 0.05)  # before a statement
 LOSS_SECONDS = 0.5  # between the loss of a transaction's locks and its next statement
 
@@ -77,11 +79,12 @@ class RowLockWorkload(GatewayWorkload, RecipeWorkload):
 
     name = "sql-rows"
     schema = SCHEMA
+    lock_rooms: tuple[int, ...] = (LOCKS_MAX, LOCKS_MAX, 4, 12)
     serializable_probability = 0.25
     loss_probability = 0.04  # before each statement
     cancel_probability = 0.05
     schema_changes: tuple[str, ...] = SCHEMA_CHANGES + UNRELATED_CHANGES
-    expected_states: tuple[str, ...] = (*TRANSIENT_STATES, *CONSTRAINT_STATES, INTERRUPTED_CHANGE_STATE)
+    expected_states: tuple[str, ...] = (*TRANSIENT_STATES, *CONSTRAINT_STATES, INTERRUPTED_CHANGE_STATE, NO_ROOM_STATE)
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)

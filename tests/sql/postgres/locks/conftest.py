@@ -27,4 +27,4 @@ def connect(cluster):
     yield connect
     for each in made:
         each.close()
-    assert not lock_table(cluster).queues, "a lock outlasts its connection"
+    assert not lock_table(cluster).queues and not lock_table(cluster).weight, "a lock outlasts its connection"

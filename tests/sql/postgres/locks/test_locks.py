@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from argosy.sql.executor.query import row_locks
 from tests.sql.support.interleavings import (
     lock_table,
     read_scripts,
@@ -93,15 +92,6 @@ def test_errors_name_the_row(connect):
         "The transaction was waiting for row (id) = (2) of table t. Process 2 waits for process 3. "
         "Process 3 waits for process 2."
     )
-
-
-def test_query_with_too_many_rows_locks_its_table(connect, cluster, monkeypatch):
-    monkeypatch.setattr(row_locks, "ROW_LOCKS_MAX", 1)
-    both = connect()
-    assert both.send("a", "BEGIN; SELECT id FROM t FOR SHARE") == "1;2"
-    assert len(lock_table(cluster).queues) == 1 and both.send("b", "INSERT INTO t VALUES (3, 0)") == "waits"
-    both.send("a", "COMMIT")
-    assert both.outcome("b") == "INSERT 0 1"
 
 
 def test_sequences_honor_their_cache_across_gateways(connect):

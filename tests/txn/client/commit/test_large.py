@@ -1,5 +1,6 @@
 """Large transactions whose commit is stopped at a chosen request, while others read and write (rules B1 to B7)."""
 
+from contextlib import nullcontext
 from io import BytesIO
 
 import pytest
@@ -158,3 +159,35 @@ def test_refresh_that_overflows_the_timestamp_cache_does_not_push_its_own_commit
         for key in KEYS:
             transaction.put(key, b"new")
     assert db.get_many(KEYS) == [b"new"] * len(KEYS)
+
+
+def test_evicted_reads_of_other_keys_do_not_count_as_pushes(db, monkeypatch):
+    monkeypatch.setattr(large, "COMMIT_ATTEMPTS", 1)
+    commit = PausedCommit(db)
+    message = commit.run_until(lambda message: type(message) is CommitLargeTxn)
+    with db.transaction() as reader:
+        for number in range(TS_CACHE_SPANS_MAX // 2 + 1):
+            assert not list(reader.scan(prefix=b"span/%d/" % number))
+    assert commit.finish() == message.commit_ts
+
+
+@pytest.mark.parametrize("written", [3, 20], ids=["ordinary", "large"])
+@pytest.mark.parametrize(("key", "conflicts"), [(b"k01", True), (b"k10", True), (b"k01-between", False)])
+def test_spilled_reads_do_not_cover_the_gaps_between_written_keys(db, written, key, conflicts):
+    with pytest.raises(argosy.Aborted) if conflicts else nullcontext(), db.transaction() as transaction:
+        transaction.get_many(KEYS)
+        db.put(key, b"other")
+        db.get_many(KEYS)  # The commit cannot precede this read.
+        for each in KEYS[:written]:
+            transaction.put(each, b"new")
+    assert db.get(KEYS[0]) == (b"old" if conflicts else b"new")
+
+
+def test_long_read_keys_do_not_overflow_the_buffer_of_the_coordinator(monkeypatch):
+    monkeypatch.setattr("argosy.txn.coordinator.chunk_buffer.BUFFER_BYTES_MAX", 1 << 20)
+    monkeypatch.setattr("argosy.txn.client.transaction.READ_SET_KEY_BYTES_MAX", 128 << 10)
+    with argosy.open(":memory:") as db:
+        with db.transaction() as transaction:
+            transaction.get_many([b"%04d" % number * 1_000 for number in range(1_000)])
+            transaction.put(b"k", b"new")
+        assert db.get(b"k") == b"new"

@@ -69,6 +69,8 @@ class ReadSet(NamedTuple):
         """Return the keys and spans that start with one of `prefixes`. A span that reaches beyond is cut."""
         if not prefixes:
             return ReadSet(self.ts, {}, [])
+        if b"" in prefixes:  # A schema change may also have locked thousands of tables.
+            prefixes = (b"",)
         keys = {key: None for key in self.keys if key.startswith(prefixes)}
         spans = self.spans + [span for part in self.key_spans for span in part.spans]
         cut = [(max(start, each), min(end, after_prefix(each) or MAX_KEY)) for each in prefixes for start, end in spans]

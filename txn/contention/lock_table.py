@@ -9,7 +9,6 @@ from operator import attrgetter
 from typing import Final
 
 from argosy.node.base.spans import after_prefix
-from argosy.ranges.base.keys import key_weight
 from argosy.ranges.state.observer import KeyWrite
 from argosy.txn.contention.modes import KEY_MODES, NO_KEY_UPDATE, NO_MODES, PREFIX_MODES, TURN, UPDATE, Modes, conflicts
 from argosy.txn.contention.packed_keys import PackedKeys
@@ -157,7 +156,9 @@ class LockTable:
     def _queue(self, key: bytes, modes: Modes) -> Queue:
         queue = self.queues.get(key)
         if queue is None:
-            queue = self.queues[key] = Queue(key_weight(key) * (PREFIX_WEIGHT if modes & PREFIX_MODES else 1))
+            queue = self.queues[key] = Queue(
+                (1 + len(key) // LOCK_BYTES) * (PREFIX_WEIGHT if modes & PREFIX_MODES else 1)
+            )
         if modes & PREFIX_MODES and key not in self.prefixes:
             self.prefixes[key] = queue
             self._prefix_lengths[len(key)] = self._prefix_lengths.get(len(key), 0) + 1

@@ -41,7 +41,7 @@ RULES = {
         "self._raise_min_start_ts, self._resolve_intents, ",
         "self._raise_min_start_ts, ",
     ),
-    "track the read set": (TxnState, "_read", "self.record_keys(keys)", "pass"),
+    "track the read set": (TxnState, "record_keys", "reads.update(dict.fromkeys(keys))", "pass"),
     "C3: commit_ts is the highest key_commit_ts": (
         TxnCoordinator,
         "commit",

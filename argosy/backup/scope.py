@@ -1,4 +1,7 @@
-"""The keys that belong in a backup: all of them, in every key space, except those listed here."""
+"""The keys that belong in a backup: all of them, in every key space, except those listed here.
+
+A backup also lacks the number of the placement driver's voters, which is chosen for the machines of one cluster.
+"""
 
 from typing import Final
 

@@ -25,7 +25,7 @@ from argosy.ranges.placement.protocol.admin import (
     RangeStatus,
 )
 from argosy.ranges.placement.protocol.merge import AdminMerge
-from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetSettings
+from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetPdVoters, SetSettings
 from argosy.runtime.monitoring.summaries import RangeFigures, fetch_figures
 from argosy.txn.protocol.errors import Unavailable
 
@@ -34,6 +34,7 @@ GARBAGE_COLUMNS = ("range", "start", "live", "dead", "oldest garbage", "oldest i
 SPLIT_BYTES_MIN = 64 << 10  # With a smaller threshold, ranges would split endlessly.
 
 SETTING_READ_SECONDS = 2.0
+_PD_VOTERS = {"auto": 0, "1": 1, "3": 3, "5": 5, "7": 7}
 _SWITCH_TEXTS = {True: "on", False: "off", None: "unknown"}
 
 
@@ -67,6 +68,12 @@ def _parse_preferences(_: click.Context, __: click.Parameter, texts: tuple[str, 
 
 @click.command("rules")
 @click.option("--replicas", type=int, help="Keep this many replicas of each range: 1, 3, 5 or 7.")
+@click.option(
+    "--placement-voters",
+    type=click.Choice(tuple(_PD_VOTERS)),
+    help="Give the placement driver this many voters, but no fewer than a range has. With `auto`, it has five from "
+    "five machines on, and seven from nine.",
+)
 @click.option(
     "--split-bytes",
     type=COUNT_TYPE,
@@ -106,13 +113,15 @@ def rules_command(
     dead_seconds: float | None,
     postgres_defaults: bool | None,
     prefer_leaders: tuple[Locality, ...] | None,
+    placement_voters: str | None,
     **options: int | None,
 ) -> None:
     """Show the cluster-wide settings. Each option changes one of them."""
     changes = {name: value for name, value in options.items() if value is not None}
     if dead_seconds is not None:
         changes["dead_milliseconds"] = int(dead_seconds * 1000)
-    show_or_set_rules(session, changes, postgres_defaults, prefer_leaders)
+    pd_voters = None if placement_voters is None else _PD_VOTERS[placement_voters]
+    show_or_set_rules(session, changes, postgres_defaults, prefer_leaders, pd_voters)
 
 
 @click.command("split")
@@ -202,6 +211,7 @@ def show_or_set_rules(
     changes: dict[str, int],
     postgres_defaults: bool | None = None,
     preferences: tuple[Locality, ...] | None = None,
+    pd_voters: int | None = None,
 ) -> None:
     """Apply `changes`, if there are any, and print the cluster settings."""
     status: ClusterStatusResponse = session.request(GetClusterStatus())
@@ -214,11 +224,15 @@ def show_or_set_rules(
         preferences = status.leader_preferences
     else:
         _set_leader_preferences(session, preferences)
+    if pd_voters is None:
+        pd_voters = status.fixed_pd_voters
+    else:
+        session.request(SetPdVoters(pd_voters))
     if changes:
         session.request(SetSettings(settings))
     has_defaults = _postgres_defaults(session, postgres_defaults)
     if session.as_json:
-        output.print_json(settings_json(settings, preferences) | {"postgres_defaults": has_defaults})
+        output.print_json(settings_json(settings, preferences, pd_voters) | {"postgres_defaults": has_defaults})
         return
     split_bytes = output.format_size(settings.split_bytes) if settings.split_bytes else "off"
     split_load = f"{settings.split_load} requests/s" if settings.split_load else "off"
@@ -226,6 +240,7 @@ def show_or_set_rules(
     dead_after = output.format_duration(settings.dead_milliseconds)
     rows = (
         ("replicas", settings.replicas, "replicas per range, if there are enough nodes"),
+        ("placement voters", pd_voters or "auto", "the placement driver's size, if the nodes allow it"),
         ("split bytes", split_bytes, "larger ranges split"),
         ("split load", split_load, "busier ranges split"),
         ("balance load", "on" if settings.balance_load else "off", "ranges split and move to relieve overloaded nodes"),

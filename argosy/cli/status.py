@@ -87,6 +87,7 @@ def _status_lines(status: ClusterStatusResponse, certificates: "CertificateRepor
     yield f"{health}: {count(status.nodes, 'node')}, {count(status.ranges, 'range')}"
     yield f"tolerates {count(status.fault_tolerance, 'more node failure')} before a range becomes unavailable"
     yield from _locality_lines(status)
+    yield from _placement_driver_lines(status)
     if status.suspect_nodes:
         yield f"silent nodes: {_join_ids(status.suspect_nodes)}; start them, or remove them with `argosy decommission`"
     for one, other in status.broken_links:
@@ -129,6 +130,14 @@ def _locality_lines(status: ClusterStatusResponse) -> Iterator[str]:
         yield f"leaders are preferred in {first}" + (
             f"; led elsewhere: {outside}" if status.unpreferred_leaders else ""
         )
+
+
+def _placement_driver_lines(status: ClusterStatusResponse) -> Iterator[str]:
+    """Describe the placement driver's members, unless its leader runs a release that does not report them."""
+    if status.pd_members:
+        members = output.format_ids("node", status.pd_members)
+        spare = output.format_count(status.pd_fault_tolerance, "more member")
+        yield f"placement driver: {members}; {spare} can fail"
 
 
 def _corruption_lines(status: ClusterStatusResponse) -> Iterator[str]:
@@ -180,12 +189,15 @@ def _join_ids(nodes: Sequence[int]) -> str:
 
 
 def print_nodes(session: AdminSession) -> None:
-    """Print every node."""
+    """Print every node, and the members of the placement driver."""
+    status: ClusterStatusResponse = session.request(GetClusterStatus())
     if session.as_json:
-        output.print_json([node_json(each) for each in session.request(ListNodes()).nodes])
+        output.print_json([node_json(each, status.pd_members) for each in session.request(ListNodes()).nodes])
         return
     rows = [_node_cells(each) for each in session.request(ListNodes()).nodes]
     output.console().print(output.make_table("", NODE_COLUMNS, rows))
+    for line in _placement_driver_lines(status):
+        click.echo(line)
 
 
 def _node_cells(node: NodeStatus) -> tuple[object, ...]:

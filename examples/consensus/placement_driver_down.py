@@ -9,6 +9,7 @@ import argosy
 import argosy.testing
 from argosy.node.protocol.messages import Done
 from argosy.ranges.placement.protocol.admin import MoveReplica
+from argosy.ranges.placement.protocol.messages import SetPdVoters
 from examples.consensus.claims import claim
 
 RANGE = 1  # the group id of a new cluster's only range
@@ -38,7 +39,10 @@ with argosy.testing.cluster(nodes=6, seed=1) as cluster:
         first.put("color", "red")
     db.put("size", "small")
 
-    # The move and the list of the placement driver's nodes use internal interfaces.
+    # These internal interfaces shrink the placement driver from five nodes to three, and move the data off them.
+    db.runner.run(db.router.call_pd(SetPdVoters(3), 10))
+    cluster.run_for(10)
+    db.runner.run(db.router.refresh_pd_nodes())
     pd_nodes = sorted(db.router.range_cache.pd_nodes)
     other_nodes = [node for node in cluster.nodes if node not in pd_nodes]
     for source, target in zip(pd_nodes, other_nodes, strict=True):

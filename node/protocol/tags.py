@@ -279,6 +279,9 @@ class Tag:
     GET_PAST_TIMESTAMP: Final = 861
     PAST_TIMESTAMP: Final = 862
 
+    # ranges/placement/protocol/messages.py
+    SET_PD_VOTERS: Final = 863
+
     # txn/requests/compute.py, its reply, and its form for followers
     COMPUTE_REQUEST: Final = 410
     COMPUTE_RESPONSE: Final = 411

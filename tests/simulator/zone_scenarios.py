@@ -1,4 +1,4 @@
-"""Simulated clusters in several zones, with checks of where their replicas and leaders are (rules FD1 to FD3)."""
+"""Simulated clusters in several zones, with checks of where their replicas and leaders are (rules FD1 to FD4)."""
 
 from collections.abc import Callable
 
@@ -6,7 +6,7 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus, MoveReplica
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
-from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, SetLeaderPreferences
+from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, SetLeaderPreferences, SetPdVoters
 from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.spread import check_spread, groups, misplaced_groups, shared_pairs
 from argosy.testing.runner.simulation import Simulation
@@ -155,6 +155,35 @@ def load_in_zones(seed: int) -> None:
         raise Violation(f"the load has not spread over the preferred zone: {loaded.leaders()}")
 
 
+def require_members(zoned: ZonedCluster, count: int) -> tuple[int, ...]:
+    """Let the cluster settle, and return the placement driver's members, which must be `count` running nodes."""
+    zoned.settle()
+    status = zoned.status()
+    if (len(status.pd_members), status.pd_fault_tolerance) != (count, count // 2):
+        raise Violation(f"expected {count} running members of the placement driver, but the status is {status}")
+    return status.pd_members
+
+
+def driver_size(seed: int) -> None:
+    """Check that the placement driver follows the setting, a decommission, a join and the death of two members."""
+    zoned = ZonedCluster(seed, ZoneLayout(parse_sites("east/a east/a east/a east/a east/a")), ranges=1)
+    require_members(zoned, 5)
+    zoned.order(SetPdVoters(3))
+    require_members(zoned, 3)
+    zoned.order(SetPdVoters(0))
+    require_members(zoned, 5)
+    zoned.cluster.request_new_node = lambda: None
+    zoned.order(AdminNodeOperation(1, "decommission"))
+    require_members(zoned, 3)
+    if not zoned.cluster.nodes[0].dead:
+        raise Violation("the decommissioned node was not removed")
+    zoned.membership.request_new_node()
+    for node in require_members(zoned, 5)[-2:]:
+        zoned.cluster.nodes[node - 1].crash()
+    zoned.world.run(DEAD_SECONDS)
+    require_members(zoned, 3)
+
+
 def faults_in_zones(seed: int) -> None:
     """Run a workload under all faults, as the soak does in a run with zones."""
     Simulation(seed, "followers", zones=random_layout(seed)).run()
@@ -162,5 +191,13 @@ def faults_in_zones(seed: int) -> None:
 
 SCENARIOS: dict[str, Callable[[int], None]] = {
     each.__name__: each
-    for each in (uneven_zones, zone_loss, node_replacement, preferred_leaders, load_in_zones, faults_in_zones)
+    for each in (
+        uneven_zones,
+        zone_loss,
+        node_replacement,
+        preferred_leaders,
+        load_in_zones,
+        driver_size,
+        faults_in_zones,
+    )
 }

@@ -15,7 +15,7 @@ from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.placement.protocol.admin import ListNodes, ListRanges, RangeStatus
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
-from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetSettings
+from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetPdVoters, SetSettings
 from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, HoldUpgrade
 from argosy.runtime import remote
 from argosy.txn.protocol.errors import OutcomeUnknown
@@ -26,7 +26,7 @@ RETRY_INTERVAL_SECONDS = 0.5
 UNCONFIRMED_MESSAGE = "the cluster did not reply, but may have made the change; check that before you repeat it"
 
 # These overwrite a stored choice. Repeating one after a lost reply could undo the change that has followed it.
-_Overwrite = SetSettings | SetLeaderPreferences | AdminNodeOperation | HoldUpgrade | FinalizeUpgrade
+_Overwrite = SetSettings | SetLeaderPreferences | SetPdVoters | AdminNodeOperation | HoldUpgrade | FinalizeUpgrade
 RequestFn = Callable[[Any], Any]  # Sends a request to the placement driver and returns the response.
 
 

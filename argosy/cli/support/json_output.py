@@ -34,7 +34,7 @@ def status_json(status: ClusterStatusResponse, hot_spots: Mapping[int, object]) 
         "splitting": [{"range": group_id, "by_load": by_load} for group_id, by_load in status.splitting],
         "merging": [{"range": right, "into": left} for left, right in status.merging],
         "kept_seconds": status.retention_seconds,
-        "rules": settings_json(status.settings, status.leader_preferences),
+        "rules": settings_json(status.settings, status.leader_preferences, status.fixed_pd_voters),
         "quarantined": [{"range": group_id, "node": node} for group_id, node in status.quarantined],
         "replaced": [{"range": group_id, "node": node} for group_id, node in status.replaced],
         "inconsistent": status.inconsistent,
@@ -42,10 +42,18 @@ def status_json(status: ClusterStatusResponse, hot_spots: Mapping[int, object]) 
         "hot_spots": list(hot_spots.values()),
         "failing_gateways": [{"node": node, "problem": problem} for node, problem in status.gateway_problems],
         "restoring": bool(status.restore_marker),
+        "placement_driver": {
+            "available": True,
+            "members": status.pd_members,
+            "leader": status.pd_leader,
+            "failures": status.pd_fault_tolerance,
+        },
     }
 
 
-def settings_json(settings: ClusterSettings, leader_preferences: tuple[Locality, ...]) -> dict[str, Any]:
+def settings_json(
+    settings: ClusterSettings, leader_preferences: tuple[Locality, ...], pd_voters: int
+) -> dict[str, Any]:
     """Return the output of `argosy rules`."""
     return {
         "replicas": settings.replicas,
@@ -55,10 +63,11 @@ def settings_json(settings: ClusterSettings, leader_preferences: tuple[Locality,
         "merge_bytes": settings.merge_bytes,
         "balance_load": settings.balance_load,
         "prefer_leaders": [str(each) for each in leader_preferences],
+        "placement_voters": pd_voters,
     }
 
 
-def node_json(status: NodeStatus) -> dict[str, Any]:
+def node_json(status: NodeStatus, pd_members: tuple[int, ...]) -> dict[str, Any]:
     """Return one element of the output of `argosy nodes`."""
     return {
         "node": status.node,
@@ -71,6 +80,7 @@ def node_json(status: NodeStatus) -> dict[str, Any]:
         "replicas": status.replicas,
         "leaders": status.leaders,
         "short": status.write_stall_reason,
+        "placement_driver": status.node in pd_members,
         "busy_percent": status.busy_percent,
         "work": status.work,
     }

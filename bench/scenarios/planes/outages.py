@@ -19,6 +19,7 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveReplica
+from argosy.ranges.placement.protocol.messages import SetPdVoters
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
@@ -144,8 +145,9 @@ class Outages:
 
 
 def move_range_apart(database: KvDatabase, nodes: set[int]) -> Coro[None]:
-    """Move the only range to those of `nodes` that have no member of the placement driver."""
+    """Give the placement driver three of the six `nodes`, and move the only range to the others."""
     router = database.router
+    yield from router.call_pd(SetPdVoters(3), START_SECONDS_MAX)
     deadline = router.now() + START_SECONDS_MAX
     while router.now() < deadline:
         descriptor = yield from router.locate(USER_SPACE, START_SECONDS_MAX)
@@ -155,7 +157,7 @@ def move_range_apart(database: KvDatabase, nodes: set[int]) -> Coro[None]:
         wanted = nodes.difference(router.range_cache.pd_nodes)
         if holders == wanted:
             return
-        if holders - wanted and wanted - holders:
+        if holders - wanted and len(wanted) == len(holders):
             move = MoveReplica(descriptor.group_id, min(holders - wanted), min(wanted - holders))
             yield from router.call_pd(move, START_SECONDS_MAX)  # It is refused during the range's cooldown.
         yield Sleep(INTERVAL_SECONDS)

@@ -23,6 +23,7 @@ from argosy.node.protocol.state_machine import (
     StateView,
     Wait,
 )
+from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
 from argosy.node.raft.messages import Configuration
 from argosy.ranges.placement.catalog.access import AccessCatalog
@@ -75,6 +76,7 @@ from argosy.ranges.placement.protocol.messages import (
     RaiseGcBounds,
     SetLeaderPreferences,
     SetNodeState,
+    SetPdVoters,
     SetSettings,
     TimestampsResponse,
 )
@@ -163,6 +165,7 @@ class ClusterCatalog:
         self.next_ids = self._storage.next_ids()
         self.settings = self._storage.settings()
         self.gc_bounds = self._storage.gc_bounds()
+        self._fixed_pd_voters = self._storage.fixed_pd_voters()
         self.access = AccessCatalog(self._storage)
         self.versions = VersionCatalog(self._storage, self.nodes)
         self.timeline = Timeline(self._storage)
@@ -258,6 +261,8 @@ class ClusterCatalog:
             for node, row in self.nodes.items()
         }
         self.cluster_view.update_nodes(nodes, self.now)
+        # A leader of an earlier release would remove every voter that a range does not have too.
+        self.cluster_view.fixed_pd_voters = self._fixed_pd_voters if self.versions.version >= PLANES_VERSION else 1
         self.cluster_view.quarantined = self._quarantined_members(self.leader_state)
         self.cluster_view.inconsistent = {
             group_id for groups in self.leader_state.inconsistent.values() for group_id in groups
@@ -340,6 +345,11 @@ class ClusterCatalog:
     def _apply_leader_preferences(self, message: SetLeaderPreferences) -> ApplyResult:
         self._storage.put_leader_preferences(message.preferences)
         self.cluster_view.leader_preferences = message.preferences
+        return ApplyResult(Done())
+
+    def _apply_pd_voters(self, message: SetPdVoters) -> ApplyResult:
+        self._storage.put_fixed_pd_voters(message.count)
+        self._fixed_pd_voters = message.count
         return ApplyResult(Done())
 
     def _apply_allocate_group(self, _: AllocateGroup) -> ApplyResult:
@@ -513,7 +523,11 @@ class ClusterCatalog:
         reports = [each for each in self.leader_state.gateway_problems.items() if each[0] not in status.suspect_nodes]
         problems = tuple([(node, problem) for node, report in sorted(reports) for problem in report])
         status = status.replace(
-            replaced=replaced, restore_marker=marker, gateway_problems=problems, safe_point=self.gc_bounds.safe_point
+            replaced=replaced,
+            restore_marker=marker,
+            gateway_problems=problems,
+            safe_point=self.gc_bounds.safe_point,
+            fixed_pd_voters=self._fixed_pd_voters,
         )
         return Answer(status.replace(healthy=status.healthy and not marker and not problems))
 
@@ -600,6 +614,7 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     SetNodeState: ClusterCatalog._apply_set_node_state,
     SetSettings: ClusterCatalog._apply_set_settings,
     SetLeaderPreferences: ClusterCatalog._apply_leader_preferences,
+    SetPdVoters: ClusterCatalog._apply_pd_voters,
     SetAccessRules: lambda catalog, command: catalog.access.apply(command),
     PutNodeVersions: lambda catalog, command: catalog.versions.apply_report(command),
     HoldUpgrade: lambda catalog, _: catalog.versions.apply_hold(),

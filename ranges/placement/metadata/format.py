@@ -32,6 +32,7 @@ _GC_BOUNDS_KEY = b"\x00g"
 _NEXT_IDS_KEY = b"\x00i"
 _SETTINGS_KEY = b"\x00r"
 _LEADER_PREFERENCES_KEY = b"\x00l"
+_PD_VOTERS_KEY = b"\x00p"
 _ACCESS_RULES_KEY = b"\x00a"
 _VERSION_KEY = b"\x00v"
 _NODE_VERSIONS_PREFIX = b"\x00w"
@@ -169,6 +170,14 @@ class CatalogStorage:
     def put_leader_preferences(self, preferences: tuple[Locality, ...]) -> None:
         """Write the localities in which leaders are kept."""
         self._view.put(_LEADER_PREFERENCES_KEY, EMPTY_SUFFIX, encode_plain(tuple(map(tuple, preferences))))
+
+    def fixed_pd_voters(self) -> int:
+        """Return the number of voters that an operator has chosen for the placement driver, or 0."""
+        return int.from_bytes(self._view.get(_PD_VOTERS_KEY, EMPTY_SUFFIX) or b"")
+
+    def put_fixed_pd_voters(self, count: int) -> None:
+        """Write the number of the placement driver's voters."""
+        self._view.put(_PD_VOTERS_KEY, EMPTY_SUFFIX, count.to_bytes(1))
 
     def access_rules(self) -> AccessRules:
         """Return the users and their roles. A cluster that has never had a user stores no row for them."""

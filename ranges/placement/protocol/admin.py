@@ -147,6 +147,9 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `survival_limit`: what it would take to survive a wider failure.
     - `unpreferred_leaders`: the number of groups that are led outside the first of `leader_preferences`.
     - `safe_point`: the timestamp up to which garbage may be collected.
+    - `pd_members`, `pd_leader`: the nodes of the placement driver's voters and leader. Earlier releases omit them.
+    - `pd_fault_tolerance`: how many more of those members can fail.
+    - `fixed_pd_voters`: the number that `SetPdVoters` has stored.
     """
 
     healthy: bool
@@ -178,3 +181,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     leader_preferences: tuple[Locality, ...] = ()
     unpreferred_leaders: int = 0
     safe_point: int = 0
+    pd_members: tuple[int, ...] = ()
+    pd_leader: int = 0
+    pd_fault_tolerance: int = 0
+    fixed_pd_voters: int = 0

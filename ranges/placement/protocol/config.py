@@ -46,6 +46,7 @@ BROKEN_LINK_SECONDS = 1.5
 
 # Scheduler
 SCHEDULE_INTERVAL_SECONDS = 1.0
+PD_VOTERS_FROM_MACHINES = {0: 1, 5: 5, 9: 7}  # the placement driver's voters, unless a range has more
 OPERATOR_BUDGET = 32  # the total cost of concurrent operators
 BACKLOG_OPERATORS = OPERATOR_BUDGET // 2  # A round that starts this many has probably left others waiting.
 LIGHT_RANGE_BYTES = 256 << 10  # a range up to this size costs 1, because its snapshot is sent at once

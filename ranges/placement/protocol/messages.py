@@ -7,7 +7,13 @@ from argosy.node.base.permissions import Permission
 from argosy.node.protocol.messages import DropReplica
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import FIRST_VERSION, OPERATIONS_VERSION, SUMMARIES_VERSION, VersionRange
+from argosy.node.protocol.versions import (
+    FIRST_VERSION,
+    OPERATIONS_VERSION,
+    PLANES_VERSION,
+    SUMMARIES_VERSION,
+    VersionRange,
+)
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.config import (
@@ -381,6 +387,18 @@ class SetLeaderPreferences(PdCommand, Message, frozen=True, tag=Tag.SET_LEADER_P
         for each in self.preferences:
             require(any(each), "a leader preference must name a region, zone, rack or host")
             require_labels(each.labels())
+
+
+class SetPdVoters(PdCommand, Message, frozen=True, tag=Tag.SET_PD_VOTERS):
+    """A command that fixes the number of the placement driver's voters. With 0, it follows the cluster's size."""
+
+    count: int
+    permission: ClassVar[Permission] = "admin"
+    since: ClassVar[int] = PLANES_VERSION
+
+    def check(self) -> None:
+        """Raise ValueError if the number is invalid."""
+        require(self.count in (0, 1, 3, 5, 7), f"the number of voters must be 1, 3, 5 or 7, not {self.count}")
 
 
 STALENESS_SECONDS_MAX = 1e9

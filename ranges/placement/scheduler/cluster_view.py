@@ -80,6 +80,7 @@ class ClusterView:
     def __init__(self, settings: ClusterSettings, leader_preferences: tuple[Locality, ...] = ()) -> None:
         self.settings = settings
         self.leader_preferences = leader_preferences  # A change takes effect in `update_nodes`.
+        self.fixed_pd_voters = 0  # With 0, their number follows the cluster's size (rule FD4).
         self.nodes: dict[int, NodeView] = {}
         self.now = 0.0
         self.merge_idle_seconds = MERGE_IDLE_SECONDS
@@ -321,6 +322,7 @@ class ClusterView:
         The copy has no neighbor links, and must not be used to plan splits or merges.
         """
         result = ClusterView(self.settings, self.leader_preferences)
+        result.fixed_pd_voters = self.fixed_pd_voters
         result._index = self._index.copy()
         result._ranges.update({group_id: info.copy_without_neighbors() for group_id, info in self._ranges.items()})
         for group_id in self.target_placements.keys() & self._ranges.keys():

@@ -22,15 +22,18 @@ from argosy.ranges.placement.protocol.messages import GetRoutes, RoutesResponse
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.operators import SplitByLoad, SplitBySize
 from argosy.ranges.placement.scheduler.placement_index import Placement
-from argosy.ranges.placement.scheduler.projection import desired_voter_count, is_dead
+from argosy.ranges.placement.scheduler.projection import ProjectedView, is_dead
 from argosy.ranges.placement.scheduler.survival import survival
 
 PAGE_WEIGHT_MAX = 4_096  # A page of ranges with the longest bounds has 125 of them, and about 1 MiB.
 
 
 def actual_placements(cluster_view: ClusterView) -> list[tuple[Placement, set[int]]]:
-    """Return the actual placements with their groups. A running operator does not count as done here."""
-    special_groups = {*cluster_view.target_placements, *cluster_view.quarantined}
+    """Return the actual placements with their groups. A running operator does not count as done here.
+
+    The placement driver is listed by itself, because it aims for another number of voters.
+    """
+    special_groups = {PD_GROUP_ID, *cluster_view.target_placements, *cluster_view.quarantined}
     placements = [
         (placement, members - special_groups) for placement, members in cluster_view.groups_by_placement.items()
     ]
@@ -148,7 +151,7 @@ def _connected_nodes(alive: set[int], placements: list[Placement], broken_links:
 
 
 def _with_survival(status: ClusterStatusResponse, cluster_view: ClusterView) -> ClusterStatusResponse:
-    """Fill in the failures that the cluster survives, and its leader preferences."""
+    """Fill in the failures that the cluster and its placement driver survive, and the leader preferences."""
     placements = actual_placements(cluster_view)
     plain = [placement for placement, _ in placements]
     connected = _connected_nodes(alive_nodes(cluster_view), plain, status.broken_links)
@@ -159,7 +162,11 @@ def _with_survival(status: ClusterStatusResponse, cluster_view: ClusterView) -> 
         if placement.leader and cluster_view.topology.leader_rank(placement.leader):
             outside += len(members)
     level, limit = survival(cluster_view, groups, connected)
+    pd_placement = cluster_view.effective_placement(PD_GROUP_ID) or Placement(())
     return status.replace(
+        pd_members=tuple(map(abs, pd_placement.voters)),
+        pd_leader=pd_placement.leader,
+        pd_fault_tolerance=max(0, pd_placement.spare_voters(connected)),
         fault_tolerance=max(0, spare_voters(plain, connected)),
         survives=level,
         survival_limit=limit,
@@ -221,10 +228,10 @@ def cluster_status(
 def _count_unhealthy_groups(cluster_view: ClusterView, alive: set[int]) -> tuple[int, int, int]:
     """Return the numbers of under-replicated, unavailable and leaderless groups."""
     under_replicated = unavailable = leaderless = 0
-    node_count = cluster_view.node_count
+    projection = ProjectedView(cluster_view)
     for placement, members in actual_placements(cluster_view):
         live = sum(node in alive for node in placement.voters)
-        desired = desired_voter_count(cluster_view.settings.replicas, node_count, len(placement.voters))
+        desired = projection.desired_voters(placement, is_pd=PD_GROUP_ID in members)
         under_replicated += len(members) if live < desired else 0
         unavailable += len(members) if placement.spare_voters(alive) < 0 else 0
         leaderless += _count_leaderless(placement, members, alive)

@@ -98,7 +98,7 @@ def split_by_load(projection: ProjectedView) -> Iterator[Operator]:
 
 
 def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
-    """Merge small, idle neighbors, but only while no group needs repair and every node with replicas is in service.
+    """Merge small, idle neighbors, but only while no range needs repair and every node with replicas is in service.
 
     A merge needs every replica of both ranges, and is never urgent. The right range moves to the nodes of the left
     one, so it waits while those have a higher penalty (rule FD2).
@@ -185,15 +185,18 @@ SCHEDULING_RULES: tuple[tuple[Callable[[ProjectedView], Iterator[Operator]], int
 def _change_voters(
     projection: ProjectedView,
     placements: Iterable[Placement],
-    choose_voters: Callable[[ProjectedView, Placement], tuple[int, ...] | None],
+    choose_voters: Callable[[ProjectedView, Placement, bool], tuple[int, ...] | None],
 ) -> Iterator[Operator]:
-    """Yield operators for as long as `choose_voters` finds better voters, starting with the placement driver."""
+    """Yield operators for as long as `choose_voters` finds better voters, starting with the placement driver.
+
+    The last argument of `choose_voters` says whether the group is the placement driver.
+    """
     pd_placement = projection.free_pd_placement()
-    if pd_placement is not None and (new_voters := choose_voters(projection, pd_placement)) is not None:
+    if pd_placement is not None and (new_voters := choose_voters(projection, pd_placement, True)) is not None:
         yield projection.plan_replicas(PD_GROUP_ID, pd_placement, new_voters)
     for placement in placements:
         while (group_id := projection.next_free_group(placement)) is not None and (
-            new_voters := choose_voters(projection, placement)
+            new_voters := choose_voters(projection, placement, False)
         ) is not None:
             yield projection.plan_replicas(group_id, placement, new_voters)
 
@@ -243,22 +246,22 @@ def _best_leader(projection: ProjectedView, candidates: list[int]) -> int:
     )
 
 
-def _repaired_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...] | None:
+def _repaired_voters(projection: ProjectedView, placement: Placement, is_pd: bool) -> tuple[int, ...] | None:
     """Return better voters for an unhealthy group, or None if there are none or either set lacks a live majority."""
-    if projection.is_healthy(placement) or not projection.has_majority(placement.voters):
+    if projection.is_healthy(placement, is_pd) or not projection.has_majority(placement.voters):
         return None
-    new_voters = _target_voters(projection, placement)
+    new_voters = _target_voters(projection, placement, projection.desired_voters(placement, is_pd))
     if (new_voters == placement.voters and not placement.learners) or not projection.has_majority(new_voters):
         return None
     return new_voters
 
 
-def _target_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...]:
-    """Return the best voters for a group, keeping as many of the current ones as possible."""
+def _target_voters(projection: ProjectedView, placement: Placement, count: int) -> tuple[int, ...]:
+    """Return the best `count` voters for a group, keeping as many of the current ones as possible."""
     keep = [node for node in placement.voters if not projection.is_leaving(node)]
-    while len(keep) > projection.desired_voters(placement):
+    while len(keep) > count:
         keep.remove(_voter_to_remove(projection, tuple(keep), placement.leader))
-    while len(keep) < projection.desired_voters(placement):
+    while len(keep) < count:
         node = projection.best_target(tuple(keep), placement.learners)
         if node is None:
             break
@@ -269,7 +272,7 @@ def _target_voters(projection: ProjectedView, placement: Placement) -> tuple[int
     for node in sorted(
         departing, key=lambda node: (not projection.is_responsive(node), _is_lost(projection, node), node)
     ):
-        if len(keep) < projection.desired_voters(placement):
+        if len(keep) < count:
             keep.append(node)
     # Do not grow to an even number. With two voters, the failure of either one would stop the range.
     if len(keep) % 2 == 0 and keep[-1] not in placement.voters:
@@ -297,9 +300,9 @@ def _without(voters: tuple[int, ...], node: int) -> tuple[int, ...]:
     return tuple([each for each in voters if each != node])
 
 
-def _diversified_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...] | None:
+def _diversified_voters(projection: ProjectedView, placement: Placement, is_pd: bool) -> tuple[int, ...] | None:
     """Return the voters after the one replacement that lowers the penalty most, or None if none lowers it."""
-    if not projection.can_change(placement):
+    if not projection.can_change(placement, is_pd):
         return None
     penalty = projection.topology.penalty
     choices: list[tuple[Penalty, tuple[bool, bool, int, int], tuple[int, ...]]] = []

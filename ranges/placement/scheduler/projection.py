@@ -2,7 +2,12 @@
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.admin import MoveLeader
-from argosy.ranges.placement.protocol.config import BUSY_PERCENT, SCATTER_WIDTH, SUSPECT_SECONDS
+from argosy.ranges.placement.protocol.config import (
+    BUSY_PERCENT,
+    PD_VOTERS_FROM_MACHINES,
+    SCATTER_WIDTH,
+    SUSPECT_SECONDS,
+)
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.load.pressure import ProjectedPressure
 from argosy.ranges.placement.scheduler.operators import (
@@ -111,13 +116,30 @@ class ProjectedView:
 
         return min(candidates, key=rank, default=None)
 
-    def desired_voters(self, placement: Placement) -> int:
-        """Return the number of voters that a group with this placement should have."""
-        return desired_voter_count(self.cluster_view.settings.replicas, self._node_count, len(placement.voters))
+    def desired_voters(self, placement: Placement, is_pd: bool = False) -> int:
+        """Return the number of voters that a range with this placement should have, or else the placement driver."""
+        count = desired_voter_count(self.cluster_view.settings.replicas, self._node_count, len(placement.voters))
+        return self._desired_pd_voters(placement, count) if is_pd else count
 
-    def is_healthy(self, placement: Placement) -> bool:
+    def _desired_pd_voters(self, placement: Placement, range_voters: int) -> int:
+        """Return the most voters, up to the cluster's aim, that survive as much as any fewer would (rule FD4).
+
+        Dead machines do not count. Three live voters of five survive no failure, whereas three of three survive one.
+        """
+        machines = len(set(map(self.cluster_view.machine, self.staying)))
+        by_size = max(voters for least, voters in PD_VOTERS_FROM_MACHINES.items() if machines >= least)
+        aim = self.cluster_view.fixed_pd_voters or by_size
+        candidates = sorted(self.staying.intersection(placement.voters).union(self.targets))
+        best = range_voters
+        for count in range(range_voters + 2, aim + 1, 2):
+            voters = self.topology.ideal_voters(candidates, count)
+            if voters and self.topology.survives_as_much(voters, self.topology.ideal_voters(candidates, best)):
+                best = count
+        return best
+
+    def is_healthy(self, placement: Placement, is_pd: bool = False) -> bool:
         """Return whether the placement has the desired number of voters, all on staying nodes, and no learners."""
-        enough = len(placement.voters) == self.desired_voters(placement) and not placement.learners
+        enough = len(placement.voters) == self.desired_voters(placement, is_pd) and not placement.learners
         return enough and all(node in self.staying for node in placement.voters)
 
     def next_free_group(self, placement: Placement) -> int | None:
@@ -176,7 +198,7 @@ class ProjectedView:
         return None if busy else self.cluster_view.placement(PD_GROUP_ID)
 
     def unhealthy_placements(self) -> set[Placement]:
-        """Return the placements that need repair."""
+        """Return the placements of the ranges that need repair."""
         if self._unhealthy is not None:
             return self._unhealthy
         index = self.index
@@ -187,6 +209,7 @@ class ProjectedView:
         for (voters, learners), placements in index.by_shape.items():
             if learners or voters != desired_voter_count(self.cluster_view.settings.replicas, self._node_count, voters):
                 unhealthy |= placements
+        unhealthy -= {placement for placement in unhealthy if index.groups[placement] == {PD_GROUP_ID}}
         return unhealthy
 
     def misplaced_placements(self) -> list[Placement]:
@@ -198,12 +221,12 @@ class ProjectedView:
                 result += sorted(placements)
         return result
 
-    def can_change(self, placement: Placement) -> bool:
+    def can_change(self, placement: Placement, is_pd: bool = False) -> bool:
         """Return whether the placement is healthy and all of its voters are responsive.
 
         No replica is rebalanced while another is missing, because the group would then depend on the new member too.
         """
-        return self.is_healthy(placement) and all(map(self.is_responsive, placement.voters))
+        return self.is_healthy(placement, is_pd) and all(map(self.is_responsive, placement.voters))
 
     def movable_placements(self, node: int) -> list[Placement]:
         """Return the changeable placements that had a voter on the node at the start of the round."""

@@ -8,9 +8,10 @@ Crowding is a sum of convex functions over nested sets. Adding the best node one
 crowding, and a set that does not have the least can always be improved by replacing a single voter.
 """
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from hashlib import blake2b
-from itertools import combinations
+from itertools import accumulate, combinations
 from typing import NamedTuple
 
 from argosy.ranges.base.locality import LEVELS, NO_LOCALITY, Locality
@@ -21,6 +22,7 @@ PAIR_BITS = 8  # for the pairs of one level; a group has at most 14 voters, duri
 PAIR_WEIGHTS = tuple(
     sum(1 << PAIR_BITS * (DEPTH - 1 - level) for level in range(shared)) for shared in range(DEPTH + 1)
 )
+IDEALS_MAX = 16  # remembered results of `ideal_voters`
 
 Domain = tuple[str, ...]  # the names of a domain and of those around it, widest first
 
@@ -50,8 +52,7 @@ class Topology:
         }
         self._paths: dict[int, Domain] = {}
         self._depths: dict[tuple[int, int], int] = {}
-        self._ideal_candidates: list[int] = []
-        self._ideals: dict[int, tuple[int, ...]] = {}  # by the number of voters, for `_ideal_candidates`
+        self._ideals: dict[tuple[int, ...], tuple[int, ...]] = {}  # by the number of voters and the candidates
 
     def path(self, node: int) -> Domain:
         """Return the node's innermost domain. Each prefix of it is a wider one."""
@@ -88,12 +89,23 @@ class Topology:
 
     def ideal_voters(self, candidates: list[int], count: int) -> tuple[int, ...]:
         """Return `count` candidates on different machines with the least penalty, or none if there are too few."""
-        if candidates != self._ideal_candidates:
-            self._ideal_candidates, self._ideals = candidates, {}
-        if count not in self._ideals:
+        key = (count, *candidates)
+        if key not in self._ideals:
+            if len(self._ideals) >= IDEALS_MAX:
+                self._ideals.clear()
             chosen: list[int] = []
             while candidates and len(chosen) < count:
                 chosen.append(min(candidates, key=lambda node: self.penalty([*chosen, node])))
                 candidates = [node for node in candidates if self.shared_depth(node, chosen[-1]) < DEPTH]
-            self._ideals[count] = tuple(chosen) if len(chosen) == count else ()
-        return self._ideals[count]
+            self._ideals[key] = tuple(chosen) if len(chosen) == count else ()
+        return self._ideals[key]
+
+    def survives_as_much(self, voters: Sequence[int], others: Sequence[int]) -> bool:
+        """Return whether `voters` outlast as many failed regions, zones, racks, hosts and machines as `others`."""
+        depths = range(1, DEPTH + 1)
+        return all(self._spare_domains(voters, depth) >= self._spare_domains(others, depth) for depth in depths)
+
+    def _spare_domains(self, voters: Sequence[int], depth: int) -> int:
+        """Return how many domains of one level, whichever they are, can fail before the voters lose their majority."""
+        sizes = Counter(self.path(node)[:depth] for node in voters).values()
+        return sum(2 * lost < len(voters) for lost in accumulate(sorted(sizes, reverse=True)))

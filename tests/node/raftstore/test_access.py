@@ -68,7 +68,7 @@ CLIENT_REQUESTS = {
         "GetClusterStatus",
     ),
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
-    "SetLeaderPreferences",
+    *("SetLeaderPreferences", "SetPdVoters"),
     *("ComputeRequest", "FollowerCompute"),
     *("VerifyRows", "CompareReplicas"),
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),

@@ -20,7 +20,7 @@ TOPOLOGY = "ranges.placement.scheduler.topology:Topology"
 TOPOLOGY_ENTRIES = {
     f"{TOPOLOGY}.path": lambda topology, node: (topology._paths, node),
     f"{TOPOLOGY}.shared_depth": lambda topology, *nodes: (topology._depths, nodes),
-    f"{TOPOLOGY}.ideal_voters": lambda topology, candidates, count: (topology._ideals, count),
+    f"{TOPOLOGY}.ideal_voters": lambda topology, candidates, count: (topology._ideals, (count, *candidates)),
 }
 
 

@@ -23,7 +23,11 @@ REGION_SECONDS = 0.05
 
 
 @pytest.mark.parametrize(
-    "name", [pytest.param(each, marks=[] if each == "zone_loss" else [pytest.mark.long]) for each in SCENARIOS]
+    "name",
+    [
+        pytest.param(each, marks=[] if each in ("zone_loss", "driver_size") else [pytest.mark.long])
+        for each in SCENARIOS
+    ],
 )
 def test_scenario(name):
     SCENARIOS[name](1)

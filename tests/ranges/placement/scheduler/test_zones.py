@@ -64,13 +64,15 @@ def test_any_cluster_reaches_the_best_spread_and_stays(
     for group in range(10):
         harness.add_range(group, *rng.sample(nodes, rng.choice((1, 3, 5))))
     prefer(harness, *[f"zone={sites[-1].zone}"] * prefers)
-    best = min(map(pairs, combinations(nodes, replicas)))
-    assert all(pairs(each.voters) == best for each in harness.cluster_view.groups_by_placement)
+    for placement, groups in harness.cluster_view.groups_by_placement.items():
+        count = max(replicas, len(placement.voters)) if groups == {0} else replicas
+        assert pairs(placement.voters) == min(map(pairs, combinations(nodes, count)))
     assert not prefers or leader_zones(harness) == {sites[-1].zone}
 
 
 def test_five_replicas_in_three_zones_leave_no_zone_a_majority() -> None:
-    assert all(max(Counter(each).values()) == 2 for each in spreads(cluster("aaaaabbcc", replicas=5)))
+    sizes = {(len(each), max(Counter(each).values())) for each in spreads(cluster("aaaaabbcc", replicas=5))}
+    assert sizes == {(5, 2), (7, 3)}  # The placement driver has seven.
 
 
 def test_labels_that_are_added_later_correct_the_spread() -> None:
@@ -78,7 +80,7 @@ def test_labels_that_are_added_later_correct_the_spread() -> None:
     for node, zone in enumerate("aabbcc", 1):
         harness.set_node(node, f"zone={zone}")
     harness.run_until_stable()
-    assert spreads(harness) == {"abc"} and set(harness.replica_counts().values()) == {6}
+    assert spreads(harness) == {"abc", "aabbc"} and set(harness.replica_counts().values()) == {6}
 
 
 def test_large_uneven_zones_are_each_balanced() -> None:

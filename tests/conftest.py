@@ -51,6 +51,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rewrite", action="store_true", help="write the current output into the golden scripts")
     parser.addoption("--examples", type=int, help="run this many random examples, different ones each time")
     parser.addoption("--redraw", type=int, help="draw other latencies in every simulation, the same for each number")
+    parser.addoption("--outage-seconds", type=float, default=3.0, help="keep a real placement driver down this long")
     parser.addoption("--vary", help="run each test with options such as '--off none --audit --tiny 0'")
 
 

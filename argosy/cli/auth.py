@@ -17,7 +17,7 @@ from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.options import cluster_options
 from argosy.node.base.permissions import USER_NAME_RULE, is_user_name
 from argosy.node.drivers.blocking import BlockingDriver
-from argosy.ranges.placement.protocol.access import KEY_ID, AccessRules, Grant, User
+from argosy.ranges.placement.protocol.access import KEY_ID, VALID_SECONDS, VALID_SECONDS_MAX, AccessRules, Grant, User
 from argosy.ranges.placement.protocol.admin import ListNodes, NodeStatus
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime import remote
@@ -94,7 +94,9 @@ def status(session: AdminSession) -> None:
         rules = driver.run(editing.read_rules(connection.core.router, remote.ADMIN_TIMEOUT_SECONDS))
     if session.as_json:
         revoked = {"revoked_keys": list(rules.revoked_keys)} if rules.revoked_keys else {}
-        output.print_json({"enabled": rules.enabled, "users": [_user_json(user) for user in rules.users], **revoked})
+        max_age = {"max_age_seconds": rules.max_age} if rules.max_age else {}
+        users = [_user_json(user) for user in rules.users]
+        output.print_json({"enabled": rules.enabled, "users": users, **revoked, **max_age})
         return
     click.echo(f"access control is {'enabled' if rules.enabled else 'disabled'}")
     rows = [
@@ -103,6 +105,8 @@ def status(session: AdminSession) -> None:
     ]
     if rows:
         output.console().print(output.make_table("", ("user", "roles", "password"), rows))
+    if rules.max_age:
+        click.echo(_describe_max_age(rules.max_age))
     for key_id in rules.revoked_keys:
         click.echo(f"the certificates with the key id {key_id} are revoked")
 
@@ -141,6 +145,22 @@ def enable(session: AdminSession, gateway_only: bool, force: bool) -> None:
 def disable(session: AdminSession) -> None:
     """Stop enforcing the roles. Every client certificate has full access again, and the users are kept."""
     _change(session, partial(editing.set_enabled, False), "disabled access control")
+
+
+@auth_command.command("max-age", short_help="Set how long nodes serve by unconfirmed rules.")
+@click.argument("seconds", type=click.IntRange(int(VALID_SECONDS), int(VALID_SECONDS_MAX)))
+@cluster_options
+def max_age_command(session: AdminSession, seconds: int) -> None:
+    """Let nodes serve clients for SECONDS without the placement driver. The default is 10.
+
+    A removed user, a revoked role or a revoked certificate then keeps its access for as long, on a node that is cut
+    off from the placement driver.
+    """
+    _change(session, partial(editing.set_max_age, seconds), _describe_max_age(seconds))
+
+
+def _describe_max_age(seconds: int) -> str:
+    return f"nodes serve for {seconds} s without the placement driver, and a revocation can take as long"
 
 
 @auth_command.command(short_help="Give a role to a user.")

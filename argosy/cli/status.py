@@ -3,6 +3,7 @@
 import sys
 import time
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
@@ -13,17 +14,22 @@ from argosy.cli.support.holds import describe_holds, fetch_holds, holds_json
 from argosy.cli.support.hot_spots import describe_hot_spots, hot_spots_json
 from argosy.cli.support.json_output import node_json, status_json
 from argosy.cli.support.options import cluster_options
+from argosy.cli.support.outage_status import OutageStatus, fetch_outage_status
 from argosy.cli.support.upgrade_status import describe_upgrade, upgrade_json
+from argosy.node.base.errors import AddressError
 from argosy.node.base.terminal import escape_control_chars, format_groups
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, NodeStatus
 from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS
 from argosy.ranges.placement.scheduler.health import format_node_state
+from argosy.runtime import remote
 from argosy.txn.protocol.config import RETENTION_SECONDS
+from argosy.txn.protocol.errors import Unavailable
 
 if TYPE_CHECKING:
     from argosy.cli.support.cert_expiry import CertificateReport
 
 NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "replicas", "leaders", "busy", "labels")
+FIRST_TRY_SECONDS = 2.0  # After this long without the placement driver, the nodes are asked whether it has a majority.
 LEADER_HEARTBEATS_MAX = 6  # The longest wait for unknown leaders, in intervals between heartbeats.
 
 
@@ -32,7 +38,7 @@ LEADER_HEARTBEATS_MAX = 6  # The longest wait for unknown leaders, in intervals 
 def status_command(session: AdminSession) -> None:
     """Show whether the cluster is healthy, and which failures it survives.
 
-    The exit status is 1 if the cluster is unhealthy.
+    The exit status is 1 if the cluster is unhealthy. While the placement driver is down, the nodes say what they know.
     """
     healthy = print_status(session)
     sys.exit(0 if healthy else 1)
@@ -50,7 +56,13 @@ def nodes_command(session: AdminSession) -> None:
 
 def print_status(session: AdminSession) -> bool:
     """Print the cluster's status, and return whether it is healthy."""
-    status = _fetch_status(session)
+    status = _fetch_any_status(session)
+    if isinstance(status, OutageStatus):
+        if session.as_json:
+            output.print_json(status.to_json())
+        else:
+            click.echo("\n".join(status.lines()))
+        return False
     certificates = _fetch_certificates(session, status)
     holds = fetch_holds(session, status)
     if session.as_json:
@@ -64,6 +76,28 @@ def print_status(session: AdminSession) -> bool:
     for line in (*_status_lines(status, certificates), *hot_spots, *describe_holds(holds)):
         click.echo(line)
     return status.healthy
+
+
+def _fetch_any_status(session: AdminSession) -> ClusterStatusResponse | OutageStatus:
+    """Fetch the status from the placement driver, or else from the nodes. An election is waited for."""
+    try:
+        return _fetch_status(replace(session, timeout=FIRST_TRY_SECONDS))
+    except AddressError:
+        pass  # A slow connection gets the whole timeout below.
+    except Unavailable:
+        if (outage := _ask_nodes(session)) is not None and outage.lacks_majority:
+            return outage
+    try:
+        return _fetch_status(session)
+    except Unavailable:
+        if (outage := _ask_nodes(session)) is None:
+            raise
+        return outage
+
+
+def _ask_nodes(session: AdminSession) -> OutageStatus | None:
+    with session.connect() as (connection, driver):
+        return driver.run(fetch_outage_status(connection.core.router, remote.ADMIN_TIMEOUT_SECONDS))
 
 
 def _fetch_status(session: AdminSession) -> ClusterStatusResponse:

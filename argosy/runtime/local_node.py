@@ -215,6 +215,8 @@ class LocalNode:
             self._limit_input(settings.memory_scale)
         if options.listen is not None or options.shared:
             state_store.enable_fetching()
+        if options.tls_dir is not None:  # The first client may come while the placement driver is down.
+            self.store.access.load_authority()
         self._check_voters(options, directory)
         self._hello = self.store.hello
         self._closers.append(lambda: self._record_conflict(directory))

@@ -27,7 +27,6 @@ from argosy.node.transport.address import parse_address_list
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
 from argosy.ranges.base.locality import NO_LOCALITY, Locality
-from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Background
 from argosy.runtime.closing import open_database
@@ -230,6 +229,11 @@ class ClusterConnection:
                 reason += "; if the cluster uses TLS, set --tls-dir (tls_dir=... in Python)"
         return AddressError(f"no node answers at {self.addresses}: {reason}")
 
+    def reach_cluster(self) -> Coro[None]:
+        """Wait until the placement driver or some range is in service. Raises like `admin_request`."""
+        if not (yield from self.core.router.reach_cluster(self.connect_timeout)):
+            raise self.no_response_error()
+
     def admin_request(self, message: Any, timeout: float) -> Coro[Any]:
         """Send a request to the placement driver and return its reply.
 
@@ -269,7 +273,7 @@ def connect_blocking(make_connection: Callable[[], ClusterConnection]) -> Iterat
     driver = BlockingDriver(connection, INHERITED_MESSAGE)
     connection.core.context.keep_running = driver.start
     try:
-        driver.run(connection.admin_request(GetTimestamps(1), connection.connect_timeout))
+        driver.run(connection.reach_cluster())
         with open_database(connection.core, driver) as database:
             yield database
     finally:

@@ -31,10 +31,12 @@ from argosy.ranges.base.sizes import oversized_in_request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog, RunController
 from argosy.ranges.placement.controller.controller import OperatorController
 from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas, UpdateAddresses
+from argosy.ranges.placement.controller.outage import OutageService
 from argosy.ranges.placement.controller.timestamp_relay import TimestampRelay
 from argosy.ranges.placement.metadata.format import CatalogRow, bootstrap_rows
 from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings, NodeHeartbeatResponse, RelayTimestamps
+from argosy.ranges.placement.protocol.outage import GetKnownRules
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, RelayLimits
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
@@ -43,6 +45,7 @@ from argosy.ranges.state.statistics import EMPTY_SUMMARY
 from argosy.runtime.addresses import SavedAddresses
 from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
+from argosy.txn.access.follower import RulesFollower
 from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
@@ -137,13 +140,14 @@ def build_store(
         return _configure_catalog(catalog, lambda: store, router, retention, silent_seconds, cold_seconds, relay_limits)
 
     services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}
-    services |= HoldService(router, retention, wall_clock).services()
+    outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
+    services |= HoldService(router, retention, wall_clock).services() | outage.services()
     collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds)
     sources = MetricSources(log_store, router, gc_worker, collector, tracker.dropped_tables, lease_keeper, busy_seconds)
     services[PollWatches] = WatchEndpoint(lambda: store, resolver.resolve, watch_limits or limits_for(retention, scale))
     hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
-    _start_tasks(store, sources, partial(addresses.update, identity.node, router.range_cache), silent_seconds)
+    _start_tasks(store, sources, outage, partial(addresses.update, identity.node, router.range_cache), silent_seconds)
     return store
 
 
@@ -170,23 +174,29 @@ def _store_hooks(
 ) -> StoreHooks:
     """Return the hooks of a store. `store` returns that store, which is built after them."""
     router = sources.router
+    rules = RulesFollower(router)
     services = {
         **services,
         **MonitoringEndpoint(store, sources).services(),
         **GatewayRelay(store, router.range_cache).services(),
+        GetKnownRules: rules.serve,
         RelayTimestamps: TimestampRelay(store, router).serve,
     }
     hooks = StoreHooks(
         make_machine, services, router.get_timestamps, partial(_local_timestamps, store, router), router.range_cache
     )
-    hooks.create_authority = lambda: _start_authority(store(), router)
+    hooks.create_authority = lambda: _start_authority(store(), router, rules)
     hooks.versions = versions
     versions.sizes_version, versions.oversized_part = SIZES_VERSION, oversized_in_request
     return hooks
 
 
 def _start_tasks(
-    store: Store, sources: MetricSources, update_routes: UpdateAddresses, silent_seconds: dict[int, float]
+    store: Store,
+    sources: MetricSources,
+    outage: OutageService,
+    update_routes: UpdateAddresses,
+    silent_seconds: dict[int, float],
 ) -> None:
     """Start the background tasks that every node runs."""
     replicas = LocalReplicas(store, update_routes, silent_seconds)
@@ -198,7 +208,7 @@ def _start_tasks(
         sources.router.timestamp_relay = response.timestamp_relay
 
     heartbeat_sender = HeartbeatSender(
-        replicas, sources.router.call_pd, sources.busy_seconds, store.hooks.versions, on_response
+        replicas, outage.send_heartbeat, sources.busy_seconds, store.hooks.versions, on_response
     )
     for task in (heartbeat_sender.run(), store.scrubber.verify_forever(), store.scrubber.compare_forever()):
         store.start_task(task)
@@ -207,15 +217,13 @@ def _start_tasks(
         store.start_task(limit_timestamp_caches(store))
 
 
-def _start_authority(store: Store, router: Router) -> Authority:
-    """Start following the access rules. Only a node with a client that has a user imports their code."""
+def _start_authority(store: Store, router: Router, follower: RulesFollower) -> Authority:
+    """Start following the access rules. Only a node whose clients can have users imports the checks."""
     from argosy.txn.access.authority import NodeAuthority
-    from argosy.txn.access.follower import RulesFollower
     from argosy.txn.access.grants_follower import GrantsFollower
 
-    follower = RulesFollower(router)
     store.start_task(follower.run())
-    return NodeAuthority(follower, GrantsFollower(router, store.start_task), store.access.audit)
+    return NodeAuthority(follower, GrantsFollower(router, follower, store.start_task), store.access.audit)
 
 
 def _node_router(
@@ -254,8 +262,7 @@ def _configure_catalog(
 def _learn_member_addresses(range_cache: RangeCache, catalog: ClusterCatalog) -> None:
     """Copy unknown addresses from the catalog, in case all placement driver members restarted without them."""
     members = [row for row in catalog.nodes.values() if row.state != "removed"]
-    unknown = [row for row in members if range_cache.address(row.node) is None]
-    range_cache.update_addresses((row.node, row.address) for row in unknown)
+    range_cache.add_unknown_addresses((row.node, row.address) for row in members)
 
 
 def _leader_task(controller: OperatorController, safe_point_tracker: SafePointTracker) -> RunController:

@@ -282,6 +282,15 @@ class Tag:
     # ranges/placement/protocol/messages.py
     SET_PD_VOTERS: Final = 863
 
+    # ranges/placement/protocol/outage.py
+    GET_NODE_ROUTES: Final = 864
+    GET_KNOWN_TIMESTAMP: Final = 865
+    KNOWN_TIMESTAMP: Final = 866
+    GET_KNOWN_RULES: Final = 867
+    KNOWN_RULES: Final = 868
+    GET_NODE_REPORT: Final = 869
+    NODE_REPORT: Final = 870
+
     # txn/requests/compute.py, its reply, and its form for followers
     COMPUTE_REQUEST: Final = 410
     COMPUTE_RESPONSE: Final = 411

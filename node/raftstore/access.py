@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 class AccessControl:
     """The users of a node's connections, and the checks of their requests.
 
-    The authority is created for the first request that needs it, so a node without such clients never fetches roles.
+    Without TLS, the authority is created for the first request that needs it, so most such nodes never fetch roles.
     """
 
     def __init__(self, store: "Store", create_authority: Callable[[], Authority] | None) -> None:
@@ -43,7 +43,7 @@ class AccessControl:
     def authorize(self, sender: Sender, requests: list[Request], is_refreshed: bool = False) -> list[Request]:
         """Return the requests that may be dispatched now. The others are answered, or wait for the current roles."""
         needs_no_role = sender.user in (NODE_CERTIFICATE, DIRECTORY_OWNER)
-        authority = None if needs_no_role else self._authority or self._load_authority()
+        authority = None if needs_no_role else self._authority or self.load_authority()
         caller = None
         if authority is not None:
             if not authority.is_current():
@@ -78,8 +78,9 @@ class AccessControl:
         self._store.handle_requests(self.authorize(sender, [request]))
         return None
 
-    def _load_authority(self) -> Authority | None:
-        if self._create_authority is not None:
+    def load_authority(self) -> Authority | None:
+        """Return the authority, which follows the access rules from the first call on."""
+        if self._authority is None and self._create_authority is not None:
             self._authority = self._create_authority()
         return self._authority
 

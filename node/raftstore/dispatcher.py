@@ -27,8 +27,15 @@ from argosy.node.replica.proposal_batch import BatchWindow
 
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store
+    from argosy.node.replica.replica import Replica
 
 CLOSED_CONNECTIONS_MAX = 4_096
+ORACLE_SILENT_SECONDS = 5.0  # for which requests are refused after a fetch of timestamps has failed
+ORACLE_PROBE_SECONDS = 0.25  # between the fetches during that time
+NO_ORACLE = Busy(
+    "the range's leader gets no timestamp from the placement driver; check with `argosy status` that a majority of "
+    "the placement driver's nodes is running"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +80,8 @@ class Dispatcher(DispatchQueues):
         # The running services that have a `reply_if_cut_off`, by connection and request id.
         self.interruptible: dict[tuple[int, int], Request] = {}
         self._next_flush_at = -inf
+        self._oracle_silent_until = -inf
+        self._next_oracle_probe_at = -inf
         # The time at which each client connection closed, oldest first.
         self._closed_connections: dict[int, float] = {}
 
@@ -289,7 +298,7 @@ class Dispatcher(DispatchQueues):
     def assign_timestamps(self) -> None:
         """Fetch one timestamp for each waiting request, and then pass the requests to their replicas.
 
-        If the oracle does not respond, the requests are dropped and their senders retry.
+        If the oracle does not respond, the requests are refused and their senders retry.
         """
         if not self.awaiting_timestamp and not self.timestamp_shares:
             return
@@ -308,7 +317,10 @@ class Dispatcher(DispatchQueues):
                 share.deliver(None if first_ts is None else first_ts + (offset << 16))
                 offset += share.count
             if first_ts is None:
+                self._oracle_silent_until = store.now + ORACLE_SILENT_SECONDS
+                self._refuse_without_oracle(waiting)
                 return
+            self._oracle_silent_until = -inf
             last_scheduled = None
             for position, (replica, request) in enumerate(waiting):
                 request.ts = first_ts + (position << 16)
@@ -324,7 +336,24 @@ class Dispatcher(DispatchQueues):
 
         # The oracle's own node needs no coroutine and no request.
         local_ts = store.hooks.try_timestamps(count)
-        if local_ts is None:
-            store.start_task(self._fetch_timestamps(count), on_timestamps)
-        else:
+        if local_ts is not None:
             on_timestamps(local_ts, None)
+        elif store.now >= self._oracle_silent_until or self._refuse_until_probed(waiting) or shares:
+            store.start_task(self._fetch_timestamps(count), on_timestamps)
+
+    def _refuse_until_probed(self, waiting: list[tuple["Replica", Request]]) -> bool:
+        """Refuse requests during an outage of the oracle, and return whether it is time to try that again.
+
+        Their senders would otherwise time out, without knowing the cause or whether a write was applied.
+        """
+        self._refuse_without_oracle(waiting)
+        if self._store.now < self._next_oracle_probe_at:
+            return False
+        self._next_oracle_probe_at = self._store.now + ORACLE_PROBE_SECONDS
+        return True
+
+    def _refuse_without_oracle(self, waiting: list[tuple["Replica", Request]]) -> None:
+        """Refuse the requests and forget them, so that a later timestamp cannot revive them (rule PD4)."""
+        for _, request in waiting:
+            self._store.reply(request, NO_ORACLE)
+        waiting.clear()

@@ -152,6 +152,15 @@ class RangeCache:
         """Add or update node addresses."""
         self._addresses.update(addresses)
 
+    def add_unknown_addresses(self, addresses: Iterable[tuple[int, str]]) -> None:
+        """Add the addresses of unknown nodes, from a source that may be older than the cache."""
+        for node, address in addresses:
+            self._addresses.setdefault(node, address)
+
+    def addresses(self) -> tuple[tuple[int, str], ...]:
+        """Return all known (node, address) pairs."""
+        return tuple(self._addresses.items())
+
     def replace_addresses(self, addresses: tuple[tuple[int, str], ...]) -> None:
         """Replace all addresses with the placement driver's list, which omits removed nodes. Ignore an empty list."""
         self._addresses = dict(addresses) or self._addresses

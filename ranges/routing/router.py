@@ -10,14 +10,15 @@ The sending methods are coroutines. A caller with a cached route can skip them a
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from math import inf
 from typing import Any, TypeVar
 
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
-from argosy.node.base.coroutine import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Send
+from argosy.node.base.coroutine import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Gather, Send, Sleep
 from argosy.node.protocol.access import Denied
-from argosy.node.protocol.messages import Busy, GroupNotFound, NotLeader
+from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader
 from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import MIN_KEY
@@ -30,6 +31,7 @@ from argosy.ranges.placement.protocol.messages import (
     RoutesResponse,
     TimestampsResponse,
 )
+from argosy.ranges.placement.protocol.outage import GetNodeRoutes
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX, Backoff, RetryState
 
@@ -42,6 +44,13 @@ LOOKUP_PREFETCH_RANGES = 64  # descriptors fetched per lookup
 UNRESPONSIVE_SECONDS = 10.0  # a node that timed out is tried last for this long, or until it answers
 TIMESTAMP_STALE_SECONDS = 5.0  # `latest_ts` is stale if it has not risen for this long
 PD_REFRESH_TIMEOUT_SECONDS = 3_600.0  # a sync client reads the reply only during its next operation
+PD_BYPASS_SECONDS = 5.0  # After the placement driver has not answered, the nodes are asked first for this long.
+NODES_PER_WAVE = 16  # the nodes that are asked at the same time
+NODE_LOOKUP_PAUSE_SECONDS = 0.05  # between the starts of two lookups at the nodes
+PD_SILENT_REASON = (
+    "neither the range's leader nor the placement driver, which issues the timestamps, has responded; check with "
+    "`argosy status` that a majority of the nodes of each is running"
+)
 
 T = TypeVar("T")
 
@@ -119,6 +128,8 @@ class Router:
     __slots__ = (
         "_backoff",
         "_latest_ts_at",
+        "_next_node_lookup_at",
+        "_pd_failed_at",
         "_relay_bypassed_until",
         "_unresponsive_until",
         "background",
@@ -150,6 +161,8 @@ class Router:
         self.timestamp_relay = 0
         self.is_reachable: Callable[[int], bool] = lambda node: True
         self._relay_bypassed_until = -inf
+        self._pd_failed_at = -inf
+        self._next_node_lookup_at = -inf
 
     def observe_timestamp(self, timestamp: int) -> None:
         """Record a timestamp from a reply. Every timestamp that is allocated later is larger."""
@@ -162,6 +175,11 @@ class Router:
         """Whether `latest_ts` is old. A search for versions from that timestamp on may then have to visit many."""
         return self.now() - self._latest_ts_at > TIMESTAMP_STALE_SECONDS
 
+    @property
+    def is_pd_silent(self) -> bool:
+        """Whether the placement driver has recently left a lookup unanswered."""
+        return self.now() - self._pd_failed_at < 2 * PD_BYPASS_SECONDS
+
     def _new_retry_state(self, timeout: float = RPC_TIMEOUT_SECONDS) -> RetryState:
         unresponsive: set[int] = set()
         if self._unresponsive_until:
@@ -171,6 +189,8 @@ class Router:
     def _record_success(self, group_id: int, node: int) -> None:
         self._unresponsive_until.pop(node, None)
         self._backoff.end_outage(group_id)
+        if group_id == PD_GROUP_ID:
+            self._pd_failed_at = -inf
         if node != LOCAL_NODE and self.range_cache.leaders.get(group_id) != node:
             self.range_cache.set_leader(group_id, node)
 
@@ -273,6 +293,8 @@ class Router:
                 self._record_timeout(group_id, node)
                 if retry.record_timeout(node):
                     yield from self.locate(key, RPC_TIMEOUT_SECONDS)
+                if self.is_pd_silent:
+                    result.reason = result.reason or PD_SILENT_REASON
             case NotLeader():
                 return (yield from self._follow_redirect(retry, key, group_id, node, reply))
             case GroupNotFound():
@@ -312,12 +334,13 @@ class Router:
         return reply.node in (0, cached_leader, node) or not retry.try_skip_delay()
 
     def locate(self, key: bytes, timeout: float) -> Coro[RangeDescriptor | None]:
-        """Look up the key's range at the placement driver and cache the result. Returns None on timeout."""
+        """Look up and cache the key's range, at the placement driver or else the nodes. Returns None on timeout."""
         request = GetRoutes(key, LOOKUP_PREFETCH_RANGES, self.range_cache.localities_digest)
-        reply = yield from self.call_pd(request, timeout)
-        if type(reply) is not RoutesResponse:
+        reply = yield from self.call_pd_or(request, partial(self._locate_at_nodes, key), timeout)
+        if type(reply) is RoutesResponse:
+            self._update_routes(reply)
+        elif type(reply) is not Done:
             return None
-        self._update_routes(reply)
         return self.range_cache.find(key)
 
     def refresh_pd_nodes(self) -> Coro[None]:
@@ -373,6 +396,86 @@ class Router:
         return (
             yield from self._call_with_retry(descriptor.group_id, descriptor.range_version, nodes, message, timeout)
         )
+
+    # -- outages of the placement driver -----------------------------------------------------------------------------
+
+    def call_pd_or(self, query: Message, fallback: Callable[[float], Coro[bool]], timeout: float) -> Coro[object]:
+        """Send a query like `call_pd`. While it goes unanswered, also try `fallback` with the remaining seconds.
+
+        Returns Done if the fallback has succeeded.
+        """
+        deadline = self.now() + timeout
+        turn_seconds = RPC_TIMEOUT_SECONDS
+        while self.now() < deadline:
+            if self.now() - self._pd_failed_at < PD_BYPASS_SECONDS and (yield from fallback(deadline - self.now())):
+                return Done()
+            turn_seconds = min(turn_seconds, deadline - self.now())
+            due = self.now() + turn_seconds
+            reply = yield from self.call_pd(query, turn_seconds)
+            if reply is not None:
+                return reply
+            deadline += self._stall_seconds(due)
+            if turn_seconds >= RPC_TIMEOUT_SECONDS / 2:  # The last moments before a deadline prove nothing.
+                self._pd_failed_at = self.now()
+            turn_seconds *= 2
+        return None
+
+    def ask_nodes(self, query: Message, accept: Callable[[object], bool], timeout: float) -> Coro[bool]:
+        """Send a query to each known node once, in waves, until `accept` returns True. Returns whether it has.
+
+        `accept` sees every reply of a wave, and may add nodes to the range cache. Unresponsive nodes come last. The
+        order is otherwise random, so that a node with an outdated answer cannot hide the others for long.
+        """
+        deadline = self.now() + timeout
+        asked: set[int] = set()
+        while self.now() < deadline:
+            nodes = [node for node in (LOCAL_NODE, *self.range_cache.nodes()) if node not in asked]
+            if not nodes:
+                break
+            nodes = [node for node in nodes if self._unresponsive_until.get(node, -inf) <= self.now()] or nodes
+            first = int(self.rng() * len(nodes))
+            wave = (nodes[first:] + nodes[:first])[:NODES_PER_WAVE]
+            asked.update(wave)
+            seconds = min(RPC_TIMEOUT_SECONDS, deadline - self.now())
+            replies = yield Gather(tuple([Send(node, PD_GROUP_ID, 0, query, seconds) for node in wave]))
+            is_accepted = False
+            for node, reply in zip(wave, replies, strict=True):
+                if type(reply) is Denied:
+                    raise reply.error()
+                if reply is None:
+                    self._unresponsive_until[node] = self.now() + UNRESPONSIVE_SECONDS
+                elif accept(reply):
+                    is_accepted = True
+            if is_accepted:
+                return True
+        return False
+
+    def reach_cluster(self, timeout: float) -> Coro[bool]:
+        """Wait until the placement driver answers, or some range has a leader. Returns False on timeout."""
+        find_leader = partial(self.ask_nodes, GetNodeRoutes(MIN_KEY), self._learn_any_leader)
+        return (yield from self.call_pd_or(GET_ONE_TIMESTAMP, find_leader, timeout)) is not None
+
+    def _locate_at_nodes(self, key: bytes, timeout: float) -> Coro[bool]:
+        """Find a replica of the key's range (rule PD1). Concurrent callers take turns, and share the results."""
+        deadline = self.now() + timeout
+        while self.now() < min(self._next_node_lookup_at, deadline):
+            yield Sleep(NODE_LOOKUP_PAUSE_SECONDS)
+            if self.range_cache.find(key) is not None:
+                return True
+        self._next_node_lookup_at = self.now() + NODE_LOOKUP_PAUSE_SECONDS
+        return (yield from self.ask_nodes(GetNodeRoutes(key), partial(self._learn_routes, key), deadline - self.now()))
+
+    def _learn_routes(self, key: bytes, reply: object) -> bool:
+        """Cache a node's routes, and return whether they cover the key."""
+        if not isinstance(reply, RoutesResponse):
+            return False
+        self.range_cache.add_unknown_addresses(reply.addresses)
+        self._update_routes(reply.replace(addresses=()))
+        return any(each.start <= key < each.end for each in reply.descriptors)
+
+    def _learn_any_leader(self, reply: object) -> bool:
+        self._learn_routes(MIN_KEY, reply)
+        return isinstance(reply, RoutesResponse) and any(reply.leaders)
 
     # -- placement driver --------------------------------------------------------------------------------------------
 

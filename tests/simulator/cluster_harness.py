@@ -6,6 +6,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.placement.protocol.messages import SetPdVoters
 from argosy.testing.faults.context import FaultContext
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.cluster import SimNode
@@ -25,6 +26,8 @@ class ClusterHarness(Simulation):
         self.world.network.link_model = LAN
         self.admin_client.database.timeout = 10.0
         self.bootstrap()
+        if nodes >= 5:  # These tests need nodes without replicas.
+            self.execute(self.admin_operations.send_until_done(SetPdVoters(3)))
         self.put(b"first", b"row")
         assert self.world.run(60.0, self.is_fully_replicated), "both groups reach three voters"
         # Refresh the client's range cache.

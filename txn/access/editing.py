@@ -115,6 +115,11 @@ def set_enabled(enabled: bool, rules: AccessRules) -> AccessRules:
     return rules.replace(enabled=enabled)
 
 
+def set_max_age(seconds: int, rules: AccessRules) -> AccessRules:
+    """Set for how long a node may decide by rules that it cannot confirm."""
+    return rules.replace(max_age=seconds)
+
+
 def set_revoked(key_id: str, is_revoked: bool, rules: AccessRules) -> AccessRules:
     """Refuse the client certificates that have a key, or accept them again."""
     if not is_revoked and key_id not in rules.revoked_keys:

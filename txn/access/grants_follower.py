@@ -15,8 +15,9 @@ from argosy.ranges.base.sql_layout import (
     database_prefix,
     part_key,
 )
+from argosy.ranges.placement.protocol.access import VALID_SECONDS
 from argosy.ranges.routing.router import Router
-from argosy.txn.access.follower import POLL_TIMEOUT_SECONDS, VALID_SECONDS
+from argosy.txn.access.follower import POLL_TIMEOUT_SECONDS, RulesFollower
 from argosy.txn.access.grants import DatabaseGrants
 from argosy.txn.access.privileges import DATABASE, Record, decode_record, records_prefix, version_key
 from argosy.txn.client.database import KvDatabase
@@ -114,23 +115,24 @@ class _Copy:
 class GrantsFollower:
     """The managed `databases` by id. That mapping is replaced, never changed. Polling begins at the first `refresh`."""
 
-    def __init__(self, router: Router, start_task: Callable[[Coro[None]], None]) -> None:
+    def __init__(self, router: Router, rules: RulesFollower, start_task: Callable[[Coro[None]], None]) -> None:
         self.databases: dict[int, DatabaseGrants] = {}
         self._database = KvDatabase(router, SQL_SPACE, POLL_TIMEOUT_SECONDS)
         self._now = router.now
+        self._rules = rules
         self._start_task = start_task
         self._is_running = False
         self._copies: dict[int, _Copy] = {}
         self._poll_count = 0
         self._complete_poll = 0  # `databases` has every change that was committed before the poll of this number.
         self._lacks_database = False
-        self._valid_until = -inf
+        self._confirmed_at = -inf
         self._wanted = Signal()
         self._polled = Signal()
 
     def is_current(self) -> bool:
         """Return whether `databases` may be used."""
-        return self._now() < self._valid_until
+        return self._now() < self._confirmed_at + self._rules.rules.valid_seconds
 
     def has_lapsed(self) -> bool:
         """Return whether some grants permit nothing only because their copy is too old."""
@@ -178,7 +180,7 @@ class GrantsFollower:
         databases = {each: copy.grants for each, copy in recent.items() if copy.grants is not None}
         if databases != self.databases:
             self.databases = databases
-        self._valid_until = min((each.confirmed for each in recent.values()), default=poll).started_at + VALID_SECONDS
+        self._confirmed_at = min((each.confirmed for each in recent.values()), default=poll).started_at
         self._lacks_database = len(recent) < len(self._copies)
         self._complete_poll = min(each.confirmed.number for each in self._copies.values())
         if self._complete_poll < poll.number:

@@ -9,6 +9,7 @@ progress.py      progress of long work
 notation.py      keys and values as text or hexadecimal
 json_output.py   the `--json` serializers
 upgrade_status.py  the state of an upgrade, as text and JSON
+outage_status.py  the status of a cluster whose placement driver is down
 holds.py         the holders of garbage collection, as text and JSON
 sql_check.py     the run and the output of `argosy check --sql`
 supervised.py    a child command that runs while a lock is held

@@ -38,6 +38,7 @@ class AdminSession:
     tls_dir: str | None
     as_json: bool
     data: str | None = None
+    timeout: float | None = None  # replaces the default limit of each request
 
     def connect(self) -> AbstractContextManager[tuple[remote.ClusterConnection, BlockingDriver]]:
         """Return a context manager that yields a connection to the cluster and its driver."""
@@ -56,13 +57,14 @@ class AdminSession:
         return reply
 
     def _request_with_retries(self, connection: remote.ClusterConnection, message: Any) -> Coro[Any]:
-        reply = yield from _send(connection, message)
+        timeout = self.timeout or remote.ADMIN_TIMEOUT_SECONDS
+        reply = yield from _send(connection, message, timeout)
         if _is_retryable(reply):
             deadline = connection.clock.now() + RETRY_TIMEOUT_SECONDS
             with self._spinner():
                 while _is_retryable(reply) and connection.clock.now() < deadline:
                     yield Sleep(RETRY_INTERVAL_SECONDS)
-                    reply = yield from _send(connection, message)
+                    reply = yield from _send(connection, message, timeout)
         return reply
 
     def _spinner(self) -> AbstractContextManager[object]:
@@ -79,8 +81,7 @@ class AdminSession:
             click.echo(text)
 
 
-def _send(connection: remote.ClusterConnection, message: object) -> Coro[object]:
-    timeout = remote.ADMIN_TIMEOUT_SECONDS
+def _send(connection: remote.ClusterConnection, message: object, timeout: float) -> Coro[object]:
     if not isinstance(message, _Overwrite):
         return (yield from connection.admin_request(message, timeout))
     yield from connection.admin_request(ListNodes(), timeout)  # This finds a leader that answers.

@@ -14,7 +14,6 @@ from typing import Generic, TypeVar
 from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.errors import NodeError
-from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime.aio.host import Host
 from argosy.runtime.aio.runner import TaskRunner
 from argosy.runtime.embedded import make_core
@@ -127,7 +126,7 @@ async def _open_database(core: KvDatabase, runner: TaskRunner) -> AsyncIterator[
 
 @asynccontextmanager
 async def connected_runner(connection: ClusterConnection, host: Host) -> AsyncIterator[TaskRunner]:
-    """Yield a runner for `connection` after the placement driver's first reply, and close both at the end."""
+    """Yield a runner for `connection` after the cluster's first reply, and close both at the end."""
     with closing(connection):
         async with _ready_runner(connection, host) as runner:
             yield runner
@@ -136,5 +135,5 @@ async def connected_runner(connection: ClusterConnection, host: Host) -> AsyncIt
 @asynccontextmanager
 async def _ready_runner(connection: ClusterConnection, host: Host) -> AsyncIterator[TaskRunner]:
     with closing(TaskRunner(connection, host)) as runner:
-        await runner.run(connection.admin_request(GetTimestamps(1), connection.connect_timeout))
+        await runner.run(connection.reach_cluster())
         yield runner

@@ -1,20 +1,32 @@
-"""The check whether a restarted node has the log entries that it missed.
+"""The checks whether a restarted node has the log entries that it missed, or the replicas that its lost disk held.
 
 Until it has them, its ranges cannot commit without each of their other replicas, so a rollout must not go on.
 """
 
+from collections.abc import Sequence
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
 from argosy.node.protocol.messages import GetProgress, ProgressResponse
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.replica import Replica
+from argosy.ranges.placement.protocol.admin import NodeStatus
+from argosy.ranges.placement.protocol.config import FIRST_STORE_LABEL
 
 QUERIES_MAX: Final = 1_000  # per round
 QUERY_SECONDS: Final = 0.4
 ROUND_PAUSE_SECONDS: Final = 0.1
 # A replica that finds no leader for this long is not waited for. Its range may have been merged or moved away.
 LEADERLESS_SECONDS: Final = 30.0
+
+
+def lost_predecessors(nodes: Sequence[NodeStatus], node: int) -> list[NodeStatus]:
+    """Return the earlier members at the address of `node`, with their further stores, if any still has replicas."""
+    address = next(each.address for each in nodes if each.node == node)
+    lost = [each for each in nodes if each.node < node and each.address == address and each.state != "removed"]
+    labels = {(FIRST_STORE_LABEL, str(each.node)) for each in lost}
+    lost += [each for each in nodes if labels.intersection(each.labels)]
+    return lost if any(each.replicas for each in lost) else []
 
 
 class CatchUp:

@@ -10,7 +10,7 @@ from argosy.node.raftstore.store import Store
 from argosy.node.storage.log.store import LogStore
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, ListNodesResponse
 from argosy.ranges.state.statistics import NEVER
-from argosy.runtime.monitoring.catch_up import CatchUp
+from argosy.runtime.monitoring.catch_up import CatchUp, lost_predecessors
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.runtime.monitoring.messages import CheckNodeHealth, GetNodeMetrics, NodeMetricsResponse
 from argosy.runtime.monitoring.meter import Histogram, RequestMeter
@@ -70,6 +70,11 @@ class Collector:
         state = next((each.state for each in reply.nodes if each.node == store.identity.node), "removed")
         if state in _NOT_READY_STATES:
             return _NOT_READY_STATES[state]
+        if lost := lost_predecessors(reply.nodes, store.identity.node):
+            return (
+                f"replaces node {lost[0].node}, and waits for {sum(each.replicas for each in lost)} of its replicas to "
+                f"be rebuilt; run `argosy decommission {lost[0].node}` to start that at once"
+            )
         behind = yield from self._catch_up.count_behind()
         return f"is catching up on {behind} of its replicas" if behind else ""
 

@@ -34,6 +34,7 @@ class AccessCatalog:
         old, new = self._rules, command.rules
         if old.is_extended and not new.is_extended:
             new = _with_extensions(new, old)
+        new = new.replace(max_age=new.max_age or old.max_age)
         if new == old:
             return ApplyResult(AccessRulesChanged(()))
         if new.version != old.version + 1:
@@ -59,6 +60,8 @@ def describe_changes(old: AccessRules, new: AccessRules) -> tuple[str, ...]:
     changes = []
     if new.enabled != old.enabled:
         changes.append(f"{'enabled' if new.enabled else 'disabled'} access control")
+    if new.valid_seconds != old.valid_seconds:
+        changes.append(f"set the maximum age of the rules to {new.valid_seconds:g} s")
     for key_id in sorted(set(old.revoked_keys) ^ set(new.revoked_keys)):
         changes.append(f"{'revoked' if key_id in new.revoked_keys else 'reinstated'} the key {key_id}")
     previous = {user.name: user for user in old.users}

@@ -588,6 +588,7 @@ class ClusterCatalog:
                 accepts_gateway_problems=True,
                 safe_point=self.gc_bounds.safe_point,
                 timestamp_relay=leader_state.timestamp_relays.get(heartbeat.node, 0),
+                read_ts=leader_state.window.read_ts,
             )
         )
 

@@ -106,6 +106,11 @@ class TimestampWindow:
         self.next = max(self.next, floor)
 
     @property
+    def read_ts(self) -> int:
+        """The read timestamp that lies just below the next timestamp to be allocated."""
+        return (self.next << LOGICAL_BITS) - 1
+
+    @property
     def is_low(self) -> bool:
         """Whether less than half a window is left, so that it should be extended before it runs out."""
         return self.upper_bound - self.next < WINDOW_TIMESTAMPS // 2

@@ -10,5 +10,6 @@
 - `consistency_check`: verification and comparison of a group's replicas.
 - `heartbeat_sender`: the heartbeat loop, which runs on every node.
 - `timestamp_relay`: the service by which a node fetches timestamps for others.
+- `outage`: a node's answers while the placement driver is down.
 - `load_meter`: a node's measurement of its own load.
 """

@@ -188,7 +188,7 @@ class CatalogStorage:
 
     def put_access_rules(self, rules: AccessRules) -> None:
         """Write the users and their roles."""
-        self._view.put(_ACCESS_RULES_KEY, EMPTY_SUFFIX, encode(rules))
+        self._view.put(_ACCESS_RULES_KEY, EMPTY_SUFFIX, _encode_access_rules(rules))
 
     def cluster_version(self) -> tuple[int, int, bool]:
         """Return the cluster version, its target, and whether it is held. Without a row, it is the first version."""
@@ -299,6 +299,14 @@ def _encode_settings(settings: ClusterSettings) -> bytes:
     return encode(
         (Tag.CLUSTER_SETTINGS, settings.replicas, *splitting, settings.dead_milliseconds, settings.merge_bytes)
     )
+
+
+def _encode_access_rules(rules: AccessRules) -> bytes:
+    """Encode the rules. Without a `max_age`, the bytes are those that a replica of an earlier release stores."""
+    if rules.max_age:
+        return encode(rules)
+    fields = rules.version, rules.enabled, rules.users, rules.last_number, rules.revoked_keys, rules.is_extended
+    return encode((Tag.ACCESS_RULES, *fields))
 
 
 def _encode_node(row: NodeRecord) -> CatalogRow:

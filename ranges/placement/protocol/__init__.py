@@ -8,6 +8,7 @@
 - `access`: users, their roles, and the requests that read and change them.
 - `backup`: the marker of an unfinished restore, and the oracle's samples.
 - `timeline`: the timestamps of past times.
+- `outage`: the queries that any node answers while the placement driver is down.
 - `upgrade`: the cluster version, and the versions that nodes support.
 - `config`: limits, timeouts and scheduling thresholds.
 """

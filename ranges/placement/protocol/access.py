@@ -6,7 +6,7 @@ from typing import ClassVar, Final, Literal
 from argosy.node.base.codec import Message, UInt, encode
 from argosy.node.base.permissions import USER_NAME_RULE, Permission, is_user_name
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import FIRST_VERSION, PRIVILEGES_VERSION
+from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION, PRIVILEGES_VERSION
 from argosy.ranges.base.keys import format_key
 from argosy.ranges.placement.protocol.requests import PdCommand, PdQuery, require
 
@@ -18,6 +18,8 @@ FIRST_ROLE_ID: Final = 16  # Lower ids stand for PUBLIC and the like (txn/access
 KEY_ID: Final = "[0-9a-f]{32}"
 RULES_BYTES_MAX: Final = 512 << 10
 RULES_WAIT_SECONDS: Final = 0.5  # how long `GetAccessRules` waits for a change
+VALID_SECONDS: Final = 10.0  # longer than an election in the placement driver, which must not interrupt clients
+VALID_SECONDS_MAX: Final = 86_400.0
 _SALT: Final = r"(?:[A-Za-z0-9+/]{4}){1,21}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"
 _KEY: Final = r"[A-Za-z0-9+/]{43}="
 _VERIFIER: Final = r"SCRAM-SHA-256\$[1-9][0-9]{0,5}:" + _SALT + r"\$" + _KEY + ":" + _KEY
@@ -108,6 +110,7 @@ class AccessRules(Message, frozen=True, tag=Tag.ACCESS_RULES):
 
     `version` counts the changes. `last_number` is the number of the newest user, who may have been removed since.
     `is_extended` stays set once the rules have had a `SqlRole` or a revoked key, which earlier releases leave out.
+    `max_age` is the operator's choice of `valid_seconds`. A change without one keeps the stored choice.
     """
 
     version: UInt = 0
@@ -116,6 +119,12 @@ class AccessRules(Message, frozen=True, tag=Tag.ACCESS_RULES):
     last_number: UInt = 0
     revoked_keys: tuple[str, ...] = ()
     is_extended: bool = False
+    max_age: UInt = 0
+
+    @property
+    def valid_seconds(self) -> float:
+        """How long a copy of the rules, or of the grants, may be used after it was last confirmed."""
+        return float(self.max_age or VALID_SECONDS)
 
     def check(self) -> None:
         """Validate the fields, and that the cluster is never left without an admin."""
@@ -129,6 +138,10 @@ class AccessRules(Message, frozen=True, tag=Tag.ACCESS_RULES):
         )
         require(all(re.fullmatch(KEY_ID, each) for each in self.revoked_keys), "a key id has 32 hexadecimal digits")
         require(self.is_extended == self.marked().is_extended, "rules with SQL roles or revoked keys must say so")
+        require(
+            VALID_SECONDS <= self.valid_seconds <= VALID_SECONDS_MAX,
+            f"the maximum age of the rules must be from {VALID_SECONDS:g} to {VALID_SECONDS_MAX:g} seconds",
+        )
         for user in self.users:
             user.check()
 
@@ -164,6 +177,8 @@ class SetAccessRules(PdCommand, Message, frozen=True, tag=Tag.SET_ACCESS_RULES):
     @property
     def since(self) -> int:  # type: ignore[override]
         """The cluster version that can store the rules."""
+        if self.rules.max_age:
+            return PLANES_VERSION
         return PRIVILEGES_VERSION if self.rules.is_extended else FIRST_VERSION
 
     def check(self) -> None:

@@ -235,7 +235,8 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     silent nodes with the duration of their silence. `target_version` is the version to which `cluster_version` is
     rising, or else the same. A leader that does not set `accepts_gateway_problems` is of an earlier release, and
     refuses a heartbeat that has any. The node may collect garbage up to `safe_point` (rule F5). It fetches its
-    timestamps through the node `timestamp_relay`, unless that is 0 (rule O4).
+    timestamps through the node `timestamp_relay`, unless that is 0 (rule O4). `read_ts` covers every write that was
+    acknowledged before the heartbeat was sent (rule PD2).
     """
 
     pd_term: int
@@ -249,6 +250,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     accepts_gateway_problems: bool = False
     safe_point: int = 0
     timestamp_relay: int = 0
+    read_ts: int = 0
 
 
 # -- catalog commands ------------------------------------------------------------------------------------------------

@@ -69,6 +69,7 @@ CLIENT_REQUESTS = {
     ),
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
     *("SetLeaderPreferences", "SetPdVoters"),
+    *("GetNodeRoutes", "GetKnownTimestamp", "GetKnownRules", "GetNodeReport"),
     *("ComputeRequest", "FollowerCompute"),
     *("VerifyRows", "CompareReplicas"),
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),

@@ -10,6 +10,7 @@ import pytest
 
 from argosy.node.base.coroutine import Sleep
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.placement.protocol.access import VALID_SECONDS
 from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
@@ -20,7 +21,6 @@ from argosy.testing.workloads.base import Workload
 from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, query
 from argosy.txn.access import editing
 from argosy.txn.access.acting import act_as, act_in_sql
-from argosy.txn.access.follower import VALID_SECONDS
 from argosy.txn.access.privileges import records_prefix
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import PermissionDenied

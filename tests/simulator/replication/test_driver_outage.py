@@ -5,6 +5,10 @@ import pytest
 import argosy
 import argosy.testing
 from argosy.bench.scenarios.planes.outages import move_range_apart
+from argosy.cli.support.outage_status import fetch_outage_status
+from argosy.node.base.coroutine import Gather
+from tests.simulator.outage_scenarios import SCENARIOS, OutageCluster, outcome_of
+from tests.simulator.zone_scenarios import KEYS
 
 
 def test_only_work_without_new_timestamps_continues():
@@ -47,3 +51,47 @@ def test_only_work_without_new_timestamps_continues():
             cluster.run_for(12)
             db["b"] = "new"
             assert (next(watch).changes[0].value, db.get("expiring"), lock.held) == (b"new", None, True)
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.long) for each in range(2, 6))])
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario(name, seed):
+    SCENARIOS[name](seed)
+
+
+@pytest.mark.parametrize("delay", [0, 20])
+def test_every_failed_write_names_the_placement_driver(delay):
+    def modify(transaction):
+        transaction.put(KEYS[0], (yield from transaction.get(KEYS[0])))
+
+    outage = OutageCluster(1)
+    database = outage.database
+    small, two_phase = database.begin(), database.begin()
+    for transaction in (small, two_phase):
+        outage.execute(modify(transaction))
+    for number in range(3):
+        two_phase.put(b"large %d" % number, bytes(900_000))
+    outage.stop_driver()
+    writes = [database.put(b"k", b""), database.add(b"n"), database.run(modify)]
+    if delay:  # A new leader accepts not even the commits that have their timestamps.
+        for node in outage.voters(1):
+            node.crash()
+            node.restart()
+        writes += [small.commit(), two_phase.commit()]
+    outage.world.run(delay)
+    for error in outage.execute(iter(Gather(tuple(map(outcome_of, writes))))):
+        assert "placement driver" in str(error)
+
+
+def test_nodes_report_the_outage():
+    outage = OutageCluster(1)
+    outage.stop_driver(silent=True)
+    outage.world.run(20)
+    status = outage.attempt(lambda database: fetch_outage_status(database.router, 10.0))
+    assert status.to_json()["silent"] == sorted(node.node for node in outage.members)
+    text = "\n".join(status.lines())
+    assert "0 running, 2 needed" in text and "hold 1 range, and serve 1" in text and "argosy recover" in text
+    for node in outage.voters(1)[:2]:
+        node.crash()
+    outage.world.run(10)
+    assert outage.execute(fetch_outage_status(outage.database.router, 10.0)).to_json()["leaderless"] == 1

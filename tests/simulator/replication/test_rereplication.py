@@ -38,7 +38,7 @@ def led_groups(c: SimulatedCluster, node: int) -> list[int]:
 
 
 def test_dead_node_is_replaced_despite_frequent_pd_leader_changes() -> None:
-    with argosy.testing.cluster(nodes=5, seed=1) as c:
+    with argosy.testing.cluster(nodes=6, seed=1) as c:
         for key in ("b", "c", "d"):
             c.split(key)
         shorten_grace_period(c)

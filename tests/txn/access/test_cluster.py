@@ -12,11 +12,10 @@ from argosy import PermissionDenied
 from argosy.node.base.coroutine import Gather, Send
 from argosy.node.protocol.access import Denied
 from argosy.node.protocol.messages import NotLeader
-from argosy.ranges.placement.protocol.access import Grant, SetAccessRules
+from argosy.ranges.placement.protocol.access import VALID_SECONDS, Grant, SetAccessRules
 from argosy.ranges.placement.protocol.messages import GetStaleTimestamp
 from argosy.txn.access import editing
 from argosy.txn.access.acting import act_as
-from argosy.txn.access.follower import VALID_SECONDS
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 from tests.txn.access.cluster_support import cluster as cluster
 from tests.txn.access.support import ROLES, RULES, change, database_of

@@ -6,7 +6,7 @@ import pytest
 
 import argosy.testing
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.ranges.placement.protocol.access import SqlRole, User
+from argosy.ranges.placement.protocol.access import VALID_SECONDS, SqlRole, User
 from argosy.sql.storage.databases import created_databases
 from argosy.sql.storage.key_encoding import table_prefix
 from argosy.sql.storage.privileges import RecordStore
@@ -14,7 +14,6 @@ from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.access import editing, grants_follower
 from argosy.txn.access import privileges as p
 from argosy.txn.access.acting import act_as
-from argosy.txn.access.follower import VALID_SECONDS
 from argosy.txn.access.grants import DatabaseGrants
 from argosy.txn.access.rights import SpanSet
 from argosy.txn.client.database import KvDatabase

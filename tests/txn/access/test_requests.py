@@ -51,6 +51,8 @@ FOR_ANY_USER = {
     "GetStaleTimestamp",
     "GetPastTimestamp",
     "GetRoutes",
+    "GetNodeRoutes",
+    "GetKnownTimestamp",
     "FindLeader",
     "PollWatches",
     "GetConflictKey",

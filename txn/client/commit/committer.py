@@ -74,6 +74,7 @@ LARGE_COMMIT_EXTRA_SECONDS = 10.0  # added to the timeout of a commit that is se
 CHUNK_EXTRA_SECONDS = 0.5  # added again for each chunk
 WRITE_EXTRA_SECONDS = 0.0005  # and for each write, because small rows cost far more than their bytes suggest
 REFRESH_ROWS_PER_SECOND = 100_000  # the lowest rate assumed for the refresh of scanned rows (rule C5)
+COMMIT_PAUSE_SECONDS_MAX = 0.2  # between two attempts to find a coordinator
 AVOID_COORDINATOR_SECONDS = 60.0  # how long a coordinator is avoided after it was unresponsive or too slow
 ITEM_OVERHEAD_BYTES = 16  # the encoding overhead of each key
 # Replies to a CommitRequest which guarantee that the coordinator did nothing.
@@ -378,8 +379,11 @@ class TxnCommitter:
                 router.record_failure(descriptor, node, None)
                 self._avoided_until[node] = router.now() + AVOID_COORDINATOR_SECONDS
             yield Sleep(pause * (0.5 + router.rng()))
-            pause = min(pause * 2, 0.2)
-        raise Unavailable("no node accepted the commit in time; nothing was written")
+            if pause == COMMIT_PAUSE_SECONDS_MAX:  # The route may be stale, or the placement driver down.
+                yield from router.locate(primary, min(RPC_TIMEOUT_SECONDS, deadline - router.now()))
+            pause = min(pause * 2, COMMIT_PAUSE_SECONDS_MAX)
+        cause = f", and the placement driver does not respond; {QUORUM_HINT}" if router.is_pd_silent else ""
+        raise Unavailable(f"no node accepted the commit in time{cause}; nothing was written")
 
     def _send_commit(
         self, node: int, request: CommitRequest, descriptor: RangeDescriptor, timeout: float, extra_seconds: float

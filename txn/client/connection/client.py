@@ -41,6 +41,7 @@ from argosy.ranges.base.sizes import oversized_in_request, too_old
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, TimestampsResponse
+from argosy.ranges.placement.protocol.outage import GetNodeRoutes
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.connection.flow_control import SendWindows
@@ -385,7 +386,7 @@ class Client:
     def _send(self, request_id: int, instruction: Send) -> None:
         if type(instruction.message) is GetTimestamps:
             self._timestamp_waiters.setdefault(instruction.node, []).append((request_id, instruction.message.count))
-        elif type(instruction.message) is GetRoutes:
+        elif type(instruction.message) in (GetRoutes, GetNodeRoutes):
             self._send_request(
                 instruction.node,
                 (request_id, instruction.group_id, instruction.range_version, encode(instruction.message)),

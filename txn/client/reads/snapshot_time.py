@@ -1,15 +1,19 @@
 """The choice of a snapshot's timestamp, from an explicit timestamp or from a staleness in seconds.
 
-Only the oracle's leader can map a staleness to a timestamp (`ranges/placement/catalog/timestamp_oracle.py`).
+The oracle's leader maps a staleness to a timestamp (`ranges/placement/catalog/timestamp_oracle.py`). While it is down,
+the nodes supply the last one that they have received (rule PD2).
 """
 
+from functools import partial
 from math import inf
 from typing import SupportsFloat
 
 from argosy.node.base.clock import to_seconds
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.messages import Done
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX, TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.messages import STALENESS_SECONDS_MAX, GetStaleTimestamp, StaleTimestampResponse
+from argosy.ranges.placement.protocol.outage import GetKnownTimestamp, KnownTimestamp
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, Unavailable
@@ -42,13 +46,32 @@ class SnapshotTimestamps:
         router = self._router
         now, seconds = router.now(), min(float(staleness), self._max_staleness)
         if now - seconds > self._covers_until or not seconds:
-            reply = yield from router.call_pd(GetStaleTimestamp(seconds / 2), timeout)
+            query = GetStaleTimestamp(seconds / 2)
+            if seconds:
+                reply = yield from router.call_pd_or(query, partial(self._ask_nodes, now, seconds), timeout)
+            else:
+                reply = yield from router.call_pd(query, timeout)
+            if type(reply) is Done:
+                return self._cached_ts
             if type(reply) is not StaleTimestampResponse:
                 raise Unavailable(NO_TIMESTAMP_MESSAGE)
             router.observe_timestamp(reply.read_ts)
             self._max_staleness = reply.max_staleness
             self._cached_ts, self._covers_until = reply.read_ts, now - min(seconds, reply.max_staleness) / 2
         return self._cached_ts
+
+    def _ask_nodes(self, started_at: float, staleness: float, timeout: float) -> Coro[bool]:
+        """Cache the nodes' newest timestamp, and return whether it is recent enough for a snapshot of `started_at`."""
+        sent_at = self._router.now()
+
+        def accept(reply: object) -> bool:
+            if isinstance(reply, KnownTimestamp) and sent_at - reply.age > self._covers_until:
+                self._cached_ts = reply.read_ts
+                self._covers_until = sent_at - reply.age
+                self._max_staleness = reply.max_staleness
+            return started_at - min(staleness, self._max_staleness) <= self._covers_until
+
+        return self._router.ask_nodes(GetKnownTimestamp(), accept, timeout)
 
     def for_timestamp(self, read_ts: object, timeout: float) -> Coro[int]:
         """Round `read_ts` up to the maximum logical part. Raises BadInput if the result is not in the past."""

@@ -1,0 +1,94 @@
+"""The service by which a node stands in for the placement driver, with what it knows itself (rules PD1 and PD2)."""
+
+from collections.abc import Callable
+from heapq import nsmallest
+from typing import cast
+
+from argosy.node.base.codec import Message
+from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.messages import Refused
+from argosy.node.protocol.state_machine import Request
+from argosy.node.raftstore.store import Store
+from argosy.ranges.placement.protocol.messages import NodeHeartbeat, NodeHeartbeatResponse, RoutesResponse
+from argosy.ranges.placement.protocol.outage import (
+    GetKnownTimestamp,
+    GetNodeReport,
+    GetNodeRoutes,
+    KnownTimestamp,
+    NodeReport,
+)
+from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, Router
+from argosy.ranges.state.state_machine import RangeStateMachine
+
+
+class OutageService:
+    """The handler of the queries for routes, a read timestamp and the status. `store` returns the node's store.
+
+    `_read_ts` is 0, or covers every write that was acknowledged before `_covers_until` on this node's clock.
+    """
+
+    def __init__(self, store: Callable[[], Store], router: Router, max_staleness: float) -> None:
+        self._store = store
+        self._router = router
+        self._max_staleness = max_staleness
+        self._read_ts = 0
+        self._covers_until = 0.0
+
+    def services(self) -> dict[type, Callable[[Request], Coro[Message]]]:
+        """Return the handlers that the node registers, by message class."""
+        return {GetNodeRoutes: self._routes, GetKnownTimestamp: self._timestamp, GetNodeReport: self._report}
+
+    def send_heartbeat(self, heartbeat: NodeHeartbeat, timeout: float) -> Coro[object]:
+        """Send a heartbeat to the placement driver, keep the read timestamp of its reply, and return the reply."""
+        sent_at = self._router.now()
+        reply = yield from self._router.call_pd(heartbeat, timeout)
+        if type(reply) is NodeHeartbeatResponse:
+            self._read_ts = reply.read_ts
+            self._covers_until = sent_at
+        return reply
+
+    def _routes(self, request: Request) -> Coro[RoutesResponse]:
+        yield from ()
+        key = cast(GetNodeRoutes, request.message).key
+        following = [each for each in self._ranges() if each.end > key]
+        ranges = nsmallest(LOOKUP_PREFETCH_RANGES, following, key=lambda each: each.start)
+        descriptors = tuple(each.descriptor for each in ranges)
+        return RoutesResponse(descriptors, self._router.range_cache.addresses(), tuple(self._leaders(ranges).values()))
+
+    def _timestamp(self, _: Request) -> Coro[KnownTimestamp | Refused]:
+        yield from ()
+        if not self._read_ts:
+            return Refused("this node has not reached the placement driver since its start")
+        return KnownTimestamp(self._read_ts, self._age(), self._max_staleness)
+
+    def _report(self, _: Request) -> Coro[NodeReport]:
+        yield from ()
+        store = self._store()
+        leaders = self._leaders(self._ranges())
+        return NodeReport(
+            node=store.identity.node,
+            addresses=self._router.range_cache.addresses(),
+            pd_members=self._router.range_cache.pd_nodes,
+            pd_silent_seconds=self._age() if self._read_ts else None,
+            ranges=tuple(leaders),
+            served_ranges=tuple(group_id for group_id, node in leaders.items() if node == store.identity.node),
+            write_stall_reason=store.write_stall_reason(),
+        )
+
+    def _age(self) -> float:
+        """Return the longest time that can have passed since `_covers_until` on any clock."""
+        store = self._store()
+        return (store.now - self._covers_until) * (1 + store.settings.clock_rate_error)
+
+    def _ranges(self) -> list[RangeStateMachine]:
+        machines = [replica.machine for replica in self._store().replicas.by_group.values()]
+        return [each for each in machines if isinstance(each, RangeStateMachine)]
+
+    def _leaders(self, ranges: list[RangeStateMachine]) -> dict[int, int]:
+        """Return the node of each range's leader by group id, or 0 if it is unknown or the range has no quorum."""
+        store = self._store()
+        leaders = dict.fromkeys([each.group_id for each in ranges], 0)
+        for group_id in leaders.keys() - set(store.liveness.unavailable_groups().groups):
+            replica = store.replicas.by_group[group_id]
+            leaders[group_id] = store.identity.node if replica.leader_term else replica.not_leader_reply().node
+        return leaders

@@ -18,6 +18,7 @@ from argosy.node.protocol.messages import (
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import Member
 from argosy.node.raftstore import dispatcher
+from argosy.node.raftstore.dispatcher import NO_ORACLE
 from argosy.node.replica.proposal_batch import BatchWindow
 from tests.node.raftstore.dispatcher_support import TS_STEP, DispatcherStore, FakeReplica, FakeServiceRequest, request
 from tests.node.support.replica_harness import FakeMessage, ReplicaHarness, put
@@ -252,12 +253,12 @@ def test_oracle_is_not_called_when_no_timestamp_is_needed():
     ]
 
 
-def test_oracle_timeout_leaves_requests_unanswered():
+def test_oracle_timeout_refuses_the_requests():
     store = DispatcherStore()
     store.submit(timestamped_query(1), timestamped_query(2))
     store.dispatcher.assign_timestamps()
     store.answer_timestamps("timeout")
-    assert (store.delivered, store.replies) == ([], {})
+    assert (store.delivered, store.replies) == ([], {1: NO_ORACLE})
     store.dispatcher.assign_timestamps()
     assert len(store.timestamp_requests) == 1, "the clients retry, so the dispatcher does not"
 

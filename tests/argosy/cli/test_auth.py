@@ -107,3 +107,13 @@ def test_cluster_without_tls_needs_a_flag(tmp_path):
         for target in (f"--connect {address_of(db)}", f"--data {tmp_path / 'data'}"):
             assert "does not use TLS" in run(f"auth enable {target}", 1)
         run(f"auth enable --gateway-only --connect {address_of(db)}")
+
+
+def test_maximum_age_is_bounded_and_outlasts_other_changes(address):
+    for seconds in (9, 86_401):
+        run(f"auth max-age {seconds} --tls-dir root", 2)
+    assert "a revocation can take as long" in run("auth max-age 600 --tls-dir root")
+    run("auth user add root --role admin --tls-dir root")
+    assert json.loads(run("auth status --json --tls-dir root"))["max_age_seconds"] == 600
+    run("auth max-age 10 --tls-dir root")
+    assert "for 10 s" in run("auth status --tls-dir root")

@@ -258,7 +258,7 @@ def test_oracle_timeout_refuses_the_requests():
     store.submit(timestamped_query(1), timestamped_query(2))
     store.dispatcher.assign_timestamps()
     store.answer_timestamps("timeout")
-    assert (store.delivered, store.replies) == ([], {1: NO_ORACLE})
+    assert (store.delivered, store.replies) == ([], {1: NO_ORACLE, 2: NO_ORACLE})
     store.dispatcher.assign_timestamps()
     assert len(store.timestamp_requests) == 1, "the clients retry, so the dispatcher does not"
 

@@ -65,10 +65,12 @@ with argosy.testing.cluster(nodes=6, seed=1) as cluster:
     cluster.crash(leader)
     cluster.run_for(5)
     print(f"  works  an election: node {leader} crashed, and node {cluster.leader('color')} leads the range")
-    claim("consensus, and work that has its timestamp, go on", all(goes_on) and cluster.leader("color") is not None)
+    goes_on.append(works("a get, which needs no timestamp", lambda: db.get("color")))
+    claim(
+        "consensus, gets, and work that has its timestamp go on", all(goes_on) and cluster.leader("color") is not None
+    )
 
     waiting = [
-        works("a get", lambda: db.get("color")),
         works("a put", lambda: db.put("size", "large")),
         works("a split", lambda: cluster.split("m")),
     ]

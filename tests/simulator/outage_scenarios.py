@@ -74,12 +74,11 @@ def routes_from_nodes(seed):
     router = outage.database.router
     ranges = {key: outage.execute(router.locate(USER_SPACE + key, 5.0)).group_id for key in KEYS}
     served = [key for key in KEYS if sum(node in outage.others for node in outage.voters(ranges[key])) >= 2]
-    read_ts = outage.execute(router.get_timestamps())
     outage.stop_driver(silent=seed % 2 == 0)
 
     def read_all(database):
         for key in served:
-            assert (yield from database.read_at(read_ts).get(key)) == b"old"
+            assert (yield from database.get(key)) == b"old"
 
     for _ in range(2):
         outage.world.run(15)

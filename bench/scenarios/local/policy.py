@@ -53,6 +53,7 @@ class PlacementModel:
         self._rng = random.Random(SEED)
         self._advance_time()
         placements = self._random_placements() if mixed else self._copyset_placements()
+        self.cluster_view.fixed_pd_voters = REPLICAS  # The model starts settled, with groups of one size.
         self.cluster_view.set_members(PD_GROUP_ID, next(placements))
         for group_id in range(1, ranges + 1):
             voters = next(placements)

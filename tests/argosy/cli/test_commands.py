@@ -194,6 +194,7 @@ def test_status_of_a_healthy_single_node(address):
         "tolerates 0 more node failures before a range becomes unavailable",
         "survives no further failure; to survive the loss of a node, add nodes on separate machines: there is 1, and 3 "
         "are needed",
+        "placement driver: node 1; 0 more members can fail",
     ]
     assert run_json(address, "status")["healthy"] is True
 

@@ -83,6 +83,22 @@ def test_every_failed_write_names_the_placement_driver(delay):
         assert "placement driver" in str(error)
 
 
+def test_failing_writes_do_not_hold_up_the_gets_of_their_key():
+    outage = OutageCluster(1)
+    database = outage.database
+    transaction = database.begin()
+    transaction.put(KEYS[0], outage.execute(transaction.get(KEYS[0])))
+    outage.stop_driver()
+    outage.execute(database.get(KEYS[0]))
+    for write in (transaction.commit(), *[database.put(KEYS[0], b"new") for _ in range(50)]):
+        outage.admin_client.spawn(outcome_of(write))
+    for _ in range(30):
+        outage.world.run(0.5)
+        started = outage.world.now
+        assert outage.execute(database.get(KEYS[0])) == b"old"
+        assert outage.world.now - started < 2
+
+
 def test_nodes_report_the_outage():
     outage = OutageCluster(1)
     outage.stop_driver(silent=True)

@@ -35,7 +35,7 @@ from argosy.ranges.placement.protocol.admin import (
     MoveLeader,
 )
 from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
-from argosy.ranges.placement.protocol.messages import ClusterSettings, GetTimestamps, RelayTimestamps, SetPdVoters
+from argosy.ranges.placement.protocol.messages import ClusterSettings, GetTimestamps, RelayTimestamps
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.state.state_machine import RangeState
 from argosy.runtime.addresses import SavedAddresses
@@ -193,8 +193,6 @@ class MeteredCluster:
         """Join the nodes, and wait until each range's first holder leads it and the placement driver is replicated."""
         router = self._admin.client.router
         membership = MembershipAdmin(self._cluster, self._admin.spawn, router, allow_eager=False)
-        # The placement driver must not grow during the measurement. Its followers take no part in a put.
-        yield from router.call_pd(SetPdVoters(REPLICAS), REQUEST_SECONDS)
         cluster_view = self._cluster_view()
         # The scheduler does not even out the replica counts of nodes that it believes slow.
         cluster_view._slow_nodes.update({each.node: inf for each in self._nodes})
@@ -214,7 +212,7 @@ class MeteredCluster:
             misplaced = [MoveLeader(group_id, node) for group_id, node in wanted.items() if leaders[group_id] != node]
             if misplaced:
                 yield from Gather(tuple(router.call_pd(each, REQUEST_SECONDS) for each in misplaced))
-            elif getattr((yield from router.call_pd(GetClusterStatus(), REQUEST_SECONDS)), "fault_tolerance", 0):
+            elif getattr((yield from router.call_pd(GetClusterStatus(), REQUEST_SECONDS)), "healthy", False):
                 return
 
     def _list_leaders(self) -> Coro[dict[int, int]]:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 import argosy
 import argosy.testing
 from argosy.node.protocol.messages import Done
+from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveReplica
 from argosy.ranges.placement.protocol.messages import SetPdVoters
 from examples.consensus.claims import claim
@@ -42,10 +43,12 @@ with argosy.testing.cluster(nodes=6, seed=1) as cluster:
     # These internal interfaces shrink the placement driver from five nodes to three, and move the data off them.
     db.runner.run(db.router.call_pd(SetPdVoters(3), 10))
     cluster.run_for(10)
-    db.runner.run(db.router.refresh_pd_nodes())
+    descriptor = db.runner.run(db.router.locate(USER_SPACE, 10))
+    assert descriptor is not None
+    holders = {each.node for each in descriptor.replicas}
     pd_nodes = sorted(db.router.range_cache.pd_nodes)
     other_nodes = [node for node in cluster.nodes if node not in pd_nodes]
-    for source, target in zip(pd_nodes, other_nodes, strict=True):
+    for source, target in zip(holders - set(other_nodes), set(other_nodes) - holders, strict=True):
         while type(db.runner.run(db.router.call_pd(MoveReplica(RANGE, source, target), 10))) is not Done:
             cluster.run_for(1)
     db.get("color")

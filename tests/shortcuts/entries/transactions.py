@@ -28,9 +28,9 @@ GRANT_ENTRIES = {
 }
 
 
-def _compare_with_stored(hook, state, key: bytes, value: bytes | None):
+def _compare_with_stored(hook, state, key: bytes, value: bytes | None, ts: int = 0):
     """Compare a value with that of a range key at a transaction's snapshot, unless a fault prevents the read."""
-    result = yield from state._router.call(key, ReadRequest((key,), state.start_ts), state.timeout)
+    result = yield from state._router.call(key, ReadRequest((key,), ts or state.start_ts), state.timeout)
     if type(result.reply) is ReadResponse:
         hook.compare(value, result.reply.values[0], key)
 
@@ -50,7 +50,11 @@ def _audit_presumed_pin(hook, original, compiled, params, schema, state):
 def _audit_early_value(hook, original, state, keyspace, key, *arguments):
     range_key = keyspace.range_key(key)
     if range_key in state._prefetched:
-        yield from _compare_with_stored(hook, state, range_key, state._prefetched[range_key])
+        value = state._prefetched[range_key]
+        lock = state.locks and state.locks.wanted.get(range_key)
+        # A row that is read again may have lost its lock. The commit checks it from the time of that lock (rule N14).
+        is_reread = state.is_read_committed and lock and lock.is_value_known and lock.value == value
+        yield from _compare_with_stored(hook, state, range_key, value, lock.valid_from if is_reread else 0)
     return (yield from original(state, keyspace, key, *arguments))
 
 

@@ -9,7 +9,9 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span, after_prefix
+from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.locks import requests
 from argosy.txn.client.locks.key_log import KeyLog
 from argosy.txn.client.locks.locker import Locker
@@ -38,7 +40,7 @@ from argosy.txn.contention.modes import (
     conflicts,
     with_weaker,
 )
-from argosy.txn.protocol.config import CHECK_KEYS_MAX
+from argosy.txn.protocol.config import CHECK_KEYS_MAX, TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.protocol.replies import CHANGED, PRESENT
 from argosy.txn.requests.check import MUST_EXIST
@@ -250,7 +252,7 @@ class HeldLocks:
         keys = message.keys
         self.logged_spans = coalesce_spans([*self.logged_spans, (min(keys), max(keys) + b"\x00")], LOGGED_SPANS_MAX)
         try:
-            reply = yield from self._send(message, demand, is_bulk=True)
+            reply = yield from self._send_in_bulk(message, demand)
         except requests.GaveUp as gave_up:
             keys = keys[: message.limit or None]
             if gave_up.may_write:
@@ -284,6 +286,13 @@ class HeldLocks:
         else:
             result.is_stale |= reply.waited
         return len(reply.states)
+
+    def _send_in_bulk(self, message: LockKeys, demand: Demand) -> Coro[KeysLocked | None]:
+        """Send like `_send`. A node of release 0.4.0 has no pages and never gives way, so it gets only so many keys."""
+        is_large = self.position >= TRANSACTION_KEYS_MAX
+        if is_large and not (yield from has_cluster_version(self._locker.database, PLANES_VERSION)):
+            return (yield from requests.check_without_locks(self._router, message, self._state.timeout))
+        return (yield from self._send(message, demand, is_bulk=True))
 
     def _want_in_bulk(self, log: KeyLog, since_ts: dict[bytes, int], demand: Demand) -> None:
         may_need_mark = bool(demand.modes & EXCLUSIVE_MODES) and not demand.will_write

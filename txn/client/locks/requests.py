@@ -17,6 +17,7 @@ from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.locks.records import Lock
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.lock_messages import (
+    NO_ROOM,
     KeysLocked,
     LockBlocked,
     LockKeys,
@@ -134,6 +135,19 @@ def lock_or_give_up(locker: Locker, message: LockKeys, wait_seconds: float) -> C
         raise GaveUp(may_write=not isinstance(error, PermissionDenied)) from None
     finally:
         locker.patience -= clock() - started_at
+
+
+def check_without_locks(router: Router, message: LockKeys, timeout: float) -> Coro[KeysLocked | None]:
+    """Return the reply of a node without room, but do not wait for holders. Returns None if the range has changed."""
+    keys = message.keys[: message.limit or None]
+    query = CheckKeys(keys, (message.since_ts,) * len(keys), 0)
+    result = yield from router.call(message.at, query, timeout, follow_range_change=False)
+    if result.reply is MOVED:
+        return None
+    if type(result.reply) is not KeysChecked:
+        raise _failure(result)
+    router.observe_timestamp(result.reply.read_ts)
+    return KeysLocked(result.reply.read_ts, bytes([each | NO_ROOM for each in result.reply.states]), waited=False)
 
 
 def check_keys(router: Router, since_ts: Mapping[bytes, int], state: TxnState) -> Coro[dict[bytes, int]]:

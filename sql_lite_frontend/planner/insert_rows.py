@@ -8,6 +8,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.rules import rules_of
@@ -128,11 +129,19 @@ class InsertRows:
             # A NULL can stand for the next value only where no row can be given a NULL of its own.
             unambiguous = column.not_null or position not in self._given
             fits = column.type is Type.INTEGER and (not column.declared or sequence == column.sequence)
-            if is_row_key or (sequence and unambiguous and fits):
+            if is_row_key or (sequence and unambiguous and fits and not self._reads_own_value()):
                 self._generated[position] = plan.GeneratedValue(position, sequence, is_row_key)
             is_filled = position in self._generated or column.generated
             self._defaults[position] = Constant(None, column.type) if is_filled else bind_default(column, self._context)
         return self._defaults[position]
+
+    def _reads_own_value(self) -> bool:
+        """Return whether a default or a single row calls `currval`, which must see the draws of earlier columns."""
+        if self._rules.null_generates_key:
+            return False
+        rows = self._statement.rows
+        in_row = len(rows) == 1 and any(each.name == "currval" for each in find_nodes(rows[0], ast.Call))
+        return in_row or any("currval" in each.default_text.lower() for each in self._columns)
 
 
 def target_positions(statement: ast.Insert, table: Table, width: int) -> Sequence[int]:

@@ -12,7 +12,6 @@ from tests.postgres_differential.values import KINDS, Statement
 NUMERIC, TIME = KINDS["numeric"].oid, KINDS["time"].oid
 _ARRAYS = {kind.oid for name, kind in KINDS.items() if name.endswith("[]")}
 _FLOATS = {KINDS["float4"].oid: "!f", KINDS["float8"].oid: "!d"}
-_PADDED = {1042, 1014}  # bpchar and its array
 _FIRST_USER_OID = 16384  # Each server numbers the types that a user has created in its own way.
 _INTERVAL_YEARS_MAX = 2_700_000
 _ROWS_SHOWN = 12
@@ -116,8 +115,6 @@ def _documented_value(sent: str, ours: Answer, theirs: Answer, version: int) -> 
         return "numeric"
     if ours.state == "42883" and "inet" in ours.message:
         return "inet"
-    if ours.types == theirs.types and set(ours.types) & _PADDED and re.search(r"coalesce|CASE|\|\|", sent):
-        return "bpchar without a length"
     if "json_strip_nulls" in sent and re.fullmatch(r'-0|\de-?\d|{"a":1,"a":2}', text):
         return "json"
     if version < 160000 and " ^ " in sent and ours.types == theirs.types == (NUMERIC,):

@@ -164,7 +164,7 @@ class Expressions:
         if depth <= 0 or self.rng.random() < 0.25:
             return self.leaf(kind)
         # A choice between char(n) of different lengths drops the padding, which is a documented difference.
-        forms = TOTAL.get(kind, []) * 3 + CHOICES * (kind != "bpchar")
+        forms = TOTAL.get(kind, []) * 3 + CHOICES
         return f"({self.expand(self.rng.choice(forms), lambda each: self.total(each, depth - 1), kind)})"
 
     def partial(self, forms):

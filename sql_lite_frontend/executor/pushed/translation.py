@@ -10,6 +10,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.aggregate import PLANNED_AGGREGATES
 from argosy.sql.planner import plan
+from argosy.sql.planner.binding.coercion import may_hide_padding
 from argosy.sql.pushdown.checker import check_program
 from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation, program_name
 from argosy.sql.pushdown.program import (
@@ -98,7 +99,10 @@ def push_aggregation(node: plan.GroupBy) -> Pushdown | None:
     if any(each.name not in PARTIAL_AGGREGATES or each.distinct or each.order for each in node.aggregates):
         return None
     partials = partial_aggregates(node)
-    if not all(_is_pushable(each) for each in (scan.condition, *node.keys, *(each for _, each in partials)) if each):
+    outputs = (*node.keys, *(each for _, each in partials if each))
+    if any(may_hide_padding(part) for each in outputs for part in nodes.walk(each)):  # A node would drop the spaces.
+        return None
+    if not all(_is_pushable(each) for each in (scan.condition, *outputs) if each):
         return None
     return _translate(scan, scan.condition, node.keys, partials, None)
 

@@ -199,7 +199,8 @@ def _fill(args: Arguments, site: Site) -> Expression | None:
     if len(args) not in (2, 3) or args[0].type.element or is_untyped(args[0]):
         return None
     dimensions = (implicit(each, INT4.array, site) for each in args[1:])
-    return _call("array_fill", (args[0], *dimensions), type_of(args[0]).array.info, shapes.fill, False)
+    kind = type_of(args[0])
+    return _call("array_fill", (implicit(args[0], kind, site), *dimensions), kind.array.info, shapes.fill, False)
 
 
 def _to_string(args: Arguments, site: Site) -> Expression | None:

@@ -32,6 +32,8 @@ _CLOCKS: dict[str, Callable[[sources.Environment], float]] = {
     "clock_timestamp": sources.present_time,
 }
 # The keywords that are calls without parentheses, unless a column has that name.
+CLOCK_LITERAL = "clock literal "  # It marks a literal such as 'now', which a definition must replace by its value.
+RELATIVE_DAYS = {"today": 0, "tomorrow": 1, "yesterday": -1}
 CLOCK_KEYWORDS = {
     "current_timestamp": Type.TIMESTAMPTZ,
     "current_date": Type.DATE,

@@ -26,7 +26,7 @@ from argosy.sql.base.values import normalize_numeric, too_many_digits
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
 from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.pg_library.conversions import find_conversion, from_string, is_implicit, over_elements
-from argosy.sql.planner.binding.clock import transaction_time
+from argosy.sql.planner.binding.clock import CLOCK_LITERAL, RELATIVE_DAYS, transaction_time
 from argosy.sql.planner.binding.coercion import bind_parameter, may_hide_padding, strict, to_client_type, to_result
 from argosy.sql.planner.binding.composites import field_at, is_row_constructor, make_row
 from argosy.sql.planner.binding.session import call_system_function
@@ -35,8 +35,8 @@ from argosy.sql.planner.domains import within_domains
 from argosy.sql.planner.pg_rules.date_order import ordered_conversion
 
 TEXT, BOOLEAN = TypeInfo(Type.TEXT, True), TypeInfo(Type.BOOLEAN, True)
+_FROM_CHAR = "from_char_"
 _ROUNDED = "rounded_literal"
-_RELATIVE_DAYS = {"today": 0, "tomorrow": 1, "yesterday": -1}
 
 
 def is_untyped(value: Expression) -> bool:
@@ -84,19 +84,21 @@ def _apply(
     return replace(conversion, declared=result.declared, variant=(source,) if is_hidden else None)
 
 
-def keeping_padding(value: Expression, target: Typed) -> Expression:
-    """Return a char(n) value for a parameter or a result of stored code, whose type has lost its length."""
+def _keeping_padding(value: Expression, target: TypeInfo) -> Expression:
+    """Convert a value of char(n) to `bpchar`, which has no length that could restore its spaces."""
     length = padded_length(value.declared)
-    if not length or target.declared != Char():
-        return value
-    keep = elementwise(partial(keep_padding, length), value.type)
-    return replace(strict(f"from_char_{length}", (value,), value.type, keep), declared=target.declared)
+    return _apply(f"{_FROM_CHAR}{length}", elementwise(partial(keep_padding, length), value.type), (value,), target)
+
+
+def ignoring_padding(value: Expression) -> Expression:
+    """Undo that conversion on an operand of a comparison, so that an index applies."""
+    return value.arguments[0] if isinstance(value, Operation) and value.name.startswith(_FROM_CHAR) else value
 
 
 def _convert(value: Expression, conversion: Conversion, target: TypeInfo, site: Site) -> Expression:
     if conversion.function is None and value.type is target.type:
         if may_hide_padding(value) and not isinstance(target.declared, Char):
-            value = strict("without_padding", (value,), value.type, elementwise(str, value.type))
+            value = _apply("without_padding", elementwise(str, value.type), (value,), TypeInfo(value.type))
         return relabel(value, target.declared)
     if site.source is not None and not conversion.zoned:
         conversion = ordered_conversion(value, target) or conversion
@@ -114,7 +116,7 @@ def _clock_word(text: str, target: TypeInfo) -> str:
     word = text.strip().lower()
     is_moment = target.type in TEMPORAL_TYPES
     return (
-        word if (word == "now" and target.type is Type.TIME) or (is_moment and word in ("now", *_RELATIVE_DAYS)) else ""
+        word if (word == "now" and target.type is Type.TIME) or (is_moment and word in ("now", *RELATIVE_DAYS)) else ""
     )
 
 
@@ -131,7 +133,7 @@ def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
     if word := _clock_word(text, target):
         value = transaction_time(replace(site, name=f"'{word}'").environment)
         if word != "now":
-            today, days = coerce(value, TypeInfo(Type.DATE), Mode.EXPLICIT, site), timedelta(_RELATIVE_DAYS[word])
+            today, days = coerce(value, TypeInfo(Type.DATE), Mode.EXPLICIT, site), timedelta(RELATIVE_DAYS[word])
             value = strict(word, (today,), Type.DATE, lambda day: day + days)
         return coerce(value, target, Mode.EXPLICIT, site)
     if ordered := ordered_conversion(Constant(text, Type.TEXT), target):
@@ -173,6 +175,8 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
     value = to_client_type(value) if value.type in (Type.ANY, Type.EXACT_REAL) else value
     if value.type is target.type and value.declared == target.declared:
         return value
+    if value.type is target.type and padded_length(value.declared) and target.declared == Char():
+        return _keeping_padding(value, target)
     if target.type is RECORD and (kind := composite_of(target)) and _is_anonymous_row(value):
         return _row_to_composite(value, kind, mode, site)
     if value.type is target.type and target.declared is None and composite_of(value):
@@ -226,7 +230,11 @@ def _to_base_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -
     read_as = target if modifier_affects_reading(target) else kind.info
     match value:
         case Constant(text, Type.UNKNOWN):
-            return _from_literal(text, read_as, site)
+            read = _from_literal(text, read_as, site)
+            if not _clock_word(text, read_as):
+                return read
+            arguments = read, Constant(CLOCK_LITERAL + text, Type.TEXT)
+            return replace(strict("clock_literal", arguments, read.type, lambda time, _: time), declared=read.declared)
         case Constant(text, Type.TEXT) if mode is Mode.EXPLICIT and _clock_word(text or "", target):
             return _from_literal(text, kind.info, site)  # Old dumps write CURRENT_DATE as ('now'::text)::date.
     if value.type is Type.UNKNOWN:

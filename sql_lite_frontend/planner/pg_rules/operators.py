@@ -30,6 +30,7 @@ from argosy.sql.planner.pg_rules.casts import (
     bare,
     coerce,
     common_type,
+    ignoring_padding,
     implicit,
     is_untyped,
     type_of,
@@ -87,7 +88,10 @@ def comparable(left: Expression, right: Expression, site: Site) -> tuple[Express
         kind = None
     if has_own_order(left) and site.name in ("<", "<=", ">", ">="):
         return in_sort_order(left), in_sort_order(right)
-    return (bare(left), bare(right)) if kind is None else (implicit(left, kind, site), implicit(right, kind, site))
+    left, right = (
+        ignoring_padding(bare(each) if kind is None else implicit(each, kind, site)) for each in (left, right)
+    )
+    return left, right
 
 
 def _compare(name: str, left: Expression, right: Expression) -> Operation:

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from argosy.sql.base.datatypes.builtin.text import Char
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression.nodes import Field, ImplicitField
 from argosy.sql.parser import ast
@@ -10,6 +11,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binder import spelling_of
 from argosy.sql.planner.binding.argosy_operations import bind_call
 from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.binding.site import Site
 
 FieldPair = tuple[Field, Field]
 
@@ -71,7 +73,7 @@ def _named(fields: Sequence[Field], column: ast.Column) -> list[Field]:
 
 def merge_columns(joined: Relation, pairs: Sequence[FieldPair], join: ast.Join) -> Relation:
     """Let each common column appear once. PostgreSQL lists the common columns first."""
-    merged = _merge_in_place(joined, pairs, join.kind, join.table.location)
+    merged = _merge_in_place(joined, pairs, join)
     if not pairs or not rules_of(join.dialect).lists_common_columns_first:
         return merged
     others = [each for each in joined.visible if not any(each in pair for pair in pairs)]
@@ -79,15 +81,21 @@ def merge_columns(joined: Relation, pairs: Sequence[FieldPair], join: ast.Join) 
     return replace(merged, listed=(*(common[left.name] for left, _ in pairs), *others))
 
 
-def _merge_in_place(joined: Relation, pairs: Sequence[FieldPair], kind: str, location: int) -> Relation:
+def _merge_in_place(joined: Relation, pairs: Sequence[FieldPair], join: ast.Join) -> Relation:
     """Let each common column appear once, in the place of its left field.
 
     In a RIGHT or FULL JOIN the left field may be padding, so a new field takes the value of the side that has one.
     """
     hidden = joined.hidden | {right for _, right in pairs}
-    if kind not in ("right", "full") or not pairs:
+    if join.kind not in ("right", "full") or not pairs:
         return replace(joined, hidden=hidden)
-    values = [bind_call("coalesce", pair, location) for pair in pairs]
+    site = Site("USING", join.table.location)
+    values = []
+    for pair in pairs:
+        is_char = all(isinstance(each.declared, Char) for each in pair)  # Each side keeps the padding of its length.
+        values.append(
+            bind_call("coalesce", rules_of(join.dialect).unify(pair, site) if is_char else pair, site.location)
+        )
     merged = {
         left: Field(left.name, value.type, value.nullable, declared=value.declared)
         for (left, _), value in zip(pairs, values, strict=True)

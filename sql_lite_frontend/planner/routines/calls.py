@@ -249,7 +249,7 @@ def _arguments(
     function: Function, positions: Sequence[int], args: Sequence[Expression], binder: Binder, site: Site
 ) -> list[Expression]:
     """Return a value of the right type for each input parameter."""
-    from argosy.sql.planner.pg_rules.casts import coerce_to_declared, keeping_padding
+    from argosy.sql.planner.pg_rules.casts import coerce_to_declared
     from argosy.sql.planner.pg_rules.resolution import bind_postgres_call
 
     values = []
@@ -262,5 +262,5 @@ def _arguments(
             items = tuple(coerce_to_declared(each, element, Mode.IMPLICIT, site) for each in given)
             given = [bind_postgres_call("array", items, site)]
         value = given[0] if given else binder.bind(function.defaults[at])
-        values.append(coerce_to_declared(keeping_padding(value, kind), kind, Mode.ASSIGNMENT, site))
+        values.append(coerce_to_declared(value, kind, Mode.ASSIGNMENT, site))
     return values

@@ -20,7 +20,7 @@ from argosy.sql.planner.binding.composites import FIELD_OF, field_at, is_expansi
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.columns import coerce_to_column
 from argosy.sql.planner.domains import within_domains
-from argosy.sql.planner.pg_rules.casts import TEXT, coerce, coerce_to_declared, keeping_padding
+from argosy.sql.planner.pg_rules.casts import TEXT, coerce, coerce_to_declared
 from argosy.sql.storage.catalog import Column
 
 _TAKES_VARIABLES = ast.Query | ast.Write | ast.WithWrites | CreateTableAs | ast.Explain
@@ -129,7 +129,7 @@ def assigned(value: Expression, target: TypeInfo, site: Site) -> Expression:
     if target.type is Type.ANY:
         return coerce_to_column(Column(site.name, Type.ANY, False), value, -1)
     try:
-        return coerce_to_declared(keeping_padding(value, target), target, Mode.ASSIGNMENT, site)
+        return coerce_to_declared(value, target, Mode.ASSIGNMENT, site)
     except SqlError as error:
         if error.state not in ("42804", "42846"):
             raise

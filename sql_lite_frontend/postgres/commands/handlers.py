@@ -320,7 +320,7 @@ class Commands:
             query = cached_statement(
                 text, ast.Select(tuple(casts), None, dialect=Dialect.POSTGRES), portal.prepared.parameter_types
             )
-            result = yield from self._transactions.execute_parsed(query, portal.values)
+            result = yield from self._transactions.execute_parsed(replace(query, for_client=False), portal.values)
             (values,) = result.next_nowait() or Rows()
         portal.command = prepared.tag
         try:

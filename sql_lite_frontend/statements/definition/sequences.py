@@ -17,12 +17,11 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.planner.columns import column_position
 from argosy.sql.planner.stored.defaults import (
-    default_relations,
     default_sequence,
     nextval_text,
-    relations_in_defaults,
     used_sequences,
 )
+from argosy.sql.statements.schema.literal_names import release_literals
 from argosy.sql.statements.schema.views import follow_rename
 from argosy.sql.storage.catalog import Column, Schema, Sequence, Table
 from argosy.sql.storage.catalog_dependency import find_by_term
@@ -217,11 +216,7 @@ def drop_sequence(name: str, cascade: bool, state: TransactionState, rng: Rng) -
     """Drop a sequence. To drop it with its owner, remove the owner from the catalog first. Raises 42P01 or 2BP01."""
     sequence = yield from require_sequence(name, Schema(caching=False), state.transaction)
     yield from _replace_in_columns(name, "", state, rng, cascade)
-    for table in (yield from find_by_term(state.transaction, TABLES, relations_in_defaults, name)) if cascade else ():
-        columns = (
-            replace(each, default_text="") if name in default_relations(each) else each for each in table.columns
-        )
-        put_table(replace(table, columns=tuple(columns)), state.transaction, rng)
+    yield from release_literals(name, cascade, state.transaction, rng)
     state.transaction.delete(sequence_key(name))
     _drop_counter(sequence, state)
     bump_catalog_version(state.transaction, rng)

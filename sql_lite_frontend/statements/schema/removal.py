@@ -11,6 +11,7 @@ from argosy.sql.parser.schema.changes import Drop, Truncate
 from argosy.sql.statements.definition.foreign_keys import has_references
 from argosy.sql.statements.definition.sequences import change_sequence, drop_sequence
 from argosy.sql.statements.schema.context import CASCADE_HINT, SchemaContext, dependency_error
+from argosy.sql.statements.schema.literal_names import release_literals
 from argosy.sql.statements.schema.storage import discard_storage, empty_table, with_rebuilt_indexes
 from argosy.sql.statements.schema.views import dependent_views, drop_view
 from argosy.sql.storage.catalog import ForeignKey, Index, Table
@@ -46,6 +47,8 @@ def drop(context: SchemaContext, statement: Drop) -> Coro[None]:
         else:
             table = yield from _drop_table(context, each, names, statement)
             sequences += [column.sequence for column in table.columns if column.sequence]
+    for each in () if context.rules.accepts_sqlite_scripts else targets:  # Those drop a table to create it again.
+        yield from release_literals(each.name, statement.cascade, context.transaction, context.rng)
     for name in sequences:
         yield from drop_sequence(name, statement.cascade, context.state, context.rng)
 

@@ -24,14 +24,14 @@ from argosy.sql.planner.context import PlanContext, QueryPlan
 from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.enums import resolve_types
+from argosy.sql.planner.stored.moments import with_fixed_clock
 from argosy.sql.planner.stored.views import expand_views, load_views, parse_view_query
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
-from argosy.sql.statements.schema.literal_names import follow_in_literals
+from argosy.sql.statements.schema.literal_names import delete_view, follow_in_literals
 from argosy.sql.statements.schema.source_text import rename_at, replace_table
 from argosy.sql.storage.catalog import Column, Table, View
 from argosy.sql.storage.catalog_searches import views_reading
-from argosy.sql.storage.catalog_writes import Rng, allocate_id, bump_catalog_version, put_view
-from argosy.sql.storage.key_encoding import view_key
+from argosy.sql.storage.catalog_writes import Rng, allocate_id, put_view
 from argosy.txn.client.transaction import KvTransaction
 
 Meaning = list[object]  # a plan without its names, in which each column of a table is identified by its id
@@ -48,7 +48,8 @@ def create_view(context: SchemaContext, statement: changes.CreateView) -> Coro[N
         yield from context.require_unused(name, location)
     if name in (yield from load_views(statement.query, context.schema, transaction)):
         raise SqlError("42P17", f"view {name} cannot read itself", location)
-    query, _ = yield from bind_query(context, statement.query)
+    query, meaning = yield from bind_query(context, statement.query)
+    statement = replace(statement, text=with_fixed_clock(statement.text, meaning, context.state.environment()))
     columns = result_columns(context, query, statement.columns, location)
     view = View(old.id if old else (yield from allocate_id(transaction)), name, "", columns)
     if old is None:
@@ -112,10 +113,7 @@ def dependent_views(context: SchemaContext, name: str) -> Coro[list[View]]:
 
 def drop_view(context: SchemaContext, name: str) -> Coro[None]:
     """Drop a view and all views that read it."""
-    context.transaction.delete(view_key(name))
-    bump_catalog_version(context.transaction, context.rng)
-    for each in (yield from dependent_views(context, name)):
-        yield from drop_view(context, each.name)
+    return delete_view(name, context.transaction, context.rng)
 
 
 def follow_rename(old: str, new: str, transaction: KvTransaction, rng: Rng) -> Coro[None]:

@@ -68,7 +68,8 @@ def _domain(context: SchemaContext, statement: CreateType, type_id: int, name: s
     domain = Domain(type_id, name, TypeInfo(value.type, True, value.declared), value.not_null, default)
     if value.default is not None:
         column = Column(bare_name(name), value.type, False, declared=base_type(value).declared, domain=inherited)
-        yield from with_default(column, value.default, default, context.state, value.location)
+        column = yield from with_default(column, value.default, default, context.state, value.location)
+        domain = replace(domain, default=column.default_text or column.default_source or default)
     checks = dict[str, str]()
     for wanted, text in statement.checks:
         if wanted in checks:

@@ -138,21 +138,30 @@ class Char(Varchar):
             raise SqlError("42601", f"the length of CHAR must be 1 to {CHAR_LENGTH_MAX}", location)
         return super().with_sizes(name, sizes, location)
 
+    def postgres_fit(self, explicit: bool = False) -> Converter | None:
+        return super().postgres_fit(explicit) if self.length else _hide_spaces
+
     def writer(self, zone: tzinfo = UTC) -> Writer:
         return methodcaller("ljust", self.length) if self.length else with_padding
 
 
 class PaddedText(str):
-    """A CHAR(n) value that stored code passes on without its type's length. It is written with that `length`."""
+    """A value of CHAR without a length, less its trailing spaces. It is written with its own `length`."""
 
     length: int
 
 
-def keep_padding(length: int, text: str) -> PaddedText:
+def keep_padding(length: int, text: str) -> str:
     """Return a value of CHAR(length) as one of CHAR without a length."""
+    if len(text) >= length:
+        return text
     value = PaddedText(text)
     value.length = length
     return value
+
+
+def _hide_spaces(text: str) -> str:
+    return keep_padding(len(text), text.rstrip(" ")) if text.endswith(" ") else text
 
 
 def with_padding(text: str) -> str:

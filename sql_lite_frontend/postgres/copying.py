@@ -247,6 +247,7 @@ class CopyIn:
         else:
             self._decoder = _TextDecoder(columns, self._options, self._style)
         self._rows, self._bytes = Rows(), 0
+        self._start_ts = state.transaction.start_ts
         self._whole: LongStatement | None = None
         self._rows_max = self._engine.load_limits.delete_keys // (1 + len(table.indexes))
         yield from fire_statement_triggers(table, "INSERT", True, state)
@@ -319,7 +320,7 @@ class CopyIn:
         self._rows_max = INSERT_ROWS if rows else self._rows_max
         state = self._transactions.state
         assert state is not None, "a COPY runs in an open transaction"
-        whole = self._whole = self._whole or LongStatement(state.transaction)
+        whole = self._whole = self._whole or LongStatement(state.transaction, self._start_ts)
         try:
             for start in range(0, len(rows), INSERT_ROWS):
                 self.count += yield from within(partial(self._insert_batch, rows[start : start + INSERT_ROWS]))

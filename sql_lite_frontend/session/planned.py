@@ -176,10 +176,11 @@ class _OnSnapshot:
 class LongStatement:
     """A statement whose rows are written in several parts, as those of COPY are. Its `events` wait for its end."""
 
-    def __init__(self, transaction: SqlTransaction) -> None:
+    def __init__(self, transaction: SqlTransaction, start_ts: int) -> None:
         self.events: list[TableEvents] = []
         self.savepoint = transaction.open_savepoint()  # The caller releases it. After an error, the rollback does.
         self.reader = transaction.as_of(self.savepoint)  # Code that is not volatile sees none of the statement's rows.
+        self.reader.statement_ts = start_ts if transaction.state.is_read_committed else 0
 
 
 def execute_batches(

@@ -21,6 +21,7 @@ class SqlTransaction(KvTransaction):
     def __init__(self, published: KvTransaction) -> None:
         super().__init__(published.state, published.committer, published.keyspace, published.database)
         self.published = published
+        self.statement_ts = 0  # the snapshot of a view that outlasts the parts of a long READ COMMITTED statement
         self.loading: UnpublishedStorage | None = None
 
     def as_of(self, savepoint: Savepoint) -> "SqlTransaction":

@@ -11,6 +11,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.locks import reading_at
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, SpillFile, Spool
 from argosy.sql.executor.stored_code import require_commit
 from argosy.sql.executor.transaction_state import TransactionState
@@ -103,6 +104,9 @@ def execute_inside(
             result = yield from _utility(parsed, values, engine, state)
         return (yield from _read(result, limit, state))
 
+    if reader is not None and reader.statement_ts:
+        with reading_at(state.transaction, reader.statement_ts):
+            return (yield from body(state))
     return (yield from inside(body, state, is_new_command))
 
 

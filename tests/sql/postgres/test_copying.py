@@ -3,8 +3,9 @@
 import pytest
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.storage.login_settings import LoginSettings
 from argosy.sql.storage.unpublished.storage import LoadLimits
-from tests.sql.support.postgres_client import simple_query
+from tests.sql.support.postgres_client import PostgresClient, simple_query
 
 COLUMNS = "k integer PRIMARY KEY, v varchar(9), at timestamptz, a integer[], n numeric(4, 1)"
 
@@ -93,3 +94,18 @@ def test_a_stable_default_sees_no_row_of_its_copy(pg, monkeypatch, is_new_table)
     pg.answers("COPY lap (id) FROM STDIN", [b"1\n2\n3\n4\n5\n"])
     pg.answers("COPY lap (id) FROM STDIN", [b"6\n7\n8\n"])
     assert pg("SELECT seen FROM lap ORDER BY id") == [(0,)] * 5 + [(5,)] * 3
+
+
+def test_a_stable_default_keeps_the_snapshot_of_the_copy(pg):
+    pg(
+        "CREATE TABLE rates (n int);"
+        " CREATE FUNCTION rate() RETURNS bigint STABLE LANGUAGE sql AS 'SELECT count(*) FROM rates'"
+    )
+    pg("CREATE TABLE priced (k int, rate bigint DEFAULT rate())")
+    session = PostgresClient(pg.engine, pg.wait, LoginSettings(postgres_defaults=True)).session
+    portal = session.open(session.parse("COPY priced (k) FROM STDIN")[0])
+    pg.wait(session.execute(portal, 0, True))
+    pg("INSERT INTO rates VALUES (1); CREATE TABLE unrelated ()")
+    pg.wait(session.copy_data(portal, b"1\n2\n"))
+    pg.wait(session.copy_done(portal))
+    assert pg("TABLE priced") == [(1, 0), (2, 0)]

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
 
 GENERATIONS_MAX = 8  # Transactions that set the same values share their generations of the settings.
-LAST_VALUE: Final = "lastval"
+LAST_COUNTER: Final = "last counter"
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +108,7 @@ class SessionState:
 
     `settings` is the generation that is in effect now. `counters` is shared with the engine's other sessions.
     `locker` is firm if the session has PostgreSQL's isolation levels, and waits for locks without a limit of its own.
-    `drawn` holds the result of `currval` by counter id, and that of `lastval` under LAST_VALUE.
+    `drawn` holds the result of `currval` by counter id, and the id for `lastval` under LAST_COUNTER.
     `modes` and `savepoint` belong to the open transaction.
     """
 
@@ -174,7 +174,7 @@ class SessionState:
     def note_drawn(self, counter_id: int, value: int) -> None:
         """Let `currval` and `lastval` report a value."""
         self.undo.put(Effect.DRAWN_VALUES, self.drawn, counter_id, value)
-        self.undo.put(Effect.DRAWN_VALUES, self.drawn, LAST_VALUE, value)
+        self.undo.put(Effect.DRAWN_VALUES, self.drawn, LAST_COUNTER, counter_id)
 
     def assign(self, name: str, value: str, local: bool, state: "TransactionState | None") -> None:
         """Give a setting a checked value for the session or, if `local`, for the rest of the transaction."""

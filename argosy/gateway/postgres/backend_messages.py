@@ -95,7 +95,8 @@ def copy_response(kind: bytes, is_binary: bool, column_count: int) -> bytes:
 
 def _report(kind: bytes, severity: str, fields: Iterable[tuple[bytes, str]], encoding: Encoding) -> bytes:
     fields = (b"S", severity), (b"V", severity), *fields
-    return message(kind, b"".join([code + _string(text, encoding) for code, text in fields if text]) + b"\0")
+    parts = [code + _string(text, encoding) for code, text in fields if text or code == b"M"]  # M is required.
+    return message(kind, b"".join(parts) + b"\0")
 
 
 def notice_response(notice: Notice, encoding: Encoding) -> bytes:

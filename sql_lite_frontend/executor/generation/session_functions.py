@@ -19,7 +19,7 @@ from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
 from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.privileges import is_limited, limited_access
-from argosy.sql.executor.session_state import LAST_VALUE
+from argosy.sql.executor.session_state import LAST_COUNTER
 from argosy.sql.executor.stored_code import require_commit
 from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
 from argosy.sql.executor.undo import ON_RESTART, Effect
@@ -274,11 +274,11 @@ class SessionCalls:
         return value
 
     def lastval(self) -> int:
-        """Return the value that this session last got from any sequence."""
-        value = self._state.session.drawn.get(LAST_VALUE)
-        if value is None:
+        """Return the result of `currval` for the sequence from which this session drew last."""
+        drawn = self._state.session.drawn
+        if LAST_COUNTER not in drawn:
             raise SqlError("55000", "this connection has not yet called nextval")
-        return value
+        return drawn[drawn[LAST_COUNTER]]
 
     def last_insert_rowid(self) -> int:
         """Return the integer key of the row that this session inserted last, or 0."""

@@ -5,7 +5,7 @@ source and target replica ids, four integers, and a tuple of entries. A field th
 carried in a dummy entry.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Annotated, Any, Final
 
 from argosy.node.base.codec import UInt, max_length
@@ -100,6 +100,11 @@ def decode_raft_messages(rows: Iterable[RaftRow]) -> list[RoutedMessage]:
             message = _decode_uncommon(tag, field1, field2, field3, field4, entries)
         messages.append((group_id, source, target, message))
     return messages
+
+
+def decode_raft_frame(rows: Sequence[RaftRow]) -> tuple[list[RaftRow], list[RoutedMessage]]:
+    """Return the rows of a frame's AppendReplies as they are, and its other messages. Raises `Malformed`."""
+    return [row for row in rows if row[0] == 4], decode_raft_messages([row for row in rows if row[0] != 4])
 
 
 def decode_raft_row(row: RaftRow) -> RoutedMessage:

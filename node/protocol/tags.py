@@ -164,6 +164,7 @@ class Tag:
     # txn/requests/write.py
     ONE_PHASE_COMMIT: Final = 129
     PREWRITE: Final = 130
+    INTENT_BATCH: Final = 881
     PREWRITE_BATCH: Final = 179
 
     # txn/requests/resolve.py

@@ -140,16 +140,21 @@ def _record_response(raft: "Raft", source: int, epoch: int) -> Progress | None:
 
 
 def on_append_reply(raft: "Raft", source: int, message: AppendReply) -> None:
-    """Record that a follower durably holds the log up to `message.matched`."""
-    leader, progress = raft.leader_state, _record_response(raft, source, message.support_epoch)
+    """Handle an acknowledgement that has passed the term check."""
+    on_acknowledged(raft, source, message.matched, message.support_epoch)
+
+
+def on_acknowledged(raft: "Raft", source: int, matched: int, support_epoch: int) -> None:
+    """Record that a follower durably holds the log up to `matched`."""
+    leader, progress = raft.leader_state, _record_response(raft, source, support_epoch)
     if leader is None or progress is None:
         return
-    assert message.matched <= raft.log.last_index, "follower acknowledged entries beyond the leader's log"
-    if message.matched < raft.log.offset and progress.state is ProgressState.SNAPSHOT:
+    assert matched <= raft.log.last_index, "follower acknowledged entries beyond the leader's log"
+    if matched < raft.log.offset and progress.state is ProgressState.SNAPSHOT:
         return  # The reply is stale, and the snapshot is still needed.
-    advanced = message.matched > progress.match
-    progress.update_match(message.matched)
-    if advanced and message.matched > raft.commit and progress.is_voter:
+    advanced = matched > progress.match
+    progress.update_match(matched)
+    if advanced and matched > raft.commit and progress.is_voter:
         maybe_commit(raft, leader)
     if progress.next <= raft.log.last_index:
         leader.needs_broadcast = True

@@ -13,10 +13,11 @@ from argosy.node.base.config import FOLLOWER_LOAD_MAX, PD_GROUP_ID, REQUEST_COST
 from argosy.node.base.errors import RECOVERY_ADVICE, Malformed
 from argosy.node.liveness.support import SupportMessage
 from argosy.node.protocol.events import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Frame, FrameKind
-from argosy.node.protocol.raft_codec import RoutedMessage, decode_raft_messages, encode_raft_messages
+from argosy.node.protocol.raft_codec import RaftRow, RoutedMessage, decode_raft_frame, encode_raft_messages
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import decode_request
 from argosy.node.raft.follower import contradicts_committed
+from argosy.node.raft.leader import on_acknowledged
 from argosy.node.raft.messages import (
     Append,
     AppendReply,
@@ -90,7 +91,11 @@ def handle_frame(store: "Store", frame: Frame) -> None:
         users = store.access.user_by_connection
         store.handle_requests(store.access.authorize(users[conn_id], decoded) if conn_id in users else decoded)
     elif kind == RAFT:
-        _handle_raft_messages(store, node, decoded)
+        acknowledgements, messages = decoded
+        if acknowledgements:
+            messages += _handle_acknowledgements(store, acknowledgements)
+        if messages:
+            _handle_raft_messages(store, node, messages)
     elif kind == REPLIES:
         for request_id, reply in decoded:
             store.coroutines.on_reply(request_id, reply)
@@ -116,6 +121,26 @@ def _admit_requests(store: "Store", conn_id: int, payload: Any) -> Any:
         return payload
     store.outbox.reject(conn_id, payload[count:])
     return payload[:count]
+
+
+def _handle_acknowledgements(store: "Store", rows: list[RaftRow]) -> list[RoutedMessage]:
+    """Apply a node's AppendReplies for all groups in one pass. Returns those that are for another term or replica.
+
+    They overtake the other messages of their frame, as they could in a network.
+    """
+    by_group = store.replicas.by_group
+    acknowledged: list[Replica] = []
+    others: list[RoutedMessage] = []
+    for _tag, group_id, source, target, term, matched, support_epoch, _unused, _entries in rows:
+        replica = by_group.get(group_id)
+        if replica is not None and replica.replica_id == target and not replica.restoring and replica.raft.term == term:
+            replica.raft.now = store.now
+            on_acknowledged(replica.raft, source, matched, support_epoch)
+            acknowledged.append(replica)
+        else:
+            others.append((group_id, source, target, AppendReply(term, matched, support_epoch)))
+    store.schedule_after_input(acknowledged, [each for each in acknowledged if each.raft.has_ready()])
+    return others
 
 
 def _handle_raft_messages(store: "Store", node: int, rows: list[RoutedMessage]) -> None:
@@ -195,7 +220,7 @@ def _reply_for_removed_replica(store: "Store", node: int, route: tuple[int, int,
 
 
 _DECODERS: dict[int, Callable[[Any], Any]] = {
-    RAFT: decode_raft_messages,
+    RAFT: decode_raft_frame,
     REPLIES: decode_replies,
     SUPPORT: decode_support_messages,
     FrameKind.SNAPSHOT: tuple,  # The frame decoder has already validated all fields.

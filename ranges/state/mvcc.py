@@ -64,6 +64,8 @@ BLOCKED: Final = -1  # a result of `MvccStorage.visible_ts`
 REFRESHING_TXNS_MAX: Final = 4  # large transactions whose refreshes a replica remembers
 REFRESHED_SPANS_FEW: Final = 64  # Beyond this number, only spans with at least as many keys are remembered.
 
+WriteCheck = tuple[int, bool, bytes | None, int, int | None]  # the result of `MvccStorage.check_write`
+
 
 def intent_commit_ts(row: bytes) -> int:
     """Return the provisional commit timestamp in an intent row."""
@@ -203,7 +205,7 @@ class MvccStorage:
             return intent, version_commit_ts(suffix)
         return intent, 0
 
-    def check_write(self, prefix: bytes, txn_id: bytes, min_ts: int) -> tuple[int, bool, bytes | None, int, int | None]:
+    def check_write(self, prefix: bytes, txn_id: bytes, min_ts: int) -> WriteCheck:
         """Look up everything that a write by `txn_id` must know about a key, usually with a single row read.
 
         Returns a tuple of:
@@ -212,7 +214,7 @@ class MvccStorage:
         - whether the key has a rollback record for the transaction;
         - the intent row, or None;
         - the timestamp of the newest version, or 0;
-        - the `replaced_bytes` for `put_version`.
+        - the `replaced_bytes` for `put_version`. It is None if the key may have an intent or a record.
         """
         first = self.view.first_row(prefix)
         if first is None:
@@ -623,10 +625,13 @@ class MvccStorage:
         if size:
             self.statistics.add_garbage(size, commit_ts)
 
-    def put_intent(self, intent: Intent, value: bytes | None) -> None:
-        """Write an intent. A value of None stands for a deletion."""
+    def put_intent(self, intent: Intent, value: bytes | None, replaced_bytes: int | None = None) -> None:
+        """Write an intent. A value of None stands for a deletion. `replaced_bytes` is as for `put_version`."""
         prefix = encode_key(intent.key)
-        self._count_replaced(prefix, intent.commit_ts)
+        if replaced_bytes is None:
+            self._count_replaced(prefix, intent.commit_ts)
+        elif replaced_bytes:
+            self.statistics.add_garbage(replaced_bytes, intent.commit_ts)
         self.statistics.add_intents(intent.txn_id, intent.start_ts, 1)
         self._put(prefix, INTENT_SUFFIX, _encode_intent(intent, value))
         if self._caches:

@@ -260,6 +260,11 @@ class RangeStateMachine:
         """Return the encoded summary, or no bytes while a node may run a release that does not maintain it."""
         return self.mvcc.statistics.pack() if self._cluster.versions.version >= SUMMARIES_VERSION else b""
 
+    @property
+    def cluster_version(self) -> int:
+        """A version that the cluster has reached. It differs between replicas, so only admission may depend on it."""
+        return self._cluster.versions.version
+
     def span(self) -> tuple[bytes, bytes]:
         """Return the range's span as encoded keys."""
         return encode_key(self.start), encode_key(self.end)

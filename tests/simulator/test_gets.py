@@ -10,10 +10,14 @@ import argosy.testing
 from argosy.bench.scenarios.planes.outages import move_range_apart
 from argosy.node.base.coroutine import Sleep
 from argosy.ranges.base.config import OWED_KEYS_MAX
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state import owed_reads
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
+from argosy.txn.protocol.replies import PrewriteResponse
+from argosy.txn.requests.write import Prewrite
 
 
 class GetWorkload(Workload):
@@ -103,3 +107,22 @@ def test_gets_outlast_the_placement_driver_a_stranded_writer_and_their_leader(cl
     cluster.run_for(12)
     db["a"] = "new"
     assert db.get("a") == b"new"
+
+
+def test_gets_alone_take_no_timestamps(cluster):
+    db = cluster.database
+    before = db.put("a", "value")
+    for number in range(300):
+        assert db.get(f"key {number}") is None
+    assert (db.put("a", "value") - before) // TIMESTAMP_STEP <= 5  # The put and the background tasks take a few.
+
+
+@pytest.mark.parametrize(("write_set", "expected"), [([b"a"], b"new"), ([b"a", b"never written"], None)])
+def test_new_leader_resolves_an_intent_for_a_get_without_the_placement_driver(cluster, write_set, expected):
+    db, keys = cluster.database, tuple(USER_SPACE + each for each in write_set)
+    start_ts = db.runner.run(db.router.get_timestamps())
+    prewrite = Prewrite(b"t" * 16, start_ts, start_ts, start_ts, ((keys[0], b"new", False),), keys[0], keys, True)
+    assert type(db.runner.run(db.router.call(keys[0], prewrite, 5.0)).reply) is PrewriteResponse
+    stop_placement_driver(cluster)
+    cluster.crash(cluster.leader("a"))
+    assert db.get("a") == expected

@@ -8,7 +8,7 @@ from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Re
 from argosy.ranges.base.config import INTENT_WAIT_SECONDS, SCAN_BYTES_MAX, TXN_ID_BYTES
 from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.mvcc import decode_intent
+from argosy.ranges.state.mvcc import WriteCheck, decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation.pauses import wait_for_pauses
@@ -122,13 +122,17 @@ def apply_prewrite(
     txn_id, start_ts, priority, _, writes, primary, keys, reads_in_write_set = prewrite
     if machine.min_start_ts >= start_ts:
         return ApplyResult(StartTsTooOld(0))
-    aborted = machine.start <= primary < machine.end and machine.mvcc.get_txn_record(primary, txn_id) == 0
-    if len(writes) >= SORTED_WRITES_MIN and not aborted and _apply_at_once(machine, prewrite, key_commit_ts, is_large):
+    if len(writes) >= SORTED_WRITES_MIN and _apply_at_once(machine, prewrite, key_commit_ts, is_large):
         return ApplyResult(tuple(key_commit_ts))
+    checks = [machine.mvcc.check_write(encode_key(key), txn_id, start_ts) for key, _, _ in writes]
+    replaced_bytes = [size for _, _, _, _, size in checks]
+    # Records sort before versions, so the check of the primary has usually shown that it has none.
+    has_no_record = writes[0][0] == primary and replaced_bytes[0] is not None
+    aborted = not has_no_record and machine.start <= primary < machine.end and _is_aborted(machine, primary, txn_id)
     assigned: list[int] = []
     errors: list[PrewriteError] = []
-    for (key, _, was_read), commit_ts in zip(writes, key_commit_ts, strict=True):
-        outcome = _check_key(machine, txn_id, start_ts, key, was_read, commit_ts, aborted)
+    for (key, _, was_read), check, commit_ts in zip(writes, checks, key_commit_ts, strict=True):
+        outcome = _check_key(check, txn_id, start_ts, key, was_read, commit_ts, aborted)
         if isinstance(outcome, int):
             assigned.append(outcome)
         else:
@@ -151,10 +155,14 @@ def apply_prewrite(
                 reads_in_write_set and is_primary,
                 is_large,
             )
-            machine.mvcc.put_intent(intent, value)
+            machine.mvcc.put_intent(intent, value, replaced_bytes[index])
     if machine.leader_state is not None and machine.leader_state.write_gate is not None:
         machine.leader_state.write_gate.on_written(writes, priority)
     return ApplyResult(tuple(assigned))
+
+
+def _is_aborted(machine: RangeStateMachine, primary: bytes, txn_id: bytes) -> bool:
+    return machine.mvcc.get_txn_record(primary, txn_id) == 0
 
 
 def _apply_at_once(
@@ -162,6 +170,8 @@ def _apply_at_once(
 ) -> bool:
     """Apply a large prewrite and return True, if it has one timestamp and needs no checks (rule C2b)."""
     txn_id, start_ts, priority, _, writes, primary, keys, reads_in_write_set = prewrite
+    if machine.start <= primary < machine.end and _is_aborted(machine, primary, txn_id):
+        return False
     key, commit_ts = writes[0][0], key_commit_ts[0]
     is_implicit = reads_in_write_set and key == primary
     first = Intent(key, txn_id, start_ts, priority, commit_ts, primary, keys, is_implicit, is_large)
@@ -173,10 +183,10 @@ def _apply_at_once(
 
 
 def _check_key(
-    machine: RangeStateMachine, txn_id: bytes, start_ts: int, key: bytes, was_read: bool, commit_ts: int, aborted: bool
+    check: WriteCheck, txn_id: bytes, start_ts: int, key: bytes, was_read: bool, commit_ts: int, aborted: bool
 ) -> int | PrewriteError:
     """Return the key's timestamp if this transaction already wrote it, 0 if it can be written, or an error."""
-    own_commit_ts, rolled_back, row, latest_ts, _ = machine.mvcc.check_write(encode_key(key), txn_id, start_ts)
+    own_commit_ts, rolled_back, row, latest_ts, _ = check
     if row is not None and row[:TXN_ID_BYTES] == txn_id:
         return decode_intent(key, row).commit_ts
     if own_commit_ts:
@@ -255,6 +265,6 @@ def resolve_intents(
     for key, commit_ts in zip(keys, key_commit_ts, strict=True):
         txn_id = txn_ids[offset : offset + TXN_ID_BYTES]
         offset += TXN_ID_BYTES
-        if machine.mvcc.resolve_intent(key, txn_id, commit_ts):
+        if machine.mvcc.resolve_intent(key, txn_id, commit_ts) and machine.leader_state is not None:
             wake_tokens += machine.intent_wake_tokens((key,), txn_id)
     return wake_tokens

@@ -12,6 +12,7 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import encode_key, is_valid_key
 from argosy.ranges.state.requests import RangeCommand
@@ -20,6 +21,7 @@ from argosy.txn.evaluation import intents
 from argosy.txn.protocol.replies import IntentMissing, RollbackRefused, RolledBack, StartTsTooOld, TxnRecordResponse
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, is_valid_txn_id, require
 from argosy.txn.requests.shapes import AtKey
+from argosy.txn.requests.write import batch_intents
 
 WAITING_KEYS_MAX = 256  # A larger resolution is worth its own replication, and more usually follow it.
 
@@ -184,10 +186,12 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
         return start <= min(self.keys) and max(self.keys) < end
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Propose the command. A small one can wait for the range's next entry, unless it is watched (rule X6)."""
+        """Propose the command. A small one shares an entry, and waits for one unless it is watched (rule X6)."""
         outcome = ResolutionCommand.admit(self, machine, request, now)
-        if type(outcome) is Proposal:
-            outcome.can_wait = len(self.keys) <= WAITING_KEYS_MAX and machine.mvcc.observer is None
+        if type(outcome) is Proposal and len(self.keys) <= WAITING_KEYS_MAX:
+            outcome.can_wait = machine.mvcc.observer is None
+            if machine.cluster_version >= PLANES_VERSION:
+                outcome.combine = batch_intents
         return outcome
 
     def execute(self, machine: RangeStateMachine) -> ApplyResult:

@@ -4,7 +4,7 @@ Applying a command never raises and never reads a clock. If a command is sent se
 effect.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from operator import attrgetter
 from struct import unpack
 from sys import maxsize
@@ -13,8 +13,10 @@ from typing import Any, ClassVar
 from argosy.node.base.codec import Message, encode
 from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key, encode_keys, is_valid_key
 from argosy.ranges.state.mvcc import BLOCKED, RefreshResult, decode_intent
@@ -344,7 +346,7 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Check the GC bound, apply wait-die to existing intents, and choose each key's commit timestamp."""
-        return intents.admit_prewrite(machine, request, now, prewrite_fields(self), batch_prewrites)
+        return intents.admit_prewrite(machine, request, now, prewrite_fields(self), batch_intents)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
@@ -406,10 +408,56 @@ class PrewriteBatch(Message, frozen=True, tag=Tag.PREWRITE_BATCH):
         )
 
 
-def batch_prewrites(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, PrewriteBatch]:
-    """Combine admitted prewrites, and return the encoded log entry and its message."""
-    header_size = len(pack_entry_header(0))  # The per-key timestamps follow the fixed part of the header.
-    key_commit_ts = b"".join([proposal.header[header_size:] for proposal, _ in admitted])
-    prewrites: list[Prewrite] = [request.message for _, request in admitted]  # type: ignore[misc]
-    batch = PrewriteBatch(unpack(f">{len(key_commit_ts) // 8}Q", key_commit_ts), tuple(prewrites))
-    return pack_entry_header(admitted[0][1].range_version) + encode(batch), batch
+ResolutionFields = tuple[tuple[bytes, ...], bytes, tuple[int, ...], int]  # the fields of a `ResolveIntents`
+resolution_fields: Callable[[object], ResolutionFields] = attrgetter("keys", "txn_ids", "key_commit_ts", "start_ts")
+
+
+class IntentBatch(PrewriteBatch, Message, frozen=True, tag=Tag.INTENT_BATCH):
+    """The log entry for any prewrites of one step, followed by its intent resolutions (rule X6).
+
+    A resolution registers nothing when it is admitted, so it may follow a prewrite that was admitted after it.
+    """
+
+    resolutions: tuple[ResolutionFields, ...]
+    since: ClassVar[int] = PLANES_VERSION
+
+    def footprint(self) -> Footprint:
+        """Return the written and the resolved keys."""
+        written = [key for each in self.prewrites for key, _, _ in each.writes]
+        return Footprint(written + [key for keys, _, _, _ in self.resolutions for key in keys])
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Apply each prewrite, and then each resolution whose transactions began above the safe point (rule F4)."""
+        result = intents.apply_prewrites(machine, list(map(prewrite_fields, self.prewrites)), self.key_commit_ts)
+        wake_tokens: list[Hashable] = []
+        for keys, txn_ids, final_timestamps, start_ts in self.resolutions:
+            if machine.safe_point >= start_ts:
+                result.reply.append(StartTsTooOld(0))
+            else:
+                wake_tokens += intents.resolve_intents(machine, keys, txn_ids, final_timestamps)
+                result.reply.append(Done())
+        result.wake_tokens = wake_tokens
+        return result
+
+    def split_results(self, applied: ApplyResult, batch: Sequence[Request]) -> Sequence[ApplyResult]:
+        """Return each request's result, in the order of their admission."""
+        results = PrewriteBatch.split_results(self, applied, batch)
+        prewritten, resolved = iter(results), iter(results[len(self.prewrites) :])
+        return [next(prewritten if isinstance(each.message, Prewrite) else resolved) for each in batch]
+
+
+def batch_intents(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, PrewriteBatch]:
+    """Combine admitted prewrites and intent resolutions, and return the encoded log entry and its message."""
+    header = pack_entry_header(admitted[0][1].range_version)
+    # The per-key timestamps follow the fixed part of each header. A resolution has none there.
+    packed = b"".join([proposal.header[len(header) :] for proposal, _ in admitted])
+    key_commit_ts = unpack(f">{len(packed) // 8}Q", packed)
+    messages = [request.message for _, request in admitted]
+    prewrites = tuple([each for each in messages if isinstance(each, Prewrite)])
+    resolutions = tuple([resolution_fields(each) for each in messages if not isinstance(each, Prewrite)])
+    batch = (
+        IntentBatch(key_commit_ts, prewrites, resolutions) if resolutions else PrewriteBatch(key_commit_ts, prewrites)
+    )
+    return header + encode(batch), batch

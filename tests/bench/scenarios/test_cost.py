@@ -15,7 +15,7 @@ pytestmark = pytest.mark.quick
 
 BUDGETS = {
     "put": Cost(client_calls=36, node_calls=129, requests=1, log_entries=1, syncs=1),
-    "get": Cost(client_calls=32, node_calls=56, requests=1, log_entries=0, syncs=0),
+    "get": Cost(client_calls=32, node_calls=38, requests=1, log_entries=0, syncs=0),
     "transfer": Cost(client_calls=170, node_calls=245, requests=3, log_entries=1, syncs=1),
     "select-only": Cost(client_calls=102, node_calls=56, requests=1, log_entries=0, syncs=0),
     "simple-update": Cost(client_calls=830, node_calls=306, requests=3, log_entries=1, syncs=1),
@@ -26,8 +26,8 @@ BUDGETS = {
 }
 LOAD_BUDGETS = {
     "put-1-range": LoadCost(client_calls=24, node_calls=64),
-    "put-100-ranges": LoadCost(client_calls=24, node_calls=167),
-    "transfer-2-ranges": LoadCost(client_calls=172, node_calls=535),
+    "put-100-ranges": LoadCost(client_calls=24, node_calls=163),
+    "transfer-2-ranges": LoadCost(client_calls=172, node_calls=520),
 }
 
 

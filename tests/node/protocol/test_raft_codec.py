@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.events import FrameKind
-from argosy.node.protocol.raft_codec import encode_raft_row
+from argosy.node.protocol.raft_codec import decode_raft_messages, encode_raft_row
 from argosy.node.raft.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.raft.messages import (
     Append,
@@ -28,7 +28,6 @@ from argosy.node.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from argosy.node.raftstore.inbox import decode_raft_messages
 from argosy.node.transport.frame import decode_payload, encode_payload
 
 CONFIGURATION = Configuration(3, 5, (Member(1, 1), Member(2, 2)), (Member(1, 1),), (Member(4, 9),))

@@ -6,9 +6,9 @@ from argosy.node.base.codec import encode
 from argosy.node.base.errors import Malformed
 from argosy.node.liveness.support import GetQuiesced
 from argosy.node.protocol.messages import Busy, Done
-from argosy.node.protocol.raft_codec import encode_raft_row
+from argosy.node.protocol.raft_codec import decode_raft_messages, encode_raft_row
 from argosy.node.raft.messages import Heartbeat
-from argosy.node.raftstore.inbox import decode_raft_messages, decode_replies, decode_requests, decode_support_messages
+from argosy.node.raftstore.inbox import decode_replies, decode_requests, decode_support_messages
 
 BODY = encode(Done())
 

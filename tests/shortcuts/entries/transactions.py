@@ -127,6 +127,16 @@ SHORTCUTS = (
         never("txn.client.commit.committer:TxnCommitter.commit", "small"),
     ),
     Shortcut(
+        "replicated-commits",
+        "Records sort before versions, resolutions commute with admission, and acknowledgements may overtake.",
+        "replicated-commits",
+        together(
+            never(f"{INTENTS}:apply_prewrite", "writes[0][0] == primary"),
+            never("txn.requests.resolve:ResolveIntents.admit", "machine.cluster_version >= PLANES_VERSION"),
+            never("node.raftstore.inbox:_handle_acknowledgements", "replica.raft.term == term"),
+        ),
+    ),
+    Shortcut(
         "locked-commits",
         "One leader can check, commit and unlock (rule N13).",
         "tpcb-like",

@@ -3,6 +3,7 @@
 from itertools import cycle
 from random import Random
 
+from argosy.bench.scenarios.cost.load import LoadMeter
 from argosy.bench.scenarios.cost.meter import CostMeter
 from argosy.node.base.coroutine import Gather
 from argosy.ranges.base.keys import USER_SPACE
@@ -118,6 +119,23 @@ def _concurrently(lab, operation):
         yield from Gather(tuple(operation(b"key/%d" % each) for each in range(64)))
 
     return lambda: lab.run_remotely(run())
+
+
+def replicated_commits(lab):
+    """Commit 16 transactions at once on three nodes, each in two of eight ranges."""
+    meter = LoadMeter(ranges=8)
+    keys = meter._layout.keys()
+    spread = keys[:: len(keys) // 32]
+
+    def commit(number):
+        transaction = meter._database.begin()
+        transaction.write_many({spread[number]: VALUE, spread[number + 16]: VALUE})
+        return transaction.commit()
+
+    def run():
+        yield from Gather(tuple(map(commit, range(16))))
+
+    return lambda: meter._run(run())
 
 
 def concurrent_puts(lab):

@@ -1,16 +1,20 @@
 """Prewrites that share a log entry are applied independently and in order, and each gets its own reply."""
 
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import Done
+from argosy.node.protocol.versions import PLANES_VERSION, VersionGate
 from argosy.node.replica.proposal_batch import build_entries
 from argosy.ranges.base.messages import EpochNotMatch, Intent
-from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.mvcc import MvccStorage
+from argosy.ranges.state.state_machine import ClusterKnowledge, RangeStateMachine
 from argosy.txn.protocol import replies
+from argosy.txn.requests.resolve import ResolveIntents
 from argosy.txn.requests.write import Prewrite, PrewriteBatch
 from tests.txn.support.range_leader import (
     KEY,
@@ -83,3 +87,41 @@ def test_batch_round_trips_through_the_codec() -> None:
 def test_invalid_batch_encoding_is_malformed(fields: Any) -> None:
     with pytest.raises(Malformed):
         decode(encode((class_tag(PrewriteBatch), *fields)))
+
+
+def leader_with_intent(cluster_version):
+    machine = make_leader()
+    machine._cluster = ClusterKnowledge(VersionGate(version=cluster_version), int)
+    apply_admitted(machine, admitted(machine, prewrite(TXN_1, KEY)))
+    return machine
+
+
+@pytest.mark.parametrize(("cluster_version", "entry_count"), [(PLANES_VERSION - 1, 3), (PLANES_VERSION, 1)])
+def test_resolutions_share_the_entry_of_a_prewrite_once_all_nodes_can_apply_it(cluster_version, entry_count):
+    machine = leader_with_intent(cluster_version)
+    too_old = ResolveIntents((KEY,), TXN_1, (0,), 5)
+    proposals = admitted(machine, too_old, prewrite(TXN_2, OTHER_KEY), ResolveIntents((KEY,), TXN_1, (NOW_TS,), NOW_TS))
+    machine.raise_safe_point(5)
+    assert len(build_entries(proposals)) == entry_count
+    expected = [replies.StartTsTooOld(0), replies.PrewriteResponse((NOW_TS,)), Done()]
+    assert [each.reply for each in apply_admitted(machine, proposals)] == expected
+    assert machine.mvcc.find_commit_ts(KEY, TXN_1, 0) == NOW_TS
+    assert not machine.active_leader_state.in_flight
+
+
+def test_shared_resolution_wakes_the_waiters_of_its_intent():
+    machine = leader_with_intent(PLANES_VERSION)
+    wait = machine.wait_for_intent(machine.mvcc.get_intent(KEY))
+    resolution = ResolveIntents((KEY,), TXN_1, (NOW_TS,), NOW_TS)
+    ((body, _),) = build_entries(admitted(machine, resolution, resolution))
+    assert wait.token in machine.apply(body, None).wake_tokens
+
+
+def test_prewrite_looks_for_its_record_only_if_the_primary_may_have_one():
+    machine = make_leader()
+    machine.mvcc.put_txn_record(OTHER_KEY, TXN_2, NOW_TS, 0)
+    proposals = admitted(machine, prewrite(TXN_1, KEY), prewrite(TXN_2, OTHER_KEY))
+    with patch.object(MvccStorage, "get_txn_record", wraps=machine.mvcc.get_txn_record) as lookup:
+        results = apply_admitted(machine, proposals)
+    assert [each.reply for each in results] == [replies.PrewriteResponse((NOW_TS,)), replies.TxnAborted()]
+    lookup.assert_called_once_with(OTHER_KEY, TXN_2)

@@ -15,7 +15,7 @@ from argosy.bench.commands.options import (
     reject_ignored_options,
     seed_option,
 )
-from argosy.bench.commands.output import rows_of, run_and_print
+from argosy.bench.commands.output import plot_option, rows_of, run_and_print
 from argosy.cli.support.options import StrictFloatRange
 
 WORKLOAD_NAMES = ("put", "get", "transfer", "ycsb-A")
@@ -66,13 +66,15 @@ share_option = click.option(
     "--settle", default=90.0, type=SECONDS_TYPE, help="Give insert and tpcc-auto this many seconds to balance."
 )
 @seed_option
+@plot_option("scaling")
 @json_option
 def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str | None, **options: Any) -> None:
     """Measure puts, gets, two-range transfers and YCSB A by cluster size, with the same CPU share for every node.
 
     Each node, with its child processes, is paused whenever it has used up its share, so a larger cluster has more CPU.
-    This needs no root. `share_used` is what each node really used. `limit` names the bottleneck, and `limited_by_load`
-    is true if the load or this machine could not keep up. For the plot, run `argosy bench suite --only scaling`.
+    This needs no root. The speed-up is relative to three nodes, because a single node keeps only one copy. `limit`
+    names the bottleneck, which should be "cap", the nodes' shares. With --json or in a pipe, `share_used` is what each
+    node really used, and `limited_by_load` is true if the load or this machine could not keep up.
 
     The workload tpcc is that of `argosy bench tpcc`. It is derived from TPC-C, and gives no official result. Its
     ranges are placed by hand, and those of tpcc-auto by the cluster. The workload insert adds rows to a table with a
@@ -84,6 +86,7 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
 
     \b
     Examples:
+      argosy bench scaling --plot scaling.png
       argosy bench scaling --nodes 3,9 --workload put --peer etcd
       argosy bench scaling --workload tpcc
       argosy bench scaling --connect db1:4480 --tls-dir certs --processes 8
@@ -100,6 +103,7 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
     from argosy.bench.results.console import print_notice
     from argosy.bench.scenarios.scaling import existing, throughput
     from argosy.bench.scenarios.scaling.measurement import ScalingParams
+    from argosy.bench.scenarios.scaling.summary import scaling_tables
 
     options["workloads"] = tuple(dict.fromkeys(options["workloads"] or WORKLOAD_NAMES))
     options["etcd_sizes"] = options["etcd_sizes"] if peer else ()
@@ -107,9 +111,11 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
         options["sql_sizes"] = options["sizes"]
     params = ScalingParams(**options)
     if connect is None:
-        run_and_print(as_json, lambda progress: rows_of(throughput.run(params, progress)))
+        run_and_print(as_json, lambda progress: rows_of(throughput.run(params, progress)), scaling_tables)
     else:
-        run_and_print(as_json, partial(existing.run, ExistingCluster(connect, tls_dir), params, print_notice))
+        run_and_print(
+            as_json, partial(existing.run, ExistingCluster(connect, tls_dir), params, print_notice), scaling_tables
+        )
 
 
 @click.command(short_help="Compare the data plane with the control plane.")
@@ -125,19 +131,21 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
     "--seconds", default=4.0, type=SECONDS_TYPE, help="Make each run and each phase of the outages this long."
 )
 @seed_option
+@plot_option("planes")
 @json_option
 def planes(sizes: tuple[int, ...], share: float | None, seconds: float, seed: int, as_json: bool) -> None:
     """Count the requests to the ranges and to the placement driver by cluster size, and then kill the latter.
 
     The counts come from the nodes' metrics, under the puts and transfers of `argosy bench scaling`. On six nodes, the
     placement driver then loses its leader, and later its quorum, while all replicas of the data keep running. The
-    output has the longest pause of each kind of operation. For the plot, run `argosy bench suite --only planes`.
+    output has the longest pause of each kind of operation. A terminal and --plot also show when each succeeded.
     """
     from argosy.bench.scenarios.planes.run import run
+    from argosy.bench.scenarios.planes.summary import planes_tables
     from argosy.bench.scenarios.scaling.measurement import ScalingParams
 
     params = ScalingParams(sizes=sizes, share=share or 0.0, seconds=seconds, seed=seed)
-    run_and_print(as_json, lambda progress: rows_of(run(params, progress)))
+    run_and_print(as_json, lambda progress: rows_of(run(params, progress)), planes_tables)
 
 
 @click.command(short_help="Measure throughput while 3 nodes grow to 6.")
@@ -149,12 +157,13 @@ def planes(sizes: tuple[int, ...], share: float | None, seconds: float, seed: in
 @click.option("--calm", default=10, type=click.IntRange(1), help="Measure this many seconds before and after.")
 @click.option("--seconds", default=90.0, type=SECONDS_TYPE, help="Stop this long after the growth, at the latest.")
 @seed_option
+@plot_option("elasticity")
 @json_option
 def elasticity(as_json: bool, **options: Any) -> None:
     """Measure the throughput of puts while nodes join, with the same CPU share for every node.
 
     The load is the same throughout, and the cluster moves ranges to the new nodes by itself. With --json, the row has a
-    timeline with one point per second. For the plot, run `argosy bench suite --only elasticity`.
+    timeline with one point per second.
     """
     if options["nodes"] + options["added"] > NODES_MAX:
         raise click.UsageError(f"--nodes and --add must not exceed {NODES_MAX} together")
@@ -180,6 +189,7 @@ def elasticity(as_json: bool, **options: Any) -> None:
 )
 @click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each real calibration run this long.")
 @seed_option
+@plot_option("simulated")
 @json_option
 def simulated_scale(as_json: bool, **options: Any) -> None:
     """Run the real node code in the simulator under a load of puts, and count the work of each node.
@@ -210,6 +220,7 @@ def simulated_scale(as_json: bool, **options: Any) -> None:
 @click.option("--seconds", default=3.0, type=SECONDS_TYPE, help="Make each run this long.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs per size.")
 @seed_option
+@plot_option("scale")
 @json_option
 def scale(as_json: bool, **shape: Any) -> None:
     """Measure throughput, latency and CPU time for several cluster sizes.

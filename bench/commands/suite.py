@@ -50,7 +50,7 @@ def suite(output: Path, full: bool, minutes: float, only: tuple[str, ...], seed:
         sys.exit(EXIT_INTERRUPTED)
 
 
-@click.command(short_help="Rebuild the report from the results of a suite.")
+@click.command(short_help="Write a report from the results of a suite or a benchmark.")
 @click.argument("results", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @click.option(
     "--output",
@@ -59,17 +59,23 @@ def suite(output: Path, full: bool, minutes: float, only: tuple[str, ...], seed:
     help="Write the report to this directory.",
 )
 def report(results: Path, output: Path) -> None:
-    """Rebuild the report from the results.json file of `argosy bench suite`, without measuring again."""
+    """Write a report from the results.json of `argosy bench suite`, or from the --json output of a single benchmark."""
     prepare_output_dir(output)
     from argosy.bench.results.compare import read_results
-    from argosy.bench.suite import html
+    from argosy.bench.suite import html, single
 
     rows = read_results(results)
-    if not any("part" in row for row in rows):
-        raise click.ClickException(
-            f"{results} contains no suite results; pass a results.json from `argosy bench suite`"
-        )
-    click.echo(html.write_report(output, rows))
+    advice = "pass the --json output of a benchmark, or a results.json from `argosy bench suite`"
+    sections = None
+    try:
+        if not any("part" in row for row in rows):
+            rows = list(single.assign_parts(rows))
+            sections = single.sections_of(rows)
+            if not sections:
+                raise click.ClickException(f"{results} contains no results; {advice}")
+        click.echo(html.write_report(output, rows, sections))
+    except KeyError as error:
+        raise click.ClickException(f"a row of {results} lacks the field {error}; {advice}") from error
 
 
 @click.command(short_help="Compare two result files.")

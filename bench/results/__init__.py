@@ -4,5 +4,6 @@
 - `environment`: the row that records versions, machine and parameters.
 - `compare`: the comparison of two result files.
 - `console`: the output of results and progress.
+- `tables`: the form of results on a terminal.
 - `errors`: the exception for an invalid measurement.
 """

@@ -109,6 +109,7 @@ def progress_reporter() -> Iterator[ProgressFn]:
         yield report
         return
     columns = (SpinnerColumn(), TextColumn("{task.description}", markup=False), TimeElapsedColumn())
-    with Progress(*columns, console=console, transient=True) as bar:
+    # Results that go to a file or a pipe must not be diverted to the terminal of the progress line.
+    with Progress(*columns, console=console, transient=True, redirect_stdout=sys.stdout.isatty()) as bar:
         task = bar.add_task("starting", total=None)
         yield lambda text: bar.update(task, description=text)

@@ -3,6 +3,7 @@
 - `section`: the description of one section.
 - `sections`: all sections, with their benchmarks, text and columns.
 - `suite`: the run of all sections, and the result file.
+- `single`: the sections for the results of single benchmarks.
 - `plots`: the report's plots.
 - `html`: the report page.
 """

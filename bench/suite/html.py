@@ -13,6 +13,7 @@ from typing import Any
 
 from argosy.bench.results.console import flatten_row, format_ranges
 from argosy.bench.results.statistics import ResultRow
+from argosy.bench.results.tables import format_cell
 from argosy.bench.scenarios.scaling.measurement import LIMITS
 from argosy.bench.scenarios.scaling.request_cost import BOTTLENECKS
 from argosy.bench.suite.plots.style import to_png
@@ -31,6 +32,11 @@ th, td { padding: .25rem .6rem; border-bottom: 1px solid #e3e6e8; text-align: le
 td.number { text-align: right; font-variant-numeric: tabular-nums; white-space: nowrap } th { font-weight: 600 }
 .note { background: #fff4e0; border-left: 4px solid #d9822b; padding: .4rem .8rem }
 """
+ONE_MACHINE = (
+    "on one machine. The nodes, the baseline systems and the load generator shared that machine's cores and "
+    "communicated over loopback."
+)
+RUNNING_CLUSTER = "on a running cluster. The machine below only generated the load."
 GLOSSARY = (
     ("per second", "Requests completed per second: the median of the runs, next to the slowest and fastest run."),
     ("p50, p99", "The median and the 99th percentile of the latency, measured at the client."),
@@ -61,23 +67,24 @@ GLOSSARY = (
 )
 
 
-def write_report(directory: Path, rows: Sequence[ResultRow]) -> Path:
-    """Write the report and its plots into `directory`, and return the report's path."""
+def write_report(directory: Path, rows: Sequence[ResultRow], sections: Sequence[Section] | None = None) -> Path:
+    """Write the report and its plots into `directory`, and return its path. `sections` default to the suite's."""
+    sections = [each for each in sections or all_sections() if any(row.get("part") == each.name for row in rows)]
     images = {}
-    for section in all_sections():
+    for section in sections:
         figure = section.draw(_section_rows(section, rows))
         if figure is not None:
             images[section.name] = to_png(figure)
             (directory / f"{section.name}.png").write_bytes(images[section.name])
     path = directory / REPORT_FILE
-    path.write_text(render_page(rows, images), encoding="utf-8")
+    path.write_text(render_page(sections, rows, images), encoding="utf-8")
     return path
 
 
-def render_page(rows: Sequence[ResultRow], images: dict[str, bytes]) -> str:
+def render_page(sections: Sequence[Section], rows: Sequence[ResultRow], images: dict[str, bytes]) -> str:
     """Return the complete HTML page."""
     environment: ResultRow = next((row["about"] for row in rows if "about" in row), {})
-    sections = [section for section in all_sections() if any(row.get("part") == section.name for row in rows)]
+    setting = RUNNING_CLUSTER if environment.get("parameters", {}).get("connect") else ONE_MACHINE
     rendered = {section.name: _render_section(section, rows, images.get(section.name)) for section in sections}
     body = [
         "<h1>Argosy benchmark report</h1>",
@@ -85,8 +92,7 @@ def render_page(rows: Sequence[ResultRow], images: dict[str, bytes]) -> str:
         "<h2>About this report</h2>",
         _paragraph(
             "Argosy is a distributed, transactional, ordered key-value database in Python. This report shows its "
-            "performance on one machine. The nodes, the baseline systems and the load generator shared that machine's "
-            "cores and communicated over loopback. Every commit was synced to disk, and every value read was verified."
+            f"performance {setting} Every commit was synced to disk, and every value read was verified."
         ),
         _render_environment(environment),
         _render_summary(sections, rows),
@@ -125,7 +131,7 @@ def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> s
             name = "per_cpu_second" if "per_cpu_second" in row else "per_second"
             if "ratio" not in row or name not in row:
                 continue
-            shape = row["shape"]
+            shape = row.get("shape", {})
             load = ""
             if "inflight" in shape and "ranges" in shape:
                 load = f", {shape['connections']} × {shape['inflight']}, {format_ranges(shape['ranges'])}"
@@ -146,7 +152,7 @@ def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> s
 
 def _render_section(section: Section, rows: Sequence[ResultRow], image: bytes | None) -> str:
     section_rows = _section_rows(section, rows)
-    pieces = [f'<h2 id="{section.name}">{escape(section.title)}</h2>', *map(_paragraph, section.text)]
+    pieces = [f'<h2 id="{escape(section.name)}">{escape(section.title)}</h2>', *map(_paragraph, section.text)]
     notes = [row["note"] for row in rows if row.get("part") == section.name and "note" in row]
     pieces += [f'<p class="note">{escape(note)}</p>' for note in notes]
     if image is not None:
@@ -180,8 +186,6 @@ def _table(headings: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
 
 
 def _cell(value: Any) -> str:
-    if isinstance(value, list):
-        value = ", ".join(f"{each:,}" if isinstance(each, int | float) else str(each) for each in value)
     if isinstance(value, int | float):
-        return f'<td class="number">{value:,}</td>'
-    return f"<td>{escape(str(value))}</td>"
+        return f'<td class="number">{format_cell(value)}</td>'
+    return f"<td>{escape(format_cell(value))}</td>"

@@ -32,6 +32,8 @@ def forbid_cluster(monkeypatch):
         ("kv", "--ycsb", "A", "--peer", "etcd"),
         ("kv", "--keys", "latest"),
         ("scaling", "--share", "0"),
+        ("scaling", "--plot", "curve.txt"),
+        ("planes", "--plot", "no such directory/planes.png"),
         ("scaling", "--members", "3"),
         ("scaling", "--tls-dir", "."),
         ("scaling", "--connect", "127.0.0.1:1", "--share", "0.1"),
@@ -56,7 +58,8 @@ def test_unusable_paths_are_one_line_errors(monkeypatch, tmp_path):
     assert run_cli("compare", str(row), str(binary_file))[1].startswith(f"Error: {binary_file} is neither JSON nor")
     assert (
         run_cli("report", str(row), "--output", str(tmp_path))[1]
-        == f"Error: {row} contains no suite results; pass a results.json from `argosy bench suite`"
+        == f"Error: {row} contains no results; pass the --json output of a benchmark, or a results.json from "
+        "`argosy bench suite`"
     )
     monkeypatch.setenv("ARGOSY_BENCH_DIR", str(tmp_path / "none"))
     assert run_cli("check") == (1, f"Error: ARGOSY_BENCH_DIR is not a directory: {tmp_path}/none")

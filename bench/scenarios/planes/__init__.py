@@ -2,4 +2,5 @@
 
 - `run`: the requests to both by cluster size, followed by the outages.
 - `outages`: the experience of a client while the placement driver has no leader, or no quorum.
+- `summary`: the tables and the timeline for a terminal.
 """

@@ -41,8 +41,9 @@ def plot_throughput(rows: Sequence[ResultRow]) -> Figure:
         axes.locator_params("y", steps=[1, 2, 5, 10])
         axes.set_ylim(0)
         axes.yaxis.set_major_formatter(lambda value, _: format_number(value))
-    share, runs = measured[0]["shape"]["share"], len(measured[0]["runs"]["per_second"])
-    title = f"Throughput with {share:g} of a core per node: the mean and the spread of {runs} alternating runs"
+    share, runs = measured[0]["shape"].get("share"), len(measured[0]["runs"]["per_second"])
+    setting = f"with {share:g} of a core per node" if share else "of a running cluster"
+    title = f"Throughput {setting}: the mean and the spread of {runs} {'alternating ' if share else ''}runs"
     figure.suptitle(title, fontsize=11)
     legend = {label: handle for axes in panels for handle, label in zip(*axes.get_legend_handles_labels(), strict=True)}
     figure.legend(legend.values(), legend, loc="outside lower center", ncols=len(legend), fontsize=9, frameon=False)

@@ -1,0 +1,103 @@
+"""The tables and the closing sentence of `argosy bench scaling`."""
+
+from collections.abc import Iterator, Sequence
+
+from rich.console import Group, RenderableType
+from rich.text import Text
+
+from argosy.bench.results.statistics import ResultRow
+from argosy.bench.results.tables import format_cell, plain_table
+from argosy.bench.scenarios.scaling.throughput import BASE_NODES
+
+HEADINGS = ("nodes", "per second", "speed-up", "efficiency", "p50 ms", "p99 ms", "failed", "limit")
+# The limits that make a figure a lower bound, each with its cause and its remedy.
+WARNINGS = {
+    "machine": ("this machine was saturated", "lower --share, or stop other programs"),
+    "load": ("the load could not keep up", "raise --processes"),
+    "latency": ("the load did not saturate the nodes", "raise --inflight"),
+}
+
+
+def scaling_tables(rows: Sequence[ResultRow], width: int) -> Iterator[RenderableType]:
+    """Yield a table for each workload and system, one with the ratios, and the conclusion."""
+    for (peer, workload), curve in _curves(rows).items():
+        base = _base(curve)
+        title = f"{workload} on {peer}, against {_format_nodes(base)}"
+        if "share" in base["shape"]:
+            title += f", with {base['shape']['share']:g} of a core per node"
+        yield Group(Text(title, style="bold"), plain_table(HEADINGS, [_line(row, base) for row in curve]))
+    figures = ("per_second", "per_second_min", "per_second_max")
+    ratios = [
+        [f"{_workload(row)}, {row['ratio']}", *(f"{row[name]:.2f}" for name in figures)]
+        for row in rows
+        if "ratio" in row
+    ]
+    if ratios:
+        yield plain_table(("ratio", "mean", "worst round", "best round"), ratios)
+    yield Text(conclusion(rows))
+
+
+def conclusion(rows: Sequence[ResultRow]) -> str:
+    """Return one sentence on how Argosy's throughput has grown, with a warning if the method was the limit."""
+    findings: dict[str, list[str]] = {}  # by the sizes that they concern
+    for (peer, workload), curve in _curves(rows).items():
+        base, largest = _base(curve), curve[-1]
+        if peer != "argosy":
+            continue
+        if _nodes(largest) == _nodes(base):
+            subject = f"on {_format_nodes(base)}, throughput was"
+            finding = f"{format_cell(base['per_second'])} per second for {workload}"
+        else:
+            subject = f"from {_nodes(base)} to {_format_nodes(largest)}, throughput changed by a factor of"
+            finding = f"{largest['per_second'] / base['per_second']:.2f} for {workload}"
+        findings.setdefault(subject, []).append(finding)
+    sentence = "; ".join(f"{subject} {_listed(each)}" for subject, each in findings.items())
+    limits = {row.get("limit") for row in rows}
+    if causes := [f"{cause} ({remedy})" for limit, (cause, remedy) in WARNINGS.items() if limit in limits]:
+        sentence += f", but some rates are only lower bounds, because {_listed(causes)}"
+    return f"{sentence[:1].upper()}{sentence[1:]}."
+
+
+def _curves(rows: Sequence[ResultRow]) -> dict[tuple[str, str], list[ResultRow]]:
+    """Return the measurements of each system and workload, by size."""
+    curves: dict[tuple[str, str], list[ResultRow]] = {}
+    for row in rows:
+        if "peer" in row:
+            curves.setdefault((row["peer"], _workload(row)), []).append(row)
+    return {name: sorted(curve, key=_nodes) for name, curve in curves.items()}
+
+
+def _base(curve: Sequence[ResultRow]) -> ResultRow:
+    """Return the row of three nodes if a larger size follows, and otherwise the first."""
+    return next((row for row in curve[:-1] if _nodes(row) == BASE_NODES), curve[0])
+
+
+def _line(row: ResultRow, base: ResultRow) -> list[str]:
+    speed_up = row["per_second"] / base["per_second"]
+    is_comparable = min(_nodes(row), BASE_NODES) == min(_nodes(base), BASE_NODES)  # Both keep as many copies.
+    return [
+        str(_nodes(row)),
+        format_cell(row["per_second"]),
+        f"{speed_up:.2f}",
+        f"{speed_up * _nodes(base) / _nodes(row):.0%}" if is_comparable else "-",
+        f"{row['p50_us'] / 1000:,.1f}",
+        f"{row['p99_us'] / 1000:,.1f}",
+        format_cell(row["failed"]),
+        row["limit"],
+    ]
+
+
+def _workload(row: ResultRow) -> str:
+    return str(row["operation"]).removeprefix("scaling-")
+
+
+def _nodes(row: ResultRow) -> int:
+    return int(row["shape"]["nodes"])
+
+
+def _format_nodes(row: ResultRow) -> str:
+    return "1 node" if _nodes(row) == 1 else f"{_nodes(row)} nodes"
+
+
+def _listed(items: Sequence[str]) -> str:
+    return items[0] if len(items) == 1 else f"{', '.join(items[:-1])} and {items[-1]}"

@@ -28,13 +28,13 @@ def test_node_counts_only_the_requests_for_the_placement_driver():
 
 
 @pytest.mark.long
-def test_only_snapshots_are_served_without_a_quorum():
+def test_only_gets_and_snapshots_are_served_without_a_quorum():
     served = set()
     for row in outages.run(3.0, lambda text: None):
         events = row["timeline"]["events"]
         if any(events["quorum lost"] + 1 < at < events["member restarted"] for at in row["timeline"]["successes"]):
             served.add(row["shape"]["probe"])
-    assert served == {"scan in an open snapshot", "scan in a new stale snapshot"}
+    assert served == {"get", "scan in an open snapshot", "scan in a new stale snapshot"}
 
 
 @pytest.mark.long

@@ -67,6 +67,7 @@ RULES = {
 }
 CONSTRAINT_STATES = ("23503", "23505")
 INTERRUPTED_CHANGE_STATE = "55000"
+DROPPED_BUILD_STATES = ("42704",)  # Another client can drop or rebuild an index while it is being built.
 NO_ROOM_STATE = "53200"
 PAUSE_SECONDS = (0.0, 0.0, 0.01, 0.05)  # before a statement
 LOSS_SECONDS = 0.5  # between the loss of a transaction's locks and its next statement
@@ -124,13 +125,13 @@ class RowLockWorkload(GatewayWorkload, RecipeWorkload):
         if wrong := [each for each, outcome in self._is_committed.items() if outcome != (each in self._stored_events)]:
             raise Violation(f"the reported outcomes of these events are wrong: {wrong}")
 
-    def _execute(self, session: SimulatedSession, text: str) -> Coro[Rows]:
+    def _execute(self, session: SimulatedSession, text: str, also_expected: tuple[str, ...] = ()) -> Coro[Rows]:
         """Run a statement after a pause, in which the session may lose its locks."""
         if self.rng.random() < self.loss_probability and (yield from session.lose_locks()):
             self.count("lost locks")
             yield Sleep(LOSS_SECONDS)
         yield Sleep(self.rng.choice(PAUSE_SECONDS))
-        return (yield from query(session, text, self.expected_states))
+        return (yield from query(session, text, self.expected_states + also_expected))
 
     def _transact(self, work: Work, session: SimulatedSession) -> Coro[None]:
         events = self._events[session] = []
@@ -219,7 +220,8 @@ class RowLockWorkload(GatewayWorkload, RecipeWorkload):
         yield from self._transact(write, session)
 
     def _alter(self, session: SimulatedSession) -> Coro[None]:
-        yield from self._execute(session, self.rng.choice(self.schema_changes))
+        text = self.rng.choice(self.schema_changes)
+        yield from self._execute(session, text, DROPPED_BUILD_STATES if text.startswith("CREATE INDEX") else ())
         self.count("schema changes")
 
     def _check_rules(self, session: SimulatedSession) -> Coro[None]:

@@ -28,9 +28,11 @@ GRANT_ENTRIES = {
 }
 
 
-def _compare_with_stored(hook, state, key: bytes, value: bytes | None, ts: int = 0):
+def _compare_with_stored(hook, state, key: bytes, value: bytes | None, locked_ts: int = 0):
     """Compare a value with that of a range key at a transaction's snapshot, unless a fault prevents the read."""
-    result = yield from state._router.call(key, ReadRequest((key,), ts or state.start_ts), state.timeout)
+    result = yield from state._router.call(key, ReadRequest((key,), state.start_ts), state.timeout)
+    if locked_ts and type(result.reply) is ReadResponse and result.reply.values[0] != value:
+        result = yield from state._router.call(key, ReadRequest((key,), locked_ts), state.timeout)
     if type(result.reply) is ReadResponse:
         hook.compare(value, result.reply.values[0], key)
 

@@ -140,9 +140,9 @@ class Connection(ConnectionBase):
         except NestedCall:
             self._rollback_pending = True
             return
-        if self.session.has_unwanted_locks:
+        if self.session.locker.has_unwanted:
             with suppress(NestedCall, NodeError):
-                self._lock.call(self._runner.run, self.session.release_locks())
+                self._lock.call(self._runner.run, self.session.locker.release_unwanted())
 
     # -- Internal methods, which require the lock --------------------------------------------------------------------
 

@@ -117,7 +117,7 @@ class SessionState:
         self.locker = locker
         self.settings = Settings({}, {})
         self.participants: list[Participant] = []
-        self.progress: Callable[[int, int | None], None] = lambda done, total: None
+        self.progress: Callable[[int, int | None], None] = lambda done, total: None  # for long statements
         self.undo = UndoLog()
         self.modes = DEFAULT_MODES
         self.savepoint: Savepoint | None = None

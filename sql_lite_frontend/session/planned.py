@@ -202,23 +202,19 @@ def execute_batches(
         plans.append((yield from bulk_plan(parsed, batch.param_types, schema, state)))
     if not plans:
         return 0
-    events: list[TableEvents] = []
     reader = whole.reader if whole is not None and plans[0].prepared.runs_code else None
 
     def attempt() -> Coro[int]:
         count = 0
-        events.clear()
         for compiled, params, source in _statements(plans, batches, state):
             command = Command(state, schema, compiled.prepared, EventQueue(is_part=whole is not None), reader)
             count += (yield from compiled.run(params, command, source)).row_count
-            events.extend(command.queue.pending)
+            if whole is not None:
+                for each in command.queue.pending:
+                    state.undo.append(Effect.WRITES, whole.events, each)
         return count
 
-    count = yield from with_calls(attempt, plans[0].prepared, schema, state)
-    if whole is not None:
-        for each in events:
-            state.undo.append(Effect.WRITES, whole.events, each)
-    return count
+    return (yield from with_calls(attempt, plans[0].prepared, schema, state))
 
 
 def _statements(

@@ -38,6 +38,7 @@ from argosy.sql.planner.binding.site import UnboundCallError
 from argosy.sql.planner.context import Tables
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.routines.calls import load_binder
+from argosy.sql.planner.routines.functions import load_functions
 from argosy.sql.planner.stored.enums import resolve_types
 from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
 from argosy.sql.planner.stored.views import expand_views, load_views, parse_view_query
@@ -141,20 +142,11 @@ def _build_plan(
         unknown = error.with_traceback(None)
     else:
         return (yield from state.workspace.compute(partial(_compile, prepared, parsed.dialect), is_long))
-    yield from _explain_stored_function(unknown, schema, state)
-    raise unknown
-
-
-def _explain_stored_function(error: SqlError, schema: Schema, state: TransactionState) -> Coro[None]:
-    """Raise a more helpful error if the function that Argosy's dialect lacks is a stored one."""
-    from argosy.sql.planner.routines.functions import load_functions
-
-    name = error.message.removeprefix("function ").removesuffix(" does not exist")
+    name = unknown.message.removeprefix("function ").removesuffix(" does not exist")
     if name in (yield from load_functions(schema, state.transaction)).bare_names:
         message = f"{name} is a stored function, which only PostgreSQL's dialect can call"
-        raise SqlError(
-            "42883", message, error.offset, 'use --dialect postgres (dialect="postgres" in Python)'
-        ) from None
+        raise SqlError("42883", message, unknown.offset, 'use --dialect postgres (dialect="postgres" in Python)')
+    raise unknown
 
 
 def _compile(prepared: PreparedPlan, dialect: Dialect) -> Executable:

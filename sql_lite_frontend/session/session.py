@@ -36,7 +36,6 @@ from argosy.sql.session.transactions.machine import IDLE, Transactions
 from argosy.sql.session.transactions.records import ARGOSY_RULES, Rules, Work
 from argosy.sql.session.utility import execute_utility
 from argosy.sql.statements.settings import execute_setting
-from argosy.sql.statements.table import ProgressCallback
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.protocol.replies import ReadResponse
@@ -61,15 +60,6 @@ class Session(Transactions):
         super().__init__(engine, state or SessionState(engine.counters, Locker(engine.database, is_firm=False)), rules)
         self.engine = engine
         self.session_state.code = Runner(engine)
-
-    @property
-    def progress(self) -> ProgressCallback:
-        """The function that long statements report to, with the rows done and the total if known."""
-        return self.session_state.progress
-
-    @progress.setter
-    def progress(self, callback: ProgressCallback) -> None:
-        self.session_state.progress = callback
 
     def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
         """Parse a statement and return the coroutine that executes it. Raises SqlError.
@@ -263,10 +253,6 @@ def _delete_all(parsed: CachedStatement, params: Row, engine: EngineResources, s
     return (yield from execute_planned(parsed, params, engine, state)) if count is None else Result((), count)
 
 
-def _do(parsed: CachedStatement, _: Row, engine: EngineResources, state: TransactionState) -> Coro[Result]:
-    return Runner(engine).do(parsed.statement, state)
-
-
 class _Method(NamedTuple):
     execute: Callable[[CachedStatement, Row, EngineResources, TransactionState], Coro[Result]]
     writes: bool = False
@@ -280,7 +266,7 @@ _METHODS: Final = {
     Kind.ANALYZED_WRITE: _Method(execute_utility, writes=True),
     Kind.DEFINITION: _Method(execute_utility, writes=True, creates_storage=True),
     Kind.UTILITY: _Method(execute_utility),
-    Kind.PROGRAM: _Method(_do),
+    Kind.PROGRAM: _Method(lambda parsed, _, engine, state: Runner(engine).do(parsed.statement, state)),
 }
 
 assert issubclass(SqlError, ArgosyError), "code that catches ArgosyError must also catch SqlError"

@@ -174,7 +174,7 @@ class Shell:
         """Run a SQL statement and print its rows or its status line. Raises `SqlError`."""
         name = command_tag(self.engine.parse(text).statement)
         try:
-            with lazy_progress(self.screen, name) as self.session.progress:
+            with lazy_progress(self.screen, name) as self.session.session_state.progress:
                 result = self.run(self.session.execute(text))
         except SqlError as error:
             if error.state == "57014":
@@ -184,7 +184,7 @@ class Shell:
 
     def _execute_postgres(self, postgres: "DirectSession", text: str) -> None:
         try:
-            with lazy_progress(self.screen, "statement") as self.session.progress:
+            with lazy_progress(self.screen, "statement") as self.session.session_state.progress:
                 result = self.run(postgres.execute(text))
         except SqlError:
             self.session.fail()  # Ctrl-C closes the coroutine, which then cannot do this.

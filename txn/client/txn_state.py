@@ -193,7 +193,7 @@ class TxnState:
         if not self.writes:
             return iter(())
         if type(self.writes) is dict:
-            self.replace_writes(SortedDict(self.writes))
+            self.writes = self.recent_writes = SortedDict(self.writes)
         keys: Iterator[bytes] = self.writes.irange(first, last, (True, False), reverse)
         return keys
 

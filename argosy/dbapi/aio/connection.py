@@ -154,8 +154,8 @@ class AsyncConnection(ConnectionBase):
         self._release_locks()
 
     def _release_locks(self) -> None:
-        if self.session.has_unwanted_locks:
-            self._runner.spawn(self.session.release_locks())
+        if self.session.locker.has_unwanted:
+            self._runner.spawn(self.session.locker.release_unwanted())
 
     async def _run(self, coroutine: Coro[T]) -> T:
         """Run a coroutine of the session. The caller holds the lock."""

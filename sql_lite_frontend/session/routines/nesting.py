@@ -4,6 +4,7 @@ Under READ COMMITTED, it takes a snapshot of its own, and the outer statement ge
 """
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from typing import NamedTuple, TypeVar
 
 from argosy.node.base.coroutine import Coro
@@ -50,10 +51,8 @@ def new_spool(state: TransactionState) -> Spool:
     return Spool(SpillFile(workspace), workspace.reserve(), workspace.allowance // CACHED_BLOCKS)
 
 
-def inside(body: Callable[[TransactionState], Coro[T]], state: TransactionState, is_volatile: bool = True) -> Coro[T]:
-    """Run `body` like a statement. Unless the code `is_volatile`, it keeps the outer statement's snapshot."""
-    if not is_volatile:
-        return (yield from body(state))
+def _on_own_snapshot(body: Callable[[TransactionState], Coro[T]], state: TransactionState) -> Coro[T]:
+    """Run `body` like a statement, and then give the outer statement its snapshot back."""
     transaction = state.transaction
     attempt, kept_reads, outer_ts = transaction.state, state.kept_reads, transaction.start_ts
     if attempt.is_read_committed:
@@ -104,10 +103,8 @@ def execute_inside(
             result = yield from _utility(parsed, values, engine, state)
         return (yield from _read(result, limit, state))
 
-    if reader is not None and reader.statement_ts:
-        with reading_at(state.transaction, reader.statement_ts):
-            return (yield from body(state))
-    return (yield from inside(body, state, is_new_command))
+    with reading_at(state.transaction, reader.statement_ts) if reader and reader.statement_ts else nullcontext():
+        return (yield from _on_own_snapshot(body, state) if reader is None else body(state))
 
 
 def _utility(parsed: CachedStatement, values: Row, engine: EngineResources, state: TransactionState) -> Coro[Result]:

@@ -7,11 +7,11 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import HeldError
 from argosy.sql.executor.session_state import DEFAULT_MODES
 from argosy.sql.executor.stored_code import NeedsCommit
-from argosy.sql.executor.transaction_state import NO_WORK, TransactionState
+from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import ON_COMMIT, ON_RESTART, Effects, Position
 from argosy.sql.session.loading import StorageAttempts, reclaim
 from argosy.sql.session.statement_runs import run_statement
-from argosy.sql.session.transactions.commit import finish_schema_change, prepare_commit
+from argosy.sql.session.transactions.commit import prepare_commit
 from argosy.sql.session.transactions.records import Client, Work
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.catalog import SchemaCache
@@ -52,17 +52,11 @@ class Transaction:
         return RetryLoop(database, None, database.timeout, deadline)
 
     def _new_state(self, attempt: KvTransaction) -> TransactionState:
-        engine = self._client.engine
+        engine, session, _, _, _ = self._client
         schemas = SchemaCache() if attempt.state.read_only else engine.schemas  # No plan of the past is kept.
         catalog = CatalogDependency(schemas, engine.catalog_version, engine.workspace.pace)
         state = TransactionState(
-            attempt,
-            self._autocommit,
-            engine.sources,
-            self._client.session,
-            engine.workspace,
-            engine.statistics,
-            catalog,
+            attempt, self._autocommit, engine.sources, session, engine.workspace, engine.statistics, catalog
         )
         state.commits = self._commits
         return state
@@ -84,16 +78,18 @@ class Transaction:
                         work.check(result)
                     if self._autocommit:
                         yield from self.commit()
-                    return result
+                    break
                 except Exception as error:
                     held = HeldError(error)
                 self.note_error(held.error)
                 yield from session.locker.release_unwanted()
-                if start is None or not (
-                    (yield from self.retry(start)) or (yield from self._widen(work, held.error, start))
-                ):
+                is_renewed = start and ((yield from self.retry(start)) or (yield from self._widen(work, held, start)))
+                if not is_renewed:
                     raise held.take()
                 del held
+            if session.locker.has_unwanted:
+                yield from session.locker.release_unwanted()
+            return result
         finally:
             if start is not None and start.is_open:
                 session.undo.release(start)
@@ -103,12 +99,10 @@ class Transaction:
     def note_error(self, error: BaseException) -> None:
         """Set `failure` if an error of a statement or of the commit has ended the attempt."""
         rules = self._client.rules
-        is_deadlock = isinstance(error, Deadlock)
+        is_survived = isinstance(error, Deadlock) and rules.survives_deadlock
         if self._autocommit:
             self.end_attempt()
-        elif not isinstance(error, Aborted | Unavailable | PermissionDenied) or (
-            is_deadlock and rules.survives_deadlock
-        ):
+        elif not isinstance(error, Aborted | Unavailable | PermissionDenied) or is_survived:
             return
         self.state.give_up_locks(0)
         self.failure = Failure()
@@ -138,8 +132,9 @@ class Transaction:
             return False
         return True
 
-    def _widen(self, work: Work[T], error: Exception, start: Position) -> Coro[bool]:
+    def _widen(self, work: Work[T], held: HeldError, start: Position) -> Coro[bool]:
         """Begin an attempt that has what the last one lacked, if possible: a commit, new storage or more time."""
+        error = held.error
         yield from self.retries.leave_queues()
         if isinstance(error, NeedsCommit):  # Only running a statement shows what its functions and triggers do.
             self._commits = True
@@ -185,14 +180,6 @@ class Transaction:
         for each in session.participants:
             each.on_commit()
         self.end(ON_COMMIT)
-
-    def after_commit(self) -> Coro[None]:
-        """Do the work that a committed transaction has left."""
-        engine, session, _, _, cancellation = self._client
-        if engine.ended_leases:
-            yield from reclaim(engine, session.progress)
-        if self.state.pending is not NO_WORK:
-            yield from finish_schema_change(self.state, engine, cancellation)
 
     def end_attempt(self) -> None:
         """Roll back whatever the attempt has not committed. A query without locks stays open for its further rows."""

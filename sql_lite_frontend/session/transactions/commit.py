@@ -6,12 +6,11 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.executor.references.enforcement import recheck_constraints, run_deferred_checks
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.session.loading import reclaim
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.temporary import prepare_temporary_commit
-from argosy.sql.session.transactions.records import (
-    Cancellation,
-)
+from argosy.sql.session.transactions.records import Cancellation
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.index import run_backfill
 from argosy.sql.statements.table import purge_dropped
@@ -49,10 +48,12 @@ def _run_deferred_checks(state: TransactionState) -> Coro[None]:
     return (yield from run_deferred_checks((yield from state.current_schema()), state, at_commit=True))
 
 
-def finish_schema_change(state: TransactionState, engine: EngineResources, cancellation: Cancellation) -> Coro[None]:
-    """Do the work that follows a committed schema change: store roles, purge dropped data and backfill a new index."""
+def after_commit(state: TransactionState, engine: EngineResources, cancellation: Cancellation) -> Coro[None]:
+    """Do the work that a commit has left: store roles, purge unused and dropped data, and backfill a new index."""
     pending = state.pending
     session = state.session
+    if engine.ended_leases:
+        yield from reclaim(engine, session.progress)
     if pending.role_edits:
         from argosy.sql.statements.privileges.users import store_edits
 

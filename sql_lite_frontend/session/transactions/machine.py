@@ -15,6 +15,7 @@ from argosy.sql.session.loading import reclaim
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import cause_of, sql_error
 from argosy.sql.session.transactions.attempts import Failure, Transaction
+from argosy.sql.session.transactions.commit import after_commit
 from argosy.sql.session.transactions.records import Cancellation, Client, Rules, Usage, Work
 from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.sql.storage.key_names import describe_key
@@ -73,7 +74,8 @@ class Transactions:
         self.phase: Phase = IDLE
         self.usage = Usage()
         self.cancellation = Cancellation()
-        session_state.locker.on_commit_wait = self.cancellation.on_commit_wait
+        self.locker = session_state.locker
+        self.locker.on_commit_wait = self.cancellation.on_commit_wait
         self._engine = engine
         self._client = Client(engine, session_state, rules, self.usage, self.cancellation)
         self._contended: Transaction | None = None  # the last block, if it has ended with a conflict or in a queue
@@ -109,13 +111,9 @@ class Transactions:
                 return (yield from self._run_alone(work))
             if phase.transaction.failure is not None:
                 self.require_not_failed()
-            is_first = isinstance(phase, Fresh)
-            result = (
-                yield from self._run_first(work, phase.transaction) if is_first else phase.transaction.run(work, False)
-            )
-            if self.session_state.locker.has_unwanted:
-                yield from self.release_locks()
-            return result
+            if isinstance(phase, Fresh):
+                return (yield from self._run_first(work, phase.transaction))
+            return (yield from phase.transaction.run(work, may_retry=False))
         except ArgosyError as error:
             raise self._sql_error(error, work.text) from cause_of(error)
 
@@ -126,10 +124,8 @@ class Transactions:
         except BaseException:
             transaction.end(ON_ROLLBACK)
             raise
-        if self.session_state.locker.has_unwanted:
-            yield from self.release_locks()
         if work.storage or transaction.state.pending is not NO_WORK:
-            yield from transaction.after_commit()
+            yield from after_commit(transaction.state, self._engine, self.cancellation)
         return result
 
     def _run_first(self, work: Work[T], transaction: Transaction) -> Coro[T]:
@@ -213,7 +209,7 @@ class Transactions:
         try:
             yield from transaction.commit()
             self.phase = IDLE
-            return (yield from transaction.after_commit())
+            return (yield from after_commit(transaction.state, self._engine, self.cancellation))
         except BaseException as error:
             transaction.end_attempt()
             transaction.note_error(error)
@@ -223,7 +219,7 @@ class Transactions:
                 raise
             held = HeldError(self._sql_error(error))
             held.error.__cause__ = cause_of(error)
-        yield from self.release_locks()
+        yield from self.locker.release_unwanted()
         raise held.take()
 
     def rollback(self) -> None:
@@ -304,15 +300,6 @@ class Transactions:
     # -- Cleaning up -------------------------------------------------------------------------------------------------
 
     @property
-    def has_unwanted_locks(self) -> bool:
-        """Whether `release_locks` has anything to do."""
-        return self.session_state.locker.has_unwanted
-
-    def release_locks(self) -> Coro[None]:
-        """Release the locks of what was rolled back. They would otherwise stay for up to another second."""
-        return self.session_state.locker.release_unwanted()
-
-    @property
     def needs_clean_up(self) -> bool:
         """Whether `clean_up` has anything to do."""
         for each in self.session_state.participants:
@@ -320,13 +307,13 @@ class Transactions:
                 return True
         is_queued = self._contended is not None and self._contended.retries.is_queued
         has_storage = self.phase is IDLE and bool(self._engine.ended_leases)
-        return is_queued or has_storage or self.session_state.locker.has_unwanted
+        return is_queued or has_storage or self.locker.has_unwanted
 
     def clean_up(self) -> Coro[None]:
         """Give up the locks that were rolled back, and the turns and unpublished storage of ended transactions."""
         if self._contended is not None:
             yield from self._contended.retries.leave_queues()
-        yield from self.release_locks()
+        yield from self.locker.release_unwanted()
         for each in self.session_state.participants:
             if each.needs_clean_up(self.phase is not IDLE):
                 yield from each.clean_up()

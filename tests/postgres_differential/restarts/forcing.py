@@ -47,7 +47,7 @@ class Forcing:
             self._positions = {}
             coroutine = body(state)
             try:
-                is_done, result = yield from self._run_to_new_wait(coroutine, reached)
+                is_done, result = yield from self._run_to_new_wait(coroutine, reached, state)
             finally:
                 coroutine.close()
                 self._is_active = False
@@ -61,7 +61,7 @@ class Forcing:
 
         return run
 
-    def _run_to_new_wait(self, coroutine, reached):
+    def _run_to_new_wait(self, coroutine, reached, state):
         visits = Counter()
         resume, value = coroutine.send, None
         while True:
@@ -75,6 +75,8 @@ class Forcing:
                 resume, value = coroutine.send, (yield instruction)
             except Exception as error:
                 resume, value = coroutine.throw, error
+            if state.transaction.loading and state.transaction.loading._broken:
+                continue  # Nothing restarts a statement inside a spill, whose interruption aborts the transaction.
             place = _place(coroutine)
             visits[place] += 1
             if (place, visits[place]) not in reached and not self._is_drawing:

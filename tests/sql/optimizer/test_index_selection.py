@@ -61,7 +61,7 @@ def test_building_index_is_not_used_for_reads(table, monkeypatch):
     def stop(done, total):
         raise KeyError
 
-    table.session.progress = stop
+    table.session.session_state.progress = stop
     with pytest.raises(KeyError):
         table("CREATE INDEX by_b ON t (b)")
     assert scan_line(table, "SELECT * FROM t WHERE b = 'b1'") == "scan t [all]"

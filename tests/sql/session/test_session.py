@@ -169,7 +169,7 @@ def test_drop_table_deletes_its_rows_in_batches(table, purging, monkeypatch):
 
     monkeypatch.setattr(KvTransaction, "scan_page", recording_scan_page)
     progress = []
-    table.session.progress = lambda done, total: progress.append((done, total))
+    table.session.session_state.progress = lambda done, total: progress.append((done, total))
     table("DROP TABLE t")
     assert progress == [(2, None), (4, None)]
     rows = [each for each in starts if each.startswith(b"\x21")]

@@ -43,16 +43,16 @@ def interrupt_backfill(run, text):
     def stop(done, total):
         raise Interrupted
 
-    run.session.progress = stop
+    run.session.session_state.progress = stop
     with pytest.raises(Interrupted):
         run(text)
-    run.session.progress = lambda done, total: None
+    run.session.session_state.progress = lambda done, total: None
 
 
 @pytest.mark.parametrize("unique", ["", "UNIQUE "])
 def test_index_is_backfilled_in_batches(table, unique):
     progress = []
-    table.session.progress = lambda done, total: progress.append((done, total))
+    table.session.session_state.progress = lambda done, total: progress.append((done, total))
     table(f"CREATE {unique}INDEX i ON t (a)")
     assert progress == [(done, None) for done in range(14, 50, 7)] + [(50, 50)]
     assert table.verify_indexes("t") == {"i": 50}
@@ -83,7 +83,7 @@ def test_large_rows_make_batches_smaller(run, purging):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, b TEXT)")
     run.execute_many("INSERT INTO t VALUES (?, ?)", [(k, "x" * 400_000) for k in range(7)])
     progress = []
-    run.session.progress = lambda done, total: progress.append((done, total))
+    run.session.session_state.progress = lambda done, total: progress.append((done, total))
     run("CREATE INDEX i ON t (k)")
     assert progress == [(6, None), (7, 7)]
     run("BEGIN")
@@ -122,7 +122,7 @@ def test_interrupted_backfill_can_be_resumed_or_dropped(table):
     table("DELETE FROM t WHERE k IN (3, 20, 40)")
     table("INSERT INTO t VALUES (60, 1, 'y'), (-1, 2, 'z')")
     progress = []
-    table.session.progress = lambda done, total: progress.append(done)
+    table.session.session_state.progress = lambda done, total: progress.append(done)
     table("CREATE INDEX IF NOT EXISTS i ON t (a)")
     assert progress[0] == 21
     assert building(table) == [False]
@@ -141,12 +141,14 @@ def test_failed_batch_leaves_a_resumable_index(table, monkeypatch, error):
         yield
 
     with monkeypatch.context() as patch:
-        table.session.progress = lambda done, _: done > 20 and patch.setattr(table.engine.database, "run", fail)
+        table.session.session_state.progress = lambda done, _: (
+            done > 20 and patch.setattr(table.engine.database, "run", fail)
+        )
         with pytest.raises(
             SqlError, match=r"55000 .* index i was interrupted, .* no response; repeat the same CREATE INDEX"
         ):
             table("CREATE INDEX i ON t (a)")
-    table.session.progress = lambda done, _: None
+    table.session.session_state.progress = lambda done, _: None
     assert building(table) == [True]
     table("CREATE INDEX i ON t (a)")
     assert building(table) == [False]

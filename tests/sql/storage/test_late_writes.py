@@ -34,7 +34,7 @@ def reclaim_all(run):
     database = run.engine.database
     leases = run.wait(database.scan(LEASES_PREFIX, prefix_end(LEASES_PREFIX)))
     assert run.wait(database.run(partial(revoke_leases, [decode_plain(value)[1] for _, value in leases])))
-    run.wait(purge_dropped(database, run.session.progress))
+    run.wait(purge_dropped(database, run.session.session_state.progress))
 
 
 def stored_keys(run):

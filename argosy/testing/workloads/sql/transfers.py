@@ -425,7 +425,7 @@ class SqlWorkload(Workload):
             coroutine: Coro[Any] = _with_backfill_batch_size(session.execute(sql), self.rng.choice(BACKFILL_BATCH_ROWS))
         else:
             coroutine = session.execute(f"DROP INDEX {'IF EXISTS ' if conditional else ''}{name}")
-        previous_progress, session.progress = session.progress, self._on_backfill_progress
+        previous_progress, session.session_state.progress = session.session_state.progress, self._on_backfill_progress
         try:
             yield from coroutine
             self._require(self.clock(), not must_fail, "a unique index was built on duplicate values")
@@ -435,7 +435,7 @@ class SqlWorkload(Workload):
             if error.state not in EXPECTED_DDL_SQLSTATES and not (must_fail and error.state == "23505"):
                 raise
         finally:
-            session.progress = previous_progress
+            session.session_state.progress = previous_progress
 
     def _on_backfill_progress(self, _: int, total: int | None) -> None:
         """Sometimes abandon an index backfill, so that another session must resume it."""

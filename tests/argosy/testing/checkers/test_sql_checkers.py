@@ -179,7 +179,7 @@ def test_index_under_backfill_may_have_missing_but_not_dangling_entries(run, mon
         raise InterruptedError
 
     run("INSERT INTO t VALUES (4, 40, 4), (5, 50, 5)")
-    run.session.progress = stop
+    run.session.session_state.progress = stop
     with pytest.raises(InterruptedError):
         run("CREATE INDEX j ON t (a, b)")
     assert keyspace_error(run) == ""
@@ -198,7 +198,7 @@ def test_duplicate_value_is_allowed_during_a_unique_index_backfill(run, monkeypa
 
     run("CREATE TABLE u (k INTEGER PRIMARY KEY, a INTEGER)")
     run("INSERT INTO u VALUES (1, 1), (2, 2), (3, 3), (4, 4), (5, 1)")
-    run.session.progress = stop
+    run.session.session_state.progress = stop
     with pytest.raises(InterruptedError):
         run("CREATE UNIQUE INDEX j ON u (a)")
     assert keyspace_error(run) == ""

@@ -220,7 +220,7 @@ def test_first_search_of_a_schema_change_pauses_between_descriptors(pg, other, m
     monkeypatch.setattr(sections, "decode_table", lambda stored: events.append("decode") or decode(stored))
     monkeypatch.setattr(other.engine.workspace, "pace", lambda *_: events.append("pause") or ())
     other("DROP SEQUENCE s")
-    assert events == ["decode", "pause"] * 2
+    assert events == ["decode", "pause"] * 2 + ["pause"] * 2  # The second search is for literals in defaults.
 
 
 @pytest.mark.parametrize(

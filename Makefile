@@ -10,7 +10,7 @@ WITH := $(VENV)/.with
 PYTEST := -m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p hypothesispytest -p argosy.plugin
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo docs test test-all test-extended test-store test-sql test-gateways test-long test-system stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
+.PHONY: help demo docs test test-all test-extended test-store test-sql test-gateways test-long test-system stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-restarts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
 .DEFAULT_GOAL := help
 
 help:
@@ -37,6 +37,7 @@ help:
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
 	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (8 minutes). Options: SEED=, COUNT=, DURATION=."
+	@echo "make test-restarts  Restart random SQL statements at each of their waits, and compare the results (6 minutes). Option: SEED=."
 	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
 	@echo "make release-check  Run all long checks, or resume them, and print one table (2.5 hours). Options: ONLY=soak, FULL=1."
 	@echo "make release-figures  Take all measurements of the manual, or resume them (about 3 hours)."
@@ -105,7 +106,6 @@ test-postgres: $(WITH)-test
 		$(if $(DURATION),--seconds $(DURATION))
 	$(BIN)/python -m tests.postgres_differential.locks $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))
-	$(BIN)/python -m tests.postgres_differential.restarts $(if $(SEED),--seed $(SEED))
 
 # This needs them too. ONLY= names the start of the cases to run, or `memory`, and ROWS= replaces the million.
 stress: $(WITH)-test
@@ -114,6 +114,9 @@ stress: $(WITH)-test
 	$(if $(filter-out plans,$(ONLY)),,$(BIN)/python -m tests.stress.plans)
 	$(if $(filter-out loaders,$(ONLY)),,$(BIN)/python -m tests.stress.loaders $(if $(ROWS),--rows $(ROWS)))
 	$(if $(ONLY),,$(BIN)/python -m tests.stress.large $(if $(ROWS),--rows $(ROWS)))
+
+test-restarts: $(WITH)-test
+	$(BIN)/python -m tests.postgres_differential.restarts $(if $(SEED),--seed $(SEED))
 
 # The first run downloads the applications into APPS. That is not under build/, which `make compiled` removes.
 APPS ?= $(VENV)/apps

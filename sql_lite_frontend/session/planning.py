@@ -198,14 +198,11 @@ def prepare_statement(
                 break
             except (UnresolvedTypeError, UnboundCallError) as error:
                 held = HeldError(error)
-            if isinstance(held.error, UnresolvedTypeError) and not has_types:
+            is_type = isinstance(held.error, UnresolvedTypeError)
+            if is_type and not has_types:
                 statement, param_types = yield from resolve_types(statement, param_types, schema, state.transaction)
                 has_types = True
-            elif (
-                routines
-                or isinstance(held.error, UnresolvedTypeError)
-                or not (routines := (yield from load_binder(schema, state.transaction, path)))
-            ):
+            elif is_type or routines or not (routines := (yield from load_binder(schema, state.transaction, path))):
                 raise held.take()
             del held
         if (yield from is_outdated(prepared, state)):  # Only planning shows which statistics matter.

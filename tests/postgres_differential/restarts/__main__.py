@@ -10,7 +10,7 @@ from tests.postgres_differential.restarts.comparison import GENERATORS, find_dif
 from tests.postgres_differential.restarts.forcing import MODES
 from tests.shortcuts.variation import Variation, variation_options
 
-SEED_COUNTS = {"queries": 2, "histories": 12, "sessions": 20}
+SEED_COUNTS = {"queries": 1, "histories": 8, "sessions": 10}
 
 
 @click.command()

@@ -70,6 +70,8 @@ class DirectoryError(NodeError):
 class DirectoryInUse(DirectoryError):
     """The data directory is already open, in this process or another."""
 
+    _is_this_process = False
+
 
 @public
 class DiskError(NodeError):

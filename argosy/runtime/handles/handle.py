@@ -8,11 +8,11 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn, Self
 
 from argosy.api.sync import Database
-from argosy.node.base.errors import NodeError
+from argosy.node.base.errors import DirectoryInUse, NodeError
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.interrupts import defer_signals, restore_signals, uninterruptible
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
-from argosy.runtime.handles.resources import Resources
+from argosy.runtime.handles.resources import Resources, close_unreachable
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncDatabase
@@ -62,16 +62,17 @@ class DatabaseHandle(Database):
         with self._state_lock:
             if self._async_manager is not None:
                 raise RuntimeError(ASYNC_MESSAGE)
-            if self._opened is None:
+            while self._opened is None:
                 if self._closed:
                     raise NodeError(CLOSED_MESSAGE)
                 defer_signals()
                 resources = Resources(self._open_sync())
                 try:
                     self._opened = resources, resources.open()
-                except BaseException:
+                except BaseException as error:
                     restore_signals()
-                    raise
+                    if not (isinstance(error, DirectoryInUse) and close_unreachable(error)):
+                        raise
             return self._opened[1]
 
     def _bind(self) -> Database:
@@ -140,10 +141,16 @@ class DatabaseHandle(Database):
         self._entered = True
         self.close()  # The handle may have been opened before the event loop started.
         self._opened = None
-        self._async_manager = manager = self._open_async()
-        database = await manager.__aenter__()
-        self._closed = False
-        return database
+        while True:
+            self._async_manager = manager = self._open_async()
+            try:
+                database = await manager.__aenter__()
+            except DirectoryInUse as error:
+                if not close_unreachable(error):
+                    raise
+            else:
+                self._closed = False
+                return database
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None

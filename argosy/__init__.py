@@ -33,6 +33,7 @@ if not __debug__:
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
+    from argosy.api.cluster_info import ClusterStatus, NodeInfo, RangeInfo
     from argosy.api.coordination.leases import AsyncLease, Lease, LeaseInfo
     from argosy.api.coordination.recipes.barriers import AsyncBarrier, Barrier
     from argosy.api.coordination.recipes.checks import Http, Tcp
@@ -116,6 +117,7 @@ __all__ = [
     "Batch",
     "Change",
     "ClaimedItem",
+    "ClusterStatus",
     "ClusterTooOld",
     "CompactInfo",
     "CopyInfo",
@@ -140,6 +142,7 @@ __all__ = [
     "MappingChange",
     "MappingWatch",
     "NodeError",
+    "NodeInfo",
     "NotACounter",
     "ObjectMapping",
     "OutcomeUnknown",
@@ -147,6 +150,7 @@ __all__ = [
     "Queue",
     "QueueEntry",
     "QueueItem",
+    "RangeInfo",
     "Registration",
     "RestoreInfo",
     "RowChange",
@@ -209,6 +213,7 @@ _EXPORTS = {
 }
 # Each of these modules is imported only for its own names, so that a program that does not use it never loads it.
 _FEATURE_EXPORTS = {
+    "argosy.api.cluster_info": ("ClusterStatus", "NodeInfo", "RangeInfo"),
     "argosy.api.coordination.leases": ("AsyncLease", "Lease", "LeaseInfo"),
     "argosy.api.coordination.watch": ("AsyncWatch", "Watch"),
     "argosy.api.mapping.watch": ("AsyncMappingWatch", "MappingBatch", "MappingChange", "MappingWatch"),

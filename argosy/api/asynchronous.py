@@ -14,7 +14,7 @@ from argosy.api.backup_methods import AsyncBackupMethods
 from argosy.api.cluster_methods import AsyncClusterMethods
 from argosy.api.joining import SqlConnection, join_async
 from argosy.api.mapping.asynchronous import AsyncObjectMapping
-from argosy.api.mapping.rows import RowFormat
+from argosy.api.mapping.rows import RowFormat, mapping_names
 from argosy.api.mapping.values import CodecChoice
 from argosy.api.recipe_methods import AsyncRecipeMethods
 from argosy.api.runners import AsyncRunner
@@ -122,6 +122,10 @@ class AsyncKeyValueBase:
         `codec` encodes the values. It is "cbor", "json", or an object with `dumps` and `loads`.
         """
         return AsyncObjectMapping(self, RowFormat(name, codec))
+
+    async def mapping_names(self) -> list[str]:
+        """Return the names of the mappings that have items, in order and from one snapshot."""
+        return await self._runner.run(mapping_names(self._read_txn()))
 
 
 class AsyncTransaction(TransactionBase, AsyncKeyValueBase):

@@ -8,13 +8,14 @@ from `txn/client/` and hands it to a `Runner`, which drives either an embedded n
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from inspect import iscoroutine, isgeneratorfunction
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast, overload
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, cast, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.backup_methods import BackupMethods
 from argosy.api.cluster_methods import ClusterMethods
 from argosy.api.joining import SqlConnection, join
-from argosy.api.mapping.rows import RowFormat
+from argosy.api.mapping.rows import RowFormat, mapping_names
 from argosy.api.mapping.sync import ObjectMapping
 from argosy.api.mapping.values import CodecChoice
 from argosy.api.recipe_methods import RecipeMethods
@@ -33,6 +34,7 @@ from argosy.txn.protocol.errors import Aborted
 from argosy.txn.protocol.replies import ReadResponse
 
 if TYPE_CHECKING:
+    from argosy.api.asynchronous import AsyncDatabase
     from argosy.api.coordination.leases import Lease, LeaseBase, LeaseInfo
     from argosy.api.coordination.table_watch import TableWatch
     from argosy.api.coordination.watch import Watch
@@ -128,6 +130,10 @@ class KeyValueBase:
         """
         return ObjectMapping(self, RowFormat(name, codec))
 
+    def mapping_names(self) -> list[str]:
+        """Return the names of the mappings that have items, in order and from one snapshot."""
+        return self._runner.run(mapping_names(self._read_txn()))
+
     def __getitem__(self, key: BytesOrStr) -> bytes:
         value = self.get(key)
         if value is None:
@@ -201,6 +207,25 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
     def __init__(self, core: KvDatabase, runner: Runner) -> None:
         self._core = self._reader = core
         self._runner = runner
+
+    def close(self) -> None:
+        """Close a database of `argosy.open` or `argosy.connect`. That of a simulated cluster ends with its cluster."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.close()
+
+    if TYPE_CHECKING:  # The result of `argosy.open` and `argosy.connect` has these.
+
+        async def __aenter__(self) -> AsyncDatabase: ...
+
+        async def __aexit__(
+            self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+        ) -> None: ...
 
     @property
     def router(self) -> Router:

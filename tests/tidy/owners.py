@@ -69,6 +69,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "alembic": ("argosy/sqlalchemy/migrations.py",),
     "airportsdata": ("bench/*",),
     "psycopg": ("bench/harness/*",),
+    "typing_extensions": ("argosy/api/mapping/rows.py",),  # only for type checkers
     "mypy_extensions": ("node/*", "ranges/*", "txn/*", "argosy/gateway/*"),
     "setuptools": ("argosy/building/*",),
     "mypyc": ("argosy/building/*",),

@@ -2,11 +2,11 @@
 
 from collections.abc import AsyncIterator, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, cast, overload
 
 from argosy.api.awaiting import calls_of_reader, checked_at_commit
 from argosy.api.mapping.keys import Key
-from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
+from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, K, RowFormat, V
 from argosy.node.base.clock import Duration
 
 if TYPE_CHECKING:
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class AsyncObjectMapping:
+class AsyncObjectMapping(Generic[K, V]):
     """A mapping of Python objects in key order, which `mapping(name)` of an async database or transaction returns.
 
     Await every method, also on a transaction, except `scan`, `keys`, `values`, `items` and `watch`, which are for
@@ -38,12 +38,18 @@ class AsyncObjectMapping:
 
     # -- Reads -------------------------------------------------------------------------------------------------------
 
-    async def get(self, key: Key, default: Any = None) -> Any:
+    @overload
+    async def get(self, key: K) -> V | None: ...
+
+    @overload
+    async def get(self, key: K, default: T) -> V | T: ...
+
+    async def get(self, key: K, default: Any = None) -> Any:
         """Return the value of `key`, or `default` if the key does not exist."""
         data = await self._owner.get(self._format.encode_key(key))
         return default if data is None else self._format.decode_value(key, data)
 
-    async def contains(self, key: Key) -> bool:
+    async def contains(self, key: K) -> bool:
         """Return whether `key` exists."""
         return await self._owner.get(self._format.encode_key(key)) is not None
 
@@ -63,7 +69,7 @@ class AsyncObjectMapping:
         prefix: Key | None = None,
         reverse: bool = False,
         limit: int | None = None,
-    ) -> AsyncIterator[tuple[Any, Any]]:
+    ) -> AsyncIterator[tuple[K, V]]:
         """Iterate over the (key, value) pairs with `start <= key < end`, in key order or in reverse.
 
         A bound of None is unbounded, and `limit` caps the number of items. `prefix` is a str, bytes or tuple, and
@@ -94,23 +100,23 @@ class AsyncObjectMapping:
             owner._runner, *prepare_watch(self._reader, self._format, key, span, after, previous, progress)
         )
 
-    def keys(self) -> AsyncIterator[Any]:
+    def keys(self) -> AsyncIterator[K]:
         """Iterate over the keys."""
         return _Decoded(self._owner.scan(prefix=self.prefix), lambda row: self._format.decode_key(row[0]))
 
-    def values(self) -> AsyncIterator[Any]:
+    def values(self) -> AsyncIterator[V]:
         """Iterate over the values."""
         return _Decoded(self._owner.scan(prefix=self.prefix), lambda row: self._format.decode_item(row)[1])
 
-    def items(self) -> AsyncIterator[tuple[Any, Any]]:
+    def items(self) -> AsyncIterator[tuple[K, V]]:
         """Iterate over the (key, value) pairs."""
         return self.scan()
 
-    def __aiter__(self) -> AsyncIterator[Any]:
+    def __aiter__(self) -> AsyncIterator[K]:
         return self.keys()
 
-    async def __getitem__(self, key: Key) -> Any:
-        value = await self.get(key, MISSING)
+    async def __getitem__(self, key: K) -> V:
+        value: V = await self.get(key, MISSING)
         if value is MISSING:
             raise KeyError(key)
         return value
@@ -118,17 +124,23 @@ class AsyncObjectMapping:
     # -- Writes ------------------------------------------------------------------------------------------------------
 
     @checked_at_commit(calls_of_reader)
-    async def put(self, key: Key, value: Any, *, ttl: Duration | None = None) -> None:
+    async def put(self, key: K, value: V, *, ttl: Duration | None = None) -> None:
         """Set `key` to `value`. With `ttl`, the item is deleted after that many seconds, unless it is written again."""
         await self._owner._write(self._format.encode_key(key), self._format.encode_value(key, value), ttl)
 
     @checked_at_commit(calls_of_reader)
-    async def delete(self, key: Key) -> None:
+    async def delete(self, key: K) -> None:
         """Delete `key` without reading it. A missing key is not an error."""
         await self._owner._write(self._format.encode_key(key), None)
 
+    @overload
+    async def pop(self, key: K) -> V: ...
+
+    @overload
+    async def pop(self, key: K, default: T) -> V | T: ...
+
     @checked_at_commit(calls_of_reader)
-    async def pop(self, key: Key, default: Any = MISSING) -> Any:
+    async def pop(self, key: K, default: Any = MISSING) -> Any:
         """Delete `key` and return its value. If it is missing, return `default`, or raise KeyError without one."""
         row_key = self._format.encode_key(key)
 
@@ -145,10 +157,10 @@ class AsyncObjectMapping:
         return await self._owner._atomically(take)
 
     @checked_at_commit(calls_of_reader)
-    async def popitem(self, last: bool = True) -> tuple[Any, Any]:
+    async def popitem(self, last: bool = True) -> tuple[K, V]:
         """Delete and return the item with the highest key, or the lowest if `last` is false. Raises KeyError."""
 
-        async def take(transaction: "AsyncTransaction") -> tuple[Any, Any]:
+        async def take(transaction: "AsyncTransaction") -> tuple[K, V]:
             rows = [row async for row in transaction.scan(prefix=self.prefix, reverse=last, limit=1)]
             if not rows:
                 raise KeyError(f"mapping {self._format.name!r} is empty")
@@ -159,7 +171,7 @@ class AsyncObjectMapping:
         return await self._owner._atomically(take)
 
     @checked_at_commit(calls_of_reader)
-    async def setdefault(self, key: Key, default: Any = None) -> Any:
+    async def setdefault(self, key: K, default: V | None = None) -> V:
         """Return the value of `key`. If it is missing, store and return `default`."""
         row_key = self._format.encode_key(key)
 
@@ -170,7 +182,7 @@ class AsyncObjectMapping:
             transaction.put(row_key, self._format.encode_value(key, default))
             return default
 
-        return await self._owner._atomically(get_or_put)
+        return cast(V, await self._owner._atomically(get_or_put))
 
     @checked_at_commit(calls_of_reader)
     async def update(self, items: Any = (), /, **named: Any) -> None:
@@ -205,13 +217,13 @@ class AsyncObjectMapping:
 
     # -- Syntax that cannot be awaited -------------------------------------------------------------------------------
 
-    def __setitem__(self, key: Key, value: Any) -> NoReturn:
+    def __setitem__(self, key: K, value: V) -> NoReturn:
         raise _not_awaitable("await mapping.put(key, value)")
 
-    def __delitem__(self, key: Key) -> NoReturn:
+    def __delitem__(self, key: K) -> NoReturn:
         raise _not_awaitable("await mapping.delete(key)")
 
-    def __contains__(self, key: Key) -> NoReturn:
+    def __contains__(self, key: K) -> NoReturn:
         raise _not_awaitable("await mapping.contains(key)")
 
     def __iter__(self) -> NoReturn:

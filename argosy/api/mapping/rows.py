@@ -1,15 +1,27 @@
 """The conversion between a mapping's items and the database's rows, which the sync and async mappings share."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from argosy.api.arguments import as_bytes, as_span
 from argosy.api.mapping.keys import Key, pack, pack_prefix, unpack
 from argosy.api.mapping.values import CodecChoice, choose_codec
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.txn.client.keyspace import check_value
+from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import LARGE_TRANSACTION_BYTES_MAX, LARGE_TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
+
+if TYPE_CHECKING:  # The defaults keep an annotation without arguments valid. Type checkers bundle this module.
+    import typing_extensions
+
+    K = typing_extensions.TypeVar("K", bound=Key, default=Any)
+    V = typing_extensions.TypeVar("V", default=Any)
+else:
+    K, V = TypeVar("K"), TypeVar("V")
 
 # The first byte of every mapping's prefix. It never occurs in UTF-8, so no text key can collide with a mapping.
 MARKER = b"\xfe"
@@ -26,6 +38,19 @@ class _Missing:
 
 
 MISSING: Any = _Missing()
+
+
+def mapping_names(transaction: KvTransaction) -> Coro[list[str]]:
+    """Return the names of the mappings that have rows. This reads one row of each."""
+    names: list[str] = []
+    start = MARKER + pack_prefix("")
+    end = after_prefix(start)
+    while rows := (yield from transaction.scan(start, end, limit=1)):
+        head, terminator, _ = rows[0][0].partition(b"\x00")
+        with suppress(DecodeError, BadInput):  # A program's own binary key can lie here too.
+            names.append(RowFormat(unpack(head.removeprefix(MARKER) + terminator), "cbor").name)
+        start = head + (b"\x01" if terminator else b"\x00")
+    return names
 
 
 class RowFormat:

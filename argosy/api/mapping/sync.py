@@ -2,18 +2,20 @@
 
 from collections.abc import ItemsView, Iterator, KeysView, MutableMapping, ValuesView
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from argosy.api.mapping.keys import Key
-from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
+from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, K, RowFormat, V
 from argosy.node.base.clock import Duration
 
 if TYPE_CHECKING:
     from argosy.api.mapping.watch import MappingWatch
     from argosy.api.sync import KeyValueBase, Transaction
 
+T = TypeVar("T")
 
-class ObjectMapping(MutableMapping[Any, Any]):
+
+class ObjectMapping(MutableMapping[K, V]):
     """A mapping of Python objects in key order, which `mapping(name)` of a database or transaction returns.
 
     On a database, each call is one transaction, and each iteration reads one snapshot. On a transaction, all calls are
@@ -34,7 +36,13 @@ class ObjectMapping(MutableMapping[Any, Any]):
 
     # -- Reads -------------------------------------------------------------------------------------------------------
 
-    def get(self, key: Key, default: Any = None) -> Any:
+    @overload
+    def get(self, key: K) -> V | None: ...
+
+    @overload
+    def get(self, key: K, default: T) -> V | T: ...
+
+    def get(self, key: K, default: Any = None) -> Any:
         """Return the value of `key`, or `default` if the key does not exist."""
         data = self._owner.get(self._format.encode_key(key))
         return default if data is None else self._format.decode_value(key, data)
@@ -47,7 +55,7 @@ class ObjectMapping(MutableMapping[Any, Any]):
         prefix: Key | None = None,
         reverse: bool = False,
         limit: int | None = None,
-    ) -> Iterator[tuple[Any, Any]]:
+    ) -> Iterator[tuple[K, V]]:
         """Iterate over the (key, value) pairs with `start <= key < end`, in key order or in reverse.
 
         A bound of None is unbounded, and `limit` caps the number of items. `prefix` is a str, bytes or tuple, and
@@ -82,20 +90,20 @@ class ObjectMapping(MutableMapping[Any, Any]):
             owner._runner, *prepare_watch(owner._reader, self._format, key, span, after, previous, progress)
         )
 
-    def keys(self) -> KeysView[Any]:
+    def keys(self) -> KeysView[K]:
         """Return a view of the keys."""
         return _Keys(self)
 
-    def values(self) -> ValuesView[Any]:
+    def values(self) -> ValuesView[V]:
         """Return a view of the values. Iterating over it is one scan."""
         return _Values(self)
 
-    def items(self) -> ItemsView[Any, Any]:
+    def items(self) -> ItemsView[K, V]:
         """Return a view of the (key, value) pairs. Iterating over it is one scan."""
         return _Items(self)
 
-    def __getitem__(self, key: Key) -> Any:
-        value = self.get(key, MISSING)
+    def __getitem__(self, key: K) -> V:
+        value: V = self.get(key, MISSING)
         if value is MISSING:
             raise KeyError(key)
         return value
@@ -103,10 +111,10 @@ class ObjectMapping(MutableMapping[Any, Any]):
     def __contains__(self, key: Any) -> bool:
         return self._format.encode_key(key) in self._owner
 
-    def __iter__(self) -> Iterator[Any]:
+    def __iter__(self) -> Iterator[K]:
         return (self._format.decode_key(key) for key, _ in self._owner.scan(prefix=self.prefix))
 
-    def __reversed__(self) -> Iterator[Any]:
+    def __reversed__(self) -> Iterator[K]:
         return (self._format.decode_key(key) for key, _ in self._owner.scan(prefix=self.prefix, reverse=True))
 
     def __len__(self) -> int:
@@ -117,18 +125,18 @@ class ObjectMapping(MutableMapping[Any, Any]):
 
     # -- Writes ------------------------------------------------------------------------------------------------------
 
-    def put(self, key: Key, value: Any, *, ttl: Duration | None = None) -> None:
+    def put(self, key: K, value: V, *, ttl: Duration | None = None) -> None:
         """Set `key` to `value`. With `ttl`, the item is deleted after that many seconds, unless it is written again."""
         self._owner.put(self._format.encode_key(key), self._format.encode_value(key, value), ttl=ttl)
 
-    def delete(self, key: Key) -> None:
+    def delete(self, key: K) -> None:
         """Delete `key` without reading it. Unlike with `del`, a missing key is not an error."""
         self._owner.delete(self._format.encode_key(key))
 
-    def __setitem__(self, key: Key, value: Any) -> None:
+    def __setitem__(self, key: K, value: V) -> None:
         self.put(key, value)
 
-    def __delitem__(self, key: Key) -> None:
+    def __delitem__(self, key: K) -> None:
         row_key = self._format.encode_key(key)
 
         def remove(transaction: "Transaction") -> None:
@@ -138,7 +146,13 @@ class ObjectMapping(MutableMapping[Any, Any]):
 
         self._owner._atomically(remove)
 
-    def pop(self, key: Key, default: Any = MISSING) -> Any:
+    @overload
+    def pop(self, key: K) -> V: ...
+
+    @overload
+    def pop(self, key: K, default: T) -> V | T: ...
+
+    def pop(self, key: K, default: Any = MISSING) -> Any:
         """Delete `key` and return its value. If it is missing, return `default`, or raise KeyError without one."""
         row_key = self._format.encode_key(key)
 
@@ -154,10 +168,10 @@ class ObjectMapping(MutableMapping[Any, Any]):
 
         return self._owner._atomically(take)
 
-    def popitem(self, last: bool = True) -> tuple[Any, Any]:
+    def popitem(self, last: bool = True) -> tuple[K, V]:
         """Delete and return the item with the highest key, or the lowest if `last` is false. Raises KeyError."""
 
-        def take(transaction: "Transaction") -> tuple[Any, Any]:
+        def take(transaction: "Transaction") -> tuple[K, V]:
             for row in transaction.scan(prefix=self.prefix, reverse=last, limit=1):
                 item = self._format.decode_item(row)
                 transaction.delete(row[0])
@@ -166,7 +180,7 @@ class ObjectMapping(MutableMapping[Any, Any]):
 
         return self._owner._atomically(take)
 
-    def setdefault(self, key: Key, default: Any = None) -> Any:
+    def setdefault(self, key: K, default: V | None = None) -> V:
         """Return the value of `key`. If it is missing, store and return `default`."""
         row_key = self._format.encode_key(key)
 
@@ -177,7 +191,7 @@ class ObjectMapping(MutableMapping[Any, Any]):
             transaction.put(row_key, self._format.encode_value(key, default))
             return default
 
-        return self._owner._atomically(get_or_put)
+        return cast(V, self._owner._atomically(get_or_put))
 
     def update(self, items: Any = (), /, **named: Any) -> None:
         """Store all items or none. Takes the arguments of `dict.update`. Raises `BadInput` beyond one transaction."""
@@ -214,7 +228,7 @@ class _View:
 
 class _Keys(_View, KeysView[Any]):
     def __reversed__(self) -> Iterator[Any]:
-        return reversed(self._mapping)
+        return self._mapping.__reversed__()
 
 
 class _Values(_View, ValuesView[Any]):

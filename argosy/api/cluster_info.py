@@ -1,0 +1,150 @@
+"""The records in which the API describes a cluster, and the requests behind them."""
+
+from dataclasses import dataclass
+from typing import TypeVar
+
+from argosy.node.base.codec import Message
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.protocol.messages import Done, Refused
+from argosy.ranges.base.keys import MIN_KEY, USER_SPACE, format_range_key
+from argosy.ranges.placement.protocol import admin
+from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, RANGES_PER_LOOKUP_MAX
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.errors import BadInput, Unavailable
+
+T = TypeVar("T")
+LEADER_WAIT_SECONDS = 3.0  # After a start, a split or an election, the placement driver lacks some leaders.
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterStatus:
+    """The health of a cluster, according to the nodes' heartbeats.
+
+    `fault_tolerance` is the number of further nodes that can fail before a range becomes unavailable.
+    `under_replicated` and `unavailable` count Raft groups, and `leaderless` counts ranges.
+    `suspect_nodes` have sent no recent heartbeat.
+    """
+
+    healthy: bool
+    fault_tolerance: int
+    node_count: int
+    range_count: int
+    suspect_nodes: tuple[int, ...]
+    under_replicated: int
+    unavailable: int
+    leaderless: int
+    write_stall_reasons: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class NodeInfo:
+    """A node. `state` is its administrative state, and `silent_seconds` the age of its last heartbeat."""
+
+    id: int
+    address: str
+    labels: dict[str, str]
+    state: str
+    silent_seconds: float
+    replica_count: int
+    leader_count: int
+
+
+@dataclass(frozen=True, slots=True)
+class RangeInfo:
+    """A range as its leader last reported it. `replicas` and `leader` are node ids, and `size` is in bytes.
+
+    `keys` has the `start` and `end` for a `scan` of the range, and is None if that holds only other data, such as SQL
+    tables. `span` has its bounds as `argosy ranges` prints them.
+    """
+
+    id: int
+    keys: tuple[bytes, bytes | None] | None
+    span: tuple[str, str]
+    replicas: tuple[int, ...]
+    leader: int | None
+    size: int
+
+
+def _ask(database: KvDatabase, message: Message, kind: type[T]) -> Coro[T]:
+    """Send a request to the placement driver, and repeat it after a temporary refusal."""
+    router = database.router
+    deadline = router.now() + database.timeout
+    while not isinstance(reply := (yield from router.call_pd(message, database.timeout)), kind):
+        if not isinstance(reply, Refused):
+            raise Unavailable("the placement driver did not respond; `argosy status` shows what the nodes know")
+        if not reply.retryable:
+            raise BadInput(reply.reason)
+        if router.now() >= deadline:
+            raise Unavailable(reply.reason)
+        yield Sleep(NODE_HEARTBEAT_SECONDS)
+    return reply
+
+
+def fetch_status(database: KvDatabase) -> Coro[ClusterStatus]:
+    """Return the cluster's status, after giving running leaders the time to report."""
+    deadline = database.router.now() + LEADER_WAIT_SECONDS
+    while True:
+        status = yield from _ask(database, admin.GetClusterStatus(), admin.ClusterStatusResponse)
+        if not status.leaderless or database.router.now() >= deadline:
+            break
+        yield Sleep(NODE_HEARTBEAT_SECONDS)
+    return ClusterStatus(
+        healthy=status.healthy,
+        fault_tolerance=status.fault_tolerance,
+        node_count=status.nodes,
+        range_count=status.ranges,
+        suspect_nodes=status.suspect_nodes,
+        under_replicated=status.under_replicated,
+        unavailable=status.unavailable,
+        leaderless=status.leaderless,
+        write_stall_reasons=status.write_stall_reasons,
+    )
+
+
+def fetch_nodes(database: KvDatabase) -> Coro[list[NodeInfo]]:
+    """Return all nodes, ordered by id."""
+    listing = yield from _ask(database, admin.ListNodes(), admin.ListNodesResponse)
+    return [
+        NodeInfo(
+            id=each.node,
+            address=each.address,
+            labels=dict(each.labels),
+            state=each.state,
+            silent_seconds=each.silent_milliseconds / 1000,
+            replica_count=each.replicas,
+            leader_count=each.leaders,
+        )
+        for each in listing.nodes
+    ]
+
+
+def fetch_ranges(database: KvDatabase) -> Coro[list[RangeInfo]]:
+    """Return all ranges in key order."""
+    ranges: list[RangeInfo] = []
+    key: bytes | None = MIN_KEY
+    while key is not None:
+        page: admin.ListRangesResponse = yield from _ask(
+            database, admin.ListRanges(key, RANGES_PER_LOOKUP_MAX), admin.ListRangesResponse
+        )
+        ranges += map(_range_info, page.ranges)
+        key = page.resume_key
+    return ranges
+
+
+def _range_info(status: admin.RangeStatus) -> RangeInfo:
+    descriptor = status.descriptor
+    start, end = max(descriptor.start, USER_SPACE), descriptor.end
+    keys = start.removeprefix(USER_SPACE), end.removeprefix(USER_SPACE) if end.startswith(USER_SPACE) else None
+    return RangeInfo(
+        id=descriptor.group_id,
+        keys=keys if start.startswith(USER_SPACE) and start < end else None,
+        span=(format_range_key(descriptor.start), format_range_key(end)),
+        replicas=tuple(each.node for each in descriptor.replicas),
+        leader=status.leader or None,
+        size=status.size,
+    )
+
+
+def split_range(database: KvDatabase, key: bytes) -> Coro[None]:
+    """Make a range start at `key`."""
+    yield from _ask(database, admin.AdminSplit(database.keyspace.range_key(key)), Done)

@@ -1,0 +1,50 @@
+"""Both common type checkers accept a user's program, and find its mistakes."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+PROGRAM = """\
+from typing import assert_type
+
+import argosy
+
+def open_store(target: str) -> argosy.Database:
+    return argosy.connect(target) if ":" in target else argosy.open(target)
+
+with open_store("store") as db:
+    untyped: argosy.ObjectMapping = db.mapping("anything")
+    untyped[1] = "one"
+    ages: argosy.ObjectMapping[str, int] = db.mapping("ages")
+    assert_type(ages["ada"], int)
+    assert_type(ages.get("ada"), int | None)
+    assert_type(list(ages.scan()), list[tuple[str, int]])
+    assert_type(db.ranges()[0].leader, int | None)
+    ages["ada"] = "old"  # wrong
+open_store("store").close()
+
+async def main() -> None:
+    async with open_store("store") as db:
+        names: argosy.AsyncObjectMapping[int, str] = db.mapping("names")
+        assert_type(await names.pop(1), str)
+        assert_type(await db.status(), argosy.ClusterStatus)
+        await names.put("one", "ada")  # wrong
+"""
+CHECKERS = {"mypy": ["--strict", "--follow-imports=silent"], "pyright": ["--pythonpath", sys.executable]}
+
+
+@pytest.mark.parametrize("checker", CHECKERS)
+def test_only_the_mistakes_are_reported(tmp_path, checker):
+    (tmp_path / "program.py").write_text(PROGRAM)
+    (tmp_path / "argosy").symlink_to(ROOT / "argosy")
+    environment = os.environ | {"PYRIGHT_PYTHON_IGNORE_WARNINGS": "1"}  # It would otherwise look for a newer release.
+    command = [sys.executable, "-m", checker, *CHECKERS[checker], "program.py"]
+    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+    reported = {int(each) for each in re.findall(r"program\.py:(\d+).* error", done.stdout)}
+    wrong = {number for number, line in enumerate(PROGRAM.splitlines(), 1) if line.endswith("# wrong")}
+    assert reported == wrong, done.stdout + done.stderr

@@ -53,6 +53,7 @@ COMMANDS = {
         "add": "Add to a counter.",
         "delete": "Delete a key, or all keys with a prefix.",
         "scan": "List keys and values in key order.",
+        "mappings": "List the mappings of the Python API, or the items of one.",
         "watch": "Print the changes of a key, span or table as they happen.",
         "outcome": "Find out whether a write that timed out was applied.",
     },

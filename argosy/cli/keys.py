@@ -1,4 +1,4 @@
-"""The commands `argosy get`, `put`, `add`, `delete`, `scan`, `watch` and `outcome`.
+"""The commands `argosy get`, `put`, `add`, `delete`, `scan`, `mappings`, `watch` and `outcome`.
 
 Arguments are validated before the database is opened, so that a mistake creates no data directory.
 `argosy/cli/support/notation.py` defines how keys and values are written.
@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from argosy.api.mapping.rows import MARKER
 from argosy.api.sync import Database, Row, Transaction
 from argosy.cli.support import notation, output
+from argosy.cli.support.mappings import CODECS, list_mappings
 from argosy.cli.support.options import (
     CREATE_DATA_HELP,
     OPEN_DATA_HELP,
@@ -252,6 +254,25 @@ def scan_command(
     _list_rows(target, first, last, _parse_key(prefix or "", "PREFIX", text), **listing)
 
 
+@click.command("mappings")
+@click.argument("name", default="")
+@click.argument("codec", type=click.Choice(CODECS), required=False)
+@json_option
+@target_options(OPEN_DATA_HELP)
+def mappings_command(target: Target, name: str, codec: str | None, as_json: bool) -> None:
+    """List the mappings of the Python API with their sizes, or the items of the mapping NAME.
+
+    Keys and values are written in Python's notation, or in hexadecimal if they cannot be decoded. Name the codec if it
+    is not recognized from the first values.
+    """
+    with target.open_database(collect=False) as db:
+        columns, rows = list_mappings(db, name, codec or "")
+        if as_json:
+            _print_lines(notation.format_json(**dict(zip(columns, row, strict=True))) for row in rows)
+        else:
+            _print_lines(f"{escape_control_chars(first)}\t{second}" for first, second in rows)
+
+
 @click.command("outcome")
 @click.argument("ticket")
 @json_option
@@ -373,14 +394,20 @@ def _list_rows(
 ) -> None:
     format_value = notation.format_for_terminal if sys.stdout.isatty() else notation.format_value
 
+    has_mappings = False
+
     def format_row(row: Row) -> str:
+        nonlocal has_mappings
         key, value = row
+        has_mappings |= key.startswith(MARKER)
         if as_json:
             return notation.format_json(key=key) if keys_only else notation.format_json(key=key, value=value)
         return notation.format_key(key) if keys_only else f"{notation.format_key(key)}\t{format_value(value)}"
 
     with target.open_database(collect=False) as db:
         _print_lines(map(format_row, db.scan(start, end, prefix=prefix, **scan)))
+    if has_mappings and sys.stderr.isatty():
+        click.echo("the keys that start with 0xfe20 belong to mappings, which `argosy mappings` decodes", err=True)
 
 
 def _format_change(timestamp: int, change: "Change", previous: bool, as_json: bool) -> str:

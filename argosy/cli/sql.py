@@ -5,17 +5,22 @@ The shell is imported late, because it needs the optional `sql` dependencies.
 
 import sys
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
 from io import TextIOWrapper
 from os.path import exists
 from typing import TYPE_CHECKING, Any, TextIO
 
 import click
+from click.core import ParameterSource
 
 from argosy.api.sync import Database
+from argosy.cli.support.mappings import list_mappings
 from argosy.cli.support.options import CREATE_DATA_HELP, OrderedOptionsCommand, target_options
 from argosy.cli.support.target import Target
 from argosy.node.base.clock import Clock
 from argosy.node.base.terminal import escape_control_chars
+from argosy.runtime.entry import is_address
 
 if TYPE_CHECKING:
     from argosy.runtime.sql_target import DialectName, SqlTarget
@@ -26,6 +31,7 @@ EXIT_INTERRUPTED = 130  # The conventional exit status after SIGINT.
 
 
 @click.command("sql", cls=OrderedOptionsCommand)
+@click.argument("directory", type=click.Path(file_okay=False), required=False)
 @target_options(CREATE_DATA_HELP)
 @click.option("-c", "--command", multiple=True, help="Run these statements, separated by semicolons. Can be repeated.")
 @click.option(
@@ -51,18 +57,27 @@ EXIT_INTERRUPTED = 130  # The conventional exit status after SIGINT.
     help="Read statements in this dialect.",
 )
 @click.option("--keep-going", is_flag=True, help="Continue a script after an error.")
-def sql_command(**options: Any) -> None:
+def sql_command(target: Target, directory: str | None, **options: Any) -> None:
     """Run SQL statements interactively, from -c and -f in the order given, or from a pipe.
 
     \b
-    argosy sql --data ./one
+    argosy sql ./one
     argosy sql --data ./one -c "CREATE TABLE fruit (name TEXT PRIMARY KEY, price REAL)"
     argosy sql --data ./one -c "SELECT * FROM fruit" --mode csv
+
+    DIRECTORY is short for --data DIRECTORY.
 
     A script stops at its first error, unless you pass --keep-going. A transaction that is still open at the end is
     rolled back. The exit status is 0 on success, 1 if a statement failed, 2 for wrong usage, and 130 after Ctrl-C.
     """
-    run(**options)
+    if directory is not None:
+        connects = click.get_current_context().get_parameter_source("address") is ParameterSource.COMMANDLINE
+        if connects or target.data is not None or target.tls_dir is not None or is_address(directory):
+            raise click.UsageError("give one of DIRECTORY, --data and --connect HOST:PORT, and statements after -c")
+        if " " in directory and not exists(directory):  # It is more likely a statement.
+            raise click.UsageError("DIRECTORY does not exist; pass a statement with -c, or create it with --data")
+        target = replace(target, data=directory)
+    run(target, **options)
 
 
 def run(target: Target, **options: Any) -> None:
@@ -75,6 +90,8 @@ def run(target: Target, **options: Any) -> None:
             click.echo(escape_control_chars(f"Created the new data directory {target.name}."), err=True)
         shell = _make_shell(database, sql_target, options["mode"])
         _describe_connection(shell, target)
+        shell.list_mappings = partial(list_mappings, database)
+        shell.reads_standard_input = not sources or any(each.name == "<stdin>" for each in options["file"])
         if not sources and shell.screen.interactive:
             _run_interactive(shell, target.name)
             return

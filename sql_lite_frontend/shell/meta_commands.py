@@ -8,12 +8,15 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from difflib import get_close_matches
+from itertools import islice
 from pathlib import Path
 from shutil import get_terminal_size
 from textwrap import wrap
 from typing import TYPE_CHECKING, TextIO
 
 from argosy.node.base.terminal import escape_control_chars
+from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Rows
 from argosy.sql.shell import describe, script
 from argosy.sql.shell.console.arguments import split_word
 from argosy.sql.shell.console.errors import ShellError
@@ -35,14 +38,11 @@ FOREIGN_COMMANDS = {
     ".indexes": "\\di",
     ".output": "\\o FILE",
     ".databases": "\\l",
-    ".read": "\\i FILE",
     ".timer": "\\timing",
-    ".help": "\\?",
-    ".quit": "\\q",
-    ".exit": "\\q",
     "\\dt+": "\\dt",
     "\\d+": "\\d",
 }
+ALIASES = {".read": "\\i", ".help": "\\?", ".quit": "\\q", ".exit": "\\q"}
 COMMAND_NAME = re.compile(r"[^\s(]*")
 TOGGLE_VALUES = {"": None, "on": True, "off": False}
 
@@ -61,7 +61,7 @@ def run_command(shell: "Shell", line: str) -> None:
     line = line.rstrip("; \t\r\n")
     name = COMMAND_NAME.findall(line)[0]
     rest = line[len(name) :]
-    command = COMMANDS.get(name)
+    command = COMMANDS.get(ALIASES.get(name, name))
     if command is None:
         raise ShellError(f"unknown command {name}", _suggest_command(name))
     if not command.usage and rest.strip():
@@ -156,7 +156,21 @@ def _ranges(shell: "Shell", argument: str) -> None:
     shell.execute(f"SHOW RANGES FROM TABLE {argument}" if argument else "SHOW RANGES")
 
 
+def _mappings(shell: "Shell", argument: str) -> None:
+    if shell.list_mappings is None:
+        raise ShellError("this shell cannot read mappings", "run argosy mappings")
+    columns, rows = shell.list_mappings(*split_word(argument))
+
+    def next_batch() -> Rows:
+        shell.transfer_context().raise_if_cancelled()
+        return list(islice(rows, BATCH_ROWS))
+
+    shell.show(columns, iter(next_batch, []))
+
+
 def _import(shell: "Shell", argument: str) -> None:
+    if split_word(argument)[0] in importer.STANDARD_INPUT and shell.reads_standard_input:
+        raise ShellError("standard input holds the statements, so it cannot hold the rows too", "pass .import with -c")
     importer.import_rows(shell.transfer_context(), argument)
 
 
@@ -199,9 +213,10 @@ HELP_HEADER = "A statement ends with ; and can span lines. A command takes one l
 HELP_FOOTER = f"""\
 {importer.HELP}
 .export writes .csv, .tsv, .md, and .jsonl, .ndjson or .json with one object per line.
+  NESTED writes a JSON column as JSON instead of as a string.
   GUARD FORMULAS puts ' before .csv and .tsv text that starts with =, +, -, @, tab or CR. This changes the values.
 The prompt is => when ready, -> inside a statement, *=> in a transaction, and !=> in a failed transaction.
-Ctrl-C cancels a statement, and Ctrl-D exits. FILE and TABLE can be quoted.
+Ctrl-C cancels a statement, and Ctrl-D exits. FILE and TABLE can be quoted. .help, .read, .quit and .exit work too.
 """
 
 COMMANDS: dict[str, MetaCommand] = {
@@ -217,6 +232,7 @@ COMMANDS: dict[str, MetaCommand] = {
     ".import": MetaCommand(importer.USAGE, "load a file into a table", _import),
     ".export": MetaCommand(exporter.USAGE, "write a table or a query's result to a file", _export),
     "\\copy": MetaCommand(syntax.USAGE, "copy rows in PostgreSQL's text or CSV format", _copy),
+    ".mappings": MetaCommand("[NAME [cbor|json]]", "list the mappings, or the items of one", _mappings),
     "\\nodes": MetaCommand("", "list the nodes", _nodes),
     "\\l": MetaCommand("", "list the databases and their tables", describe.list_databases),
     "\\conninfo": MetaCommand("", "show the data directory or the cluster's address", describe.show_connection),

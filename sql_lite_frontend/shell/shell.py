@@ -1,7 +1,7 @@
 """The core of the shell, which runs one statement or command at a time and prints its result or error."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain, islice
@@ -12,7 +12,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Rows
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import strip_comments
 from argosy.sql.parser.schema import changes
@@ -83,6 +83,9 @@ class Shell:
         self.script_depth = 0
         self.notices: set[str] = set()  # those that were printed, since each is printed only once
         self.quit_requested = False
+        self.reads_standard_input = True  # whether the statements come from there
+        # The host sets this, because mappings belong to a higher layer. It takes a name and a codec.
+        self.list_mappings: Callable[[str, str], tuple[Sequence[str], Iterator[Row]]] | None = None
 
     def run(self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. Raises its exception, or SQLSTATE 57014 after Ctrl-C."""

@@ -7,6 +7,7 @@ admin_client.py  admin requests to the placement driver
 output.py        tables, sizes and durations
 progress.py      progress of long work
 notation.py      keys and values as text or hexadecimal
+mappings.py      the items of mappings as text
 json_output.py   the `--json` serializers
 upgrade_status.py  the state of an upgrade, as text and JSON
 outage_status.py  the status of a cluster whose placement driver is down

@@ -8,7 +8,7 @@ import base64
 import html
 import json
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from decimal import Decimal
 from io import StringIO
 
@@ -135,12 +135,23 @@ def _csv_line(line: str, terminal: bool) -> str:
     return (escape_control_chars(line) if terminal else line) + "\n"
 
 
-def format_json_lines(columns: Sequence[str], batches: Iterator[Rows], terminal: bool) -> Iterator[str]:
-    """Format each row as a JSON object on one line. Duplicate column names are kept, as in the sqlite3 shell."""
+def format_json_lines(
+    columns: Sequence[str], batches: Iterator[Rows], terminal: bool, nested: Container[int] = ()
+) -> Iterator[str]:
+    """Format each row as a JSON object on one line. Duplicate column names are kept, as in the sqlite3 shell.
+
+    The columns at the `nested` positions hold JSON text, in which a line break can only be white space.
+    """
     encode = json.JSONEncoder(ensure_ascii=terminal).encode
     names = [encode(each) + ": " for each in columns]
+
+    def member(position: int, value: Value) -> str:
+        if position in nested and isinstance(value, str):
+            return names[position] + value.replace("\n", " ").replace("\r", " ")
+        return names[position] + encode(_json_value(value))
+
     for batch in batches:
-        rows = [[name + encode(_json_value(value)) for name, value in zip(names, row, strict=True)] for row in batch]
+        rows = [[member(position, value) for position, value in enumerate(row)] for row in batch]
         yield "".join(["{" + ", ".join(row) + "}\n" for row in rows])
 
 

@@ -17,6 +17,7 @@ from argosy.node.base.files import sync_file
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.rows import Rows
+from argosy.sql.base.types import JSON_TYPES
 from argosy.sql.parser import ast
 from argosy.sql.session.result import Result
 from argosy.sql.shell.console.arguments import NAME_PATTERN, parse_table_name, split_word
@@ -26,10 +27,10 @@ from argosy.sql.shell.console.progress import progress_bar
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.shell.transfer.formula_guard import FormulaGuard
 
-USAGE = "[OVERWRITE] [GUARD FORMULAS] FILE TABLE|SELECT …"
+USAGE = "[OVERWRITE] [NESTED] [GUARD FORMULAS] FILE TABLE|SELECT …"
 OVERWRITE = re.compile(r"\bOVERWRITE\s+", re.IGNORECASE)
 GUARD_FORMULAS = re.compile(r"\bGUARD\s+FORMULAS\b", re.IGNORECASE)
-LEADING_OPTIONS = re.compile(r"^(?:(?:OVERWRITE|GUARD\s+FORMULAS)\s+)*", re.IGNORECASE)
+LEADING_OPTIONS = re.compile(r"^(?:(?:OVERWRITE|NESTED|GUARD\s+FORMULAS)\s+)*", re.IGNORECASE)
 SPREADSHEET_SUFFIXES = (".csv", ".tsv")
 FORMATTERS_BY_SUFFIX: dict[str, Formatter] = {
     ".csv": format_csv,
@@ -56,6 +57,9 @@ def export_rows(context: TransferContext, argument: str) -> None:
     guard = FormulaGuard(guard_formulas) if path.suffix.lower() in SPREADSHEET_SUFFIXES else None
     if guard_formulas and guard is None:
         raise ShellError("GUARD FORMULAS applies only to .csv and .tsv files", f"omit it to write {path}")
+    is_nested = "NESTED" in options.upper()
+    if is_nested and formatter is not format_json_lines:
+        raise ShellError("NESTED applies only to JSON files", f"omit it to write {path}")
     if not path.parent.is_dir():
         raise ShellError(f"directory {path.parent} does not exist")
     if path.exists() and not path.is_file():
@@ -65,6 +69,9 @@ def export_rows(context: TransferContext, argument: str) -> None:
     result = context.run(context.session.execute(_query_text(context, source)))
     if duplicates := [each for each in result.columns if result.columns.count(each) > 1]:
         raise ShellError(f"two columns are named {duplicates[0]}", "give them different names with SELECT … AS …")
+    if is_nested:
+        nested = {position for position, each in enumerate(result.column_types) if each.type in JSON_TYPES}
+        formatter = partial(format_json_lines, nested=nested)
     with atomic_write(path) as output:
         count = _write(context, output, formatter, result, guard)
     context.screen.print_status(f"exported {format_row_count(count)} to {path}")

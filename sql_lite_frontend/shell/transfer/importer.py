@@ -4,9 +4,11 @@ The file is read twice. The first pass decides how to read each column, and refu
 second pass inserts the rows in file order, so a single line number tells where to resume an interrupted import.
 """
 
+import sys
 from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.shell.console.errors import ShellError
@@ -21,10 +23,11 @@ from argosy.sql.shell.transfer.loader import Destination, Loader
 from argosy.sql.shell.transfer.options import NO_LAST_LINE, SYNTAX, Options, parse_arguments
 from argosy.sql.shell.transfer.reading.csv_reader import CsvReader
 from argosy.sql.shell.transfer.reading.json_reader import JsonReader
-from argosy.sql.shell.transfer.reading.source import Source, open_source
+from argosy.sql.shell.transfer.reading.source import CHUNK_BYTES, Source, open_source
 from argosy.sql.shell.transfer.scan import RowReader, Scan
 from argosy.sql.storage.catalog import Table
 
+STANDARD_INPUT = ("-", "/dev/stdin")
 USAGE = "FILE TABLE [OPTIONS]"
 HELP = f"""\
 .import reads CSV, TSV, JSON and JSON lines, also compressed. It prints the encoding, dialect and formats it detected.
@@ -32,7 +35,7 @@ HELP = f"""\
   OPTIONS, in any order, are {SYNTAX}.
   A missing table is created with inferred types. Its key is the first unique column, or else the line number.
   An empty field is NULL, and "" is empty text. With NULL 'NA', the unquoted field NA is NULL too.
-  Each batch of rows is its own transaction.
+  Each batch of rows is its own transaction. The FILE - is standard input, which is CSV unless FORMAT is given.
   A bad row is skipped and reported with its line and reason. The exit status is then 1."""
 
 
@@ -43,6 +46,22 @@ def import_rows(context: TransferContext, argument: str) -> None:
         raise ShellError(
             ".import cannot run inside a transaction, because it commits each batch", "run COMMIT or ROLLBACK first"
         )
+    if str(path) not in STANDARD_INPUT:
+        return _import_file(context, path, table_name, options)
+    if sys.stdin.isatty():
+        raise ShellError("standard input is a terminal", "pipe the rows into argosy sql, or name a file")
+    with TemporaryDirectory(prefix="argosy-") as folder:  # A pipe cannot be read twice.
+        path = Path(folder, f"stdin.{options.format or 'csv'}")
+        with path.open("wb") as copy, progress_bar(context.screen, "reading standard input", None) as progress:
+            while chunk := sys.stdin.buffer.read(CHUNK_BYTES):
+                copy.write(chunk)
+                progress.update(copy.tell(), "")
+                context.raise_if_cancelled()
+        context.raise_if_cancelled()  # Ctrl-C also ends the program that writes the pipe.
+        return _import_file(context, path, table_name, options)
+
+
+def _import_file(context: TransferContext, path: Path, table_name: str, options: Options) -> None:
     table = context.committed_tables().get(table_name)
     if table is not None:
         destination.check_options(table, options)

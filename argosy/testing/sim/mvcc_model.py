@@ -427,6 +427,7 @@ class _VersionHistory:
             return
         values = [value for key in keys if (value := self._value_before(key, read_ts)) is not None]
         run = PROGRAM_LOADERS[message.start[:1]](message.program, message.arguments)
+        run.bytes_max += sum(map(len, values))  # The node may have needed several slices for these values.
         run.add(values)
         if (run.result(), len(values)) != (response.result, response.row_count):
             raise Violation(

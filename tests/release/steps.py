@@ -80,6 +80,7 @@ def checks(is_full: bool = False) -> list[Step]:
         Step("stress-plans", "python -m tests.stress.plans", planned_minutes=2),
         # Both sizes spill, and memory that grew with the rows would triple.
         sized("stress-large", "python -m tests.stress.large", "--rows 1500000", 4),
+        *([make("test-restarts", 6)] if is_full else []),
         make("soak", 10),
         sized("mutants", "python -m tests.mutants", f"--since {LAST_RELEASE}", 24),
     ]

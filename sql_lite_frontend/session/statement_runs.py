@@ -34,7 +34,12 @@ def run_statement(body: Body[T], state: TransactionState) -> Coro[T]:
         position = undo.open(Checkpoint().attach(state))
         try:
             result = yield from body(state)
-            break
+            if state.is_read_committed and state.kept_reads:
+                state.catalog.keep_tables(table_count)
+                next_snapshot(transaction, state.kept_reads)
+            elif state.is_read_committed:
+                state.catalog.close_tables(table_count, even_kept=False)
+            return result
         except BaseException as error:
             if isinstance(error, NeedsDetach):
                 preparation = error.results.detach_portals()
@@ -50,12 +55,6 @@ def run_statement(body: Body[T], state: TransactionState) -> Coro[T]:
         finally:
             undo.release(position)
         yield from preparation
-    if state.is_read_committed and state.kept_reads:
-        state.catalog.keep_tables(table_count)
-        next_snapshot(transaction, state.kept_reads)
-    elif state.is_read_committed:
-        state.catalog.close_tables(table_count, even_kept=False)
-    return result
 
 
 def _catch_up(

@@ -29,7 +29,6 @@ Codes = tuple[int, ...]
 Types = tuple[TypeInfo, ...]
 
 
-@mypyc_attr(weakrefs=True)
 class Decoder(NamedTuple):
     """The reader of a parameter that is not NULL. It takes bytes if it `is_binary`, and otherwise text."""
 
@@ -37,6 +36,7 @@ class Decoder(NamedTuple):
     is_binary: bool
 
 
+@mypyc_attr(weakrefs=True)
 @dataclass(frozen=True)
 class RowFormat:
     """The RowDescription of a result, and the function that returns the DataRow of a row."""

@@ -27,6 +27,7 @@ PERIOD_SECONDS = 0.05
 INSERT_PERIOD_SECONDS = 0.1
 SLOWNESS = 16.0  # With this factor, a node that leads all of the load is saturated.
 CONVERGE_SECONDS = 45.0
+GETS_CONVERGE_SECONDS = 180.0
 STEADY_SECONDS = 25.0
 BUSIEST_SHARE_MAX = 0.45  # of all requests, on five nodes
 
@@ -65,7 +66,7 @@ class LoadedCluster(Simulation):
         """Split the range that holds the user key."""
         self._run_until_done("a split", 60.0, self.admin_operations.send_until_done(AdminSplit(USER_SPACE + key)))
 
-    def start_load(self, next_key: Callable[[], bytes], write: bool = False) -> None:
+    def start_load(self, next_key: Callable[[], bytes], write: bool = False, is_timed: bool = True) -> None:
         """Send reads or puts at a steady rate from now on. SLOWNESS assumes that each takes a timestamp."""
         database = KvDatabase(self.admin_client.client.router, timeout=10.0)  # It reads from the leaders.
 
@@ -73,7 +74,8 @@ class LoadedCluster(Simulation):
             while True:
                 yield Sleep(PERIOD_SECONDS - (self.world.now + 0.001) % PERIOD_SECONDS + 0.001)
                 try:
-                    yield from database.put(next_key(), b"v") if write else database.begin().get(next_key())
+                    reader = database.begin() if is_timed else database
+                    yield from database.put(next_key(), b"v") if write else reader.get(next_key())
                 except (Unavailable, OutcomeUnknown) as error:
                     raise Violation(f"a request failed although no fault was injected: {error}") from error
 
@@ -128,7 +130,7 @@ class LoadedCluster(Simulation):
             raise Violation(f"expected the hot spots {patterns}, but the status has {status.hot_spots}")
 
 
-def skewed_load(seed: int) -> None:
+def skewed_load(seed: int, is_timed: bool = True) -> None:
     """Check that load on one range spreads over the nodes, and then stays in place.
 
     The idle ranges make the counts uneven in a way that disagrees with the load.
@@ -137,13 +139,18 @@ def skewed_load(seed: int) -> None:
     for number in range(9):
         cluster.split(b"a%d" % number)
     cluster.world.run(15.0)
-    cluster.start_load(cluster.random_key)
-    cluster.world.run(CONVERGE_SECONDS)
+    cluster.start_load(cluster.random_key, is_timed=is_timed)
+    cluster.world.run(CONVERGE_SECONDS if is_timed else GETS_CONVERGE_SECONDS)
     share = cluster.require_steady(STEADY_SECONDS, changes_max=2)
     if share > BUSIEST_SHARE_MAX:
         raise Violation(f"one of five nodes still serves {share:.0%} of the requests")
     cluster.require_ranges(20)
     cluster.require_hot_spots()
+
+
+def skewed_gets(seed: int) -> None:
+    """Check the same for gets without timestamps, which the balancer spreads more evenly and in more steps."""
+    skewed_load(seed, is_timed=False)
 
 
 def hot_key(seed: int) -> None:
@@ -209,6 +216,7 @@ SCENARIOS: dict[str, Callable[[int], None]] = {
     each.__name__: each
     for each in (
         skewed_load,
+        skewed_gets,
         hot_key,
         hot_key_among_warm_ranges,
         sequential_keys,

@@ -17,8 +17,7 @@ from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.check_constraints import plan_checks
 from argosy.sql.storage.catalog import Column, Index, Table
-from argosy.sql.storage.row_decoder import compile_decoder
-from argosy.sql.storage.row_encoding import row_layout
+from argosy.sql.storage.row_decoder import decode_constant
 
 
 def plan_row_update(
@@ -102,11 +101,7 @@ def null_violation(column: Column) -> SqlError:
 
 def column_default(column: Column) -> Constant:
     """Return the column's default value, or NULL if it has none."""
-    if not column.default:
-        return Constant(None, column.type)
-    field = Field(column.name, column.type, True, position=0)
-    ((value,),) = compile_decoder(row_layout((column.type,)), (field,), None)([(b"", column.default)], ())
-    return Constant(value, column.type)
+    return Constant(decode_constant(column.type, column.default), column.type)
 
 
 def output_fields(row: Sequence[Expression]) -> tuple[Field, ...]:

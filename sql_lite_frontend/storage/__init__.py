@@ -21,7 +21,7 @@ key_names.py            the names that errors give to keys
 key_owners.py           the tables and indexes that stored keys belong to
 buckets.py              the keys and merged scans of hash-sharded indexes
 row_encoding.py         the format of row values
-padding.py              the refusal of trailing spaces that a row would lose
+padding.py              the trailing spaces of `bpchar` in a row
 row_decoder.py          generated functions that decode and filter stored rows
 index_entries.py        the keys and values of secondary index entries
 terms.py                the operator classes of GIN indexes

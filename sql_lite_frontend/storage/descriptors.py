@@ -33,6 +33,7 @@ from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_keys, encode_tuple, index_prefix
+from argosy.sql.storage.padding import padded_positions
 from argosy.sql.storage.routines import Trigger
 from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
 
@@ -334,14 +335,12 @@ class Table:
     def layout(self) -> RowLayout:
         """The storage layout of the table's rows."""
         types = tuple(each.type for each in self.columns)
-        if not self.past_layouts:
-            return row_layout(types)
         missing = tuple(each.missing for each in self.columns)
         older = []
         for past in self.past_layouts:
             positions = {column_id: position for position, column_id in enumerate(past.column_ids)}
             older.append(OlderRows(past.types, tuple(positions.get(each.id, -1) for each in self.columns), missing))
-        return row_layout(types, tuple(older))
+        return row_layout(types, tuple(older), padded_positions(self.columns))
 
     @cached_property
     def prefix(self) -> bytes:

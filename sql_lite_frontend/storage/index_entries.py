@@ -26,6 +26,7 @@ from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key
+from argosy.sql.storage.padding import padded_positions
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
 
@@ -51,7 +52,8 @@ def entry_layout(table: Table, index: Index) -> RowLayout:
     """Return the storage layout of an index's entry values."""
     if index.is_primary:
         return table.layout
-    return row_layout(tuple(table.key_column(index, position).type for position in table.stored_columns(index)))
+    columns = [table.key_column(index, position) for position in table.stored_columns(index)]
+    return row_layout(tuple([each.type for each in columns]), (), padded_positions(columns))
 
 
 def format_key(table: Table, columns: Sequence[int], values: Row, postgres: bool = False) -> str:

@@ -1,10 +1,16 @@
-"""The check that a value of `bpchar` loses no trailing spaces, for which rows have no stored form."""
+"""The trailing spaces of `bpchar` without a length, which a row stores apart from the text that keys compare."""
+
+from collections.abc import Iterable, Sequence
+from typing import TypeAlias
 
 from argosy.sql.base.arrays import Array
-from argosy.sql.base.datatypes.builtin.text import Char, PaddedText
+from argosy.sql.base.datatypes.builtin.text import Char, PaddedText, keep_padding
 from argosy.sql.base.datatypes.definition import DataType, UserType
 from argosy.sql.base.datatypes.user_types import Composite
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
+from argosy.sql.base.types import Typed
+
+Lengths: TypeAlias = int | Sequence["Lengths"]  # 0 for a value without such spaces
 
 
 def can_have_padding(declared: DataType | None) -> bool:
@@ -15,10 +21,24 @@ def can_have_padding(declared: DataType | None) -> bool:
     )
 
 
-def require_no_padding(value: object, column: str) -> None:
-    """Raise 0A000 if a value, or a part of it, has such spaces."""
+def padded_positions(columns: Iterable[Typed]) -> tuple[int, ...]:
+    """Return the positions of the columns that `can_have_padding`."""
+    return tuple(position for position, each in enumerate(columns) if each.declared and can_have_padding(each.declared))
+
+
+def lengths_of(value: object) -> Lengths:
+    """Return the length of a value with its spaces, or those of its elements or fields."""
     if isinstance(value, PaddedText):
-        message = f'trailing spaces are not supported in column "{column}", whose type bpchar has no length'
-        raise SqlError("0A000", message, hint="use char(n) or text, or remove the spaces with rtrim")
-    for part in value.items if isinstance(value, Array) else value if isinstance(value, tuple) else ():
-        require_no_padding(part, column)
+        return value.length
+    parts = value.items if isinstance(value, Array) else value if isinstance(value, tuple) else ()
+    lengths = [lengths_of(each) for each in parts]
+    return lengths if any(lengths) else 0
+
+
+def with_lengths(value: Value, lengths: Lengths) -> Value:
+    """Return a stored value with the spaces that `lengths_of` has found."""
+    if isinstance(lengths, int):
+        return keep_padding(lengths, value) if lengths else value
+    if isinstance(value, Array):
+        return Array(list(map(with_lengths, value.items, lengths)), value.shape)
+    return type(value)(map(with_lengths, value, lengths))

@@ -15,7 +15,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import PARAMS_VAR, ROWS_VAR, CodeGenerator, call, load
 from argosy.sql.expression.nodes import Constant, Expression, Field
-from argosy.sql.storage.row_encoding import FIRST_VERSION_BYTE, VALUE_DECODERS, RowLayout, row_layout
+from argosy.sql.storage.row_encoding import FIRST_VERSION_BYTE, FIXED_WIDTH_CODES, VALUE_DECODERS, RowLayout, row_layout
 
 VALUE_VAR, NULLS_VAR, HEADER_VAR, OUT_VAR = "value", "nulls", "head", "out"
 KeyValues = list[tuple[bytes, bytes]]
@@ -49,14 +49,19 @@ def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expre
 
 def encode_constant(kind: Type, value: Value) -> bytes:
     """Encode a value for a descriptor, as a one-column row. NULL is empty."""
-    return b"" if value is None else row_layout((kind,)).encode((value,))
+    return b"" if value is None else _constant_layout(kind).encode((value,))
 
 
 def decode_constant(kind: Type, stored: bytes) -> Value:
     """Decode the result of `encode_constant`."""
     if not stored:
         return None
-    return compile_decoder(row_layout((kind,)), (Field("", kind, True, position=0),), None)([(b"", stored)], ())[0][0]
+    decode = compile_decoder(_constant_layout(kind), (Field("", kind, True, position=0),), None)
+    return decode([(b"", stored)], ())[0][0]
+
+
+def _constant_layout(kind: Type) -> RowLayout:
+    return row_layout((kind,), (), () if kind in FIXED_WIDTH_CODES else (0,))
 
 
 def _compile_version(
@@ -90,6 +95,8 @@ def _compile_version(
                 code = codegen.value(Constant(decode_constant(each.type, older.missing[each.position]), each.type))
             else:
                 code = _decode_column(codegen, layout, each, source, parts[source], names)
+                if each.position in current.padded:
+                    code = call(codegen.add_global(layout.with_padding), load(VALUE_VAR), ast.Constant(source), code)
             body.append(_assign(f"c{each.position}", code))
 
     read(condition_fields)

@@ -3,6 +3,7 @@
     header       1 + the layout version, and one bit per column that is set for NULL
     fixed part   per column: the value if its type has a `struct_code`, or else the 4-byte end offset of its data
     data         the bytes of the columns without a `struct_code`, concatenated
+    trailer      only if a `bpchar` without a length has trailing spaces: the `lengths_of` the row, in CBOR
 
 A reader unpacks the columns that it needs and skips the rest, so a row without NULLs costs one call and one comparison.
 Primary key columns are stored here too, and the key serves only for ordering. sql_lite_frontend/storage/row_decoder.py
@@ -19,12 +20,14 @@ from operator import add, is_, itemgetter
 from struct import Struct, calcsize
 from typing import NamedTuple
 
+from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.arrays import array_decoder, array_encoder
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
+from argosy.sql.storage.padding import lengths_of, with_lengths
 
 FIRST_VERSION_BYTE = 1
 LAYOUT_VERSIONS_MAX = 32  # A table that would need more is rewritten.
@@ -54,11 +57,15 @@ class OlderRows(NamedTuple):
 
 
 class RowLayout:
-    """The storage layout for rows with given column types. `older` describes each earlier version."""
+    """The storage layout for rows with given column types. `older` describes each earlier version.
 
-    def __init__(self, types: Sequence[Type], older: tuple[OlderRows, ...] = ()) -> None:
+    Only the columns at the `padded` positions use the trailer.
+    """
+
+    def __init__(self, types: Sequence[Type], older: tuple[OlderRows, ...] = (), padded: tuple[int, ...] = ()) -> None:
         self.types = tuple(types)
         self.older = older
+        self.padded = padded
         self._version_byte = bytes((FIRST_VERSION_BYTE + len(older),))
         self.header_size = 1 + (len(self.types) + 7) // 8
         self.no_nulls_header = self._version_byte + bytes(self.header_size - 1)
@@ -93,12 +100,21 @@ class RowLayout:
             data.append(stored)
             end += len(stored)
             parts[position] = end
+        if self.padded:
+            lengths = lengths_of(tuple([each if at in self.padded else None for at, each in enumerate(row)]))
+            data.append(encode_plain(lengths) if lengths else b"")
         return self._struct.pack(header, *parts) + b"".join(data)
+
+    def with_padding(self, stored: bytes, position: int, value: Value) -> Value:
+        """Return the decoded value of a column with the spaces that the trailer of its row records."""
+        end = self._struct.unpack_from(stored)[1 + self._variable_positions[-1]]
+        trailer = stored[self.data_offset + end :]
+        return with_lengths(value, decode_plain(trailer)[position]) if trailer else value
 
     def encode_rows(self, rows: Rows) -> list[bytes]:
         """Return the result of `encode` for each row. Many rows are encoded by columns."""
         count = len(rows)
-        if count < COLUMN_ROWS_MIN:
+        if self.padded or count < COLUMN_ROWS_MIN:
             return list(map(self.encode, rows))
         parts = [list(map(itemgetter(position), rows)) for position in range(len(self.types))]
         nulls: dict[int, int] = {}
@@ -153,6 +169,6 @@ class RowLayout:
 
 
 @lru_cache(512)
-def row_layout(types: tuple[Type, ...], older: tuple[OlderRows, ...] = ()) -> RowLayout:
+def row_layout(types: tuple[Type, ...], older: tuple[OlderRows, ...] = (), padded: tuple[int, ...] = ()) -> RowLayout:
     """Return the cached layout for these column types."""
-    return RowLayout(types, older)
+    return RowLayout(types, older, padded)

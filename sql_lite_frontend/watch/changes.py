@@ -5,7 +5,7 @@ from itertools import repeat
 from typing import Any, Literal, NamedTuple
 
 from argosy.sql.base.arrays import Array
-from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.datatypes.builtin.text import PaddedText, padded_length, with_padding
 from argosy.sql.base.identity import is_same_value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.descriptors import Table
@@ -51,7 +51,9 @@ class RowFormat:
         fields = [Field(each.name, each.type, True, position=position) for position, each in enumerate(columns)]
         self._decode = compile_decoder(table.layout, fields, None)
         self._lengths = [padded_length(each.declared) for each in columns]
-        self._is_plain = not any(self._lengths) and all(each.type.element is None for each in columns)
+        self._is_plain = not (any(self._lengths) or table.layout.padded) and all(
+            each.type.element is None for each in columns
+        )
 
     def decode(self, values: Iterable[bytes]) -> Iterator[NamedRow]:
         """Return the stored rows with the values that `argosy.dbapi` would give."""
@@ -80,9 +82,11 @@ class RowFormat:
 
 def _as_result(value: object, length: int) -> object:
     """Pad a CHAR(n) to its `length`, and convert an array to lists."""
+    if isinstance(value, PaddedText):
+        return with_padding(value)
     if type(value) is Array:
         value = value.to_lists()
-    if length and type(value) is list:
+    if type(value) is list:
         return [_as_result(each, length) for each in value]
     return value.ljust(length) if length and isinstance(value, str) else value
 

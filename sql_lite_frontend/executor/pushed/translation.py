@@ -10,7 +10,6 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.aggregate import PLANNED_AGGREGATES
 from argosy.sql.planner import plan
-from argosy.sql.planner.binding.coercion import may_hide_padding
 from argosy.sql.pushdown.checker import check_program
 from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation, program_name
 from argosy.sql.pushdown.program import (
@@ -28,6 +27,7 @@ from argosy.sql.pushdown.program import (
 )
 from argosy.sql.pushdown.values import STRING_TYPES
 from argosy.sql.storage.index_entries import entry_layout
+from argosy.sql.storage.padding import can_have_padding
 from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
 from argosy.txn.protocol.programs import Declined
 
@@ -100,8 +100,6 @@ def push_aggregation(node: plan.GroupBy) -> Pushdown | None:
         return None
     partials = partial_aggregates(node)
     outputs = (*node.keys, *(each for _, each in partials if each))
-    if any(may_hide_padding(part) for each in outputs for part in nodes.walk(each)):  # A node would drop the spaces.
-        return None
     if not all(_is_pushable(each) for each in (scan.condition, *outputs) if each):
         return None
     return _translate(scan, scan.condition, node.keys, partials, None)
@@ -146,6 +144,9 @@ def _translate(
     residual: Expression | None,
 ) -> Pushdown | None:
     """Return the program for pushable expressions, or None if it exceeds a limit."""
+    results = (*outputs, *(argument for _, argument in partials or () if argument))
+    if any(can_have_padding(part.declared) for each in results for part in nodes.walk(each)):
+        return None  # A node would drop the spaces.
     writer = _NodeWriter({position: offset for offset, position in enumerate(scan.table.stored_columns(scan.index))})
     for each in (condition, *outputs, *(argument for _, argument in partials or ())):
         if each is not None:

@@ -12,7 +12,6 @@ from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder
-from argosy.sql.storage.padding import can_have_padding, require_no_padding
 
 
 class _Entries(NamedTuple):
@@ -38,7 +37,6 @@ class RowEncoder:
         self.old_keys = table.row_keys
         self._new_keys = table.row_key_encoder(table.primary_key)
         self._can_have_long_keys = any(table.columns[each].type is not Type.INTEGER for each in table.primary_key)
-        self._padded = {at: each.name for at, each in enumerate(table.columns) if can_have_padding(each.declared)}
         self._indexes: list[_Entries] = []
         self.has_terms = any(each.term_classes for each in indexes)
         for index in indexes:
@@ -70,8 +68,6 @@ class RowEncoder:
                 yield encoder.index, encoder.unique_values(of_new(new_rows))
 
     def _put_rows(self, store: RowStore, old_rows: Rows, new_rows: Rows) -> list[bytes]:
-        for position, name in self._padded.items():
-            require_no_padding(tuple([row[position] for row in new_rows]), name)
         infinities = Infinity.times_stored
         keys = self._new_keys(new_rows)
         values = self._layout.encode_rows(new_rows)

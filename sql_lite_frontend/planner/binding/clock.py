@@ -32,7 +32,6 @@ _CLOCKS: dict[str, Callable[[sources.Environment], float]] = {
     "clock_timestamp": sources.present_time,
 }
 # The keywords that are calls without parentheses, unless a column has that name.
-CLOCK_LITERAL = "clock literal "  # It marks a literal such as 'now', which a definition must replace by its value.
 RELATIVE_DAYS = {"today": 0, "tomorrow": 1, "yesterday": -1}
 CLOCK_KEYWORDS = {
     "current_timestamp": Type.TIMESTAMPTZ,
@@ -51,6 +50,12 @@ def _reading(name: str, seconds: Callable[[sources.Environment], float], environ
 
 
 transaction_time = partial(_reading, "now", attrgetter("transaction_time"))
+
+
+class ClockWord(str):
+    """A literal such as 'now' in a definition. Binding notes whether it `is_time`, rather than text."""
+
+    is_time = False
 
 
 def bind_clock(args: Arguments, site: Site) -> Expression:

@@ -126,9 +126,8 @@ def to_inner_result(expression: Expression) -> Expression:
 
 
 def may_hide_padding(value: Expression) -> bool:
-    """Return whether a value may be a `PaddedText`. No column of a table is one."""
-    is_stored = isinstance(value, Field) and value.position >= 0
-    return isinstance(value.declared, Char) and value.declared.length is None and not is_stored
+    """Return whether a value may be a `PaddedText`."""
+    return isinstance(value.declared, Char) and value.declared.length is None
 
 
 def to_result(expression: Expression) -> Expression:

@@ -26,7 +26,7 @@ from argosy.sql.base.values import normalize_numeric, too_many_digits
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
 from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.pg_library.conversions import find_conversion, from_string, is_implicit, over_elements
-from argosy.sql.planner.binding.clock import CLOCK_LITERAL, RELATIVE_DAYS, transaction_time
+from argosy.sql.planner.binding.clock import RELATIVE_DAYS, ClockWord, transaction_time
 from argosy.sql.planner.binding.coercion import bind_parameter, may_hide_padding, strict, to_client_type, to_result
 from argosy.sql.planner.binding.composites import field_at, is_row_constructor, make_row
 from argosy.sql.planner.binding.session import call_system_function
@@ -230,11 +230,9 @@ def _to_base_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -
     read_as = target if modifier_affects_reading(target) else kind.info
     match value:
         case Constant(text, Type.UNKNOWN):
-            read = _from_literal(text, read_as, site)
-            if not _clock_word(text, read_as):
-                return read
-            arguments = read, Constant(CLOCK_LITERAL + text, Type.TEXT)
-            return replace(strict("clock_literal", arguments, read.type, lambda time, _: time), declared=read.declared)
+            if isinstance(text, ClockWord) and _clock_word(text, read_as):
+                text.is_time = True
+            return _from_literal(text, read_as, site)
         case Constant(text, Type.TEXT) if mode is Mode.EXPLICIT and _clock_word(text or "", target):
             return _from_literal(text, kind.info, site)  # Old dumps write CURRENT_DATE as ('now'::text)::date.
     if value.type is Type.UNKNOWN:

@@ -18,7 +18,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import compile_scalar
-from argosy.sql.expression.nodes import Expression, referenced_fields, walk
+from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import embed_postgres, postgres_source, stored_dialect
 from argosy.sql.parser.utility.trees import find_nodes
@@ -31,13 +31,13 @@ from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import nextval_sequence, nextval_text
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
-from argosy.sql.planner.stored.moments import with_fixed_clock, with_offsets
+from argosy.sql.planner.stored.moments import with_offsets
 from argosy.sql.planner.stored.paths import find_uses, uses_in
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.statements.definition.sequences import create_owned_sequence
+from argosy.sql.statements.schema.clock_words import with_clock_words, with_fixed_clock
 from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.sql.storage.catalog_writes import Rng
-from argosy.sql.storage.padding import require_no_padding
 from argosy.sql.storage.row_decoder import encode_constant
 from argosy.sql.storage.versions import require_infinite_times
 from argosy.txn.client.cluster_version import has_cluster_version
@@ -103,8 +103,10 @@ def with_default(
     if find_nodes(default, ast.Call):
         routines = yield from load_binder(schema, state.transaction, (yield from state.search_path(schema)))
     value, is_constant = _bind_default(column, default, text, location, routines)
-    if (fixed := with_fixed_clock(text, walk(value), state.environment())) != text:
-        return (yield from with_default(column, parse_stored_expression(fixed), fixed, state, location))
+    if postgres_source(text) and (marked := with_clock_words(parse_stored_expression(text))):
+        _bind_default(column, marked, text, location, routines)
+        if (fixed := with_fixed_clock(text, marked, state.environment())) != text:
+            return (yield from with_default(column, parse_stored_expression(fixed), fixed, state, location))
     if (fixed := with_offsets(text, value, state.session.settings.zone)) != text:
         text = fixed
         value, is_constant = _bind_default(column, parse_stored_expression(text), text, location, routines)
@@ -126,7 +128,6 @@ def _qualified_regclass(literal: ast.Constant, state: TransactionState) -> Coro[
 
 def encode_default(column: Column, value: Value, state: TransactionState) -> Coro[bytes]:
     """Encode a value for a column's descriptor. Raises 0A000 if the cluster version does not allow it."""
-    require_no_padding(value, column.name)
     infinities = Infinity.times_stored
     constant = encode_constant(column.type, value)
     if infinities != Infinity.times_stored:

@@ -16,9 +16,11 @@ from argosy.sql.planner.routines.functions import ANY_RECORD, TRIGGER, find_type
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.paths import find_uses, uses_in
 from argosy.sql.planner.stored.views import parse_view_query
+from argosy.sql.statements.definition.columns import with_default
 from argosy.sql.statements.namespaces.creation import new_name
 from argosy.sql.statements.namespaces.definitions import with_qualified_texts
 from argosy.sql.statements.routines.bound_bodies import BOUND_BODIES_KEY, BOUND_MARK, bound_body
+from argosy.sql.statements.schema.clock_words import with_clock_words
 from argosy.sql.statements.schema.comments import COMMENT_BYTES_MAX
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.views import drop_view, meaning_or_error
@@ -26,6 +28,7 @@ from argosy.sql.storage.catalog import Table, View
 from argosy.sql.storage.catalog_dependency import find_by_term
 from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, encode_descriptor
+from argosy.sql.storage.descriptors import Column
 from argosy.sql.storage.key_encoding import ROUTINES_PREFIX, encode_value, row_type_use_key
 from argosy.sql.storage.mirror.sections import OVERLOADS, TABLES, VIEWS
 from argosy.sql.storage.routines import INPUT_MODES, Overloads, Routine, RoutineParameter
@@ -94,6 +97,11 @@ def create_function(context: SchemaContext, statement: routines.CreateFunction) 
         raise SqlError("54000", f"a function can have at most {PARAMETERS_MAX} parameters")
     for each in statement.parameters:
         default = yield from qualified_expression(context, each.default)
+        if default and with_clock_words(tree := parse_stored_expression(default)):
+            kind = yield from find_type(each.type, (yield from context.path()), context.schema, context.transaction)
+            column = Column(each.name, kind.type, False, declared=kind.declared)
+            column = yield from with_default(column, tree, default, context.state, -1)
+            default = column.default_text or column.default_source or default
         parameters.append(RoutineParameter(each.name, each.mode, (yield from _type_oid(context, each.type)), default))
     result = (yield from _type_oid(context, statement.result)) if statement.result else 0
     new = Routine(0, name, tuple(parameters), result, statement.returns_set, statement.language, statement.body)

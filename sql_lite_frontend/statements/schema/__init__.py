@@ -7,7 +7,8 @@ context.py      the state and the helpers that all of them share
 storage.py      new storage for a table or an index, and filling it
 spelling.py     names that are written in another case than they were defined in
 source_text.py  replacing names in stored SQL text
-literal_names.py  following a rename into the literals of defaults and views
+literal_names.py  following a rename or a drop into the literals of defaults and views
+clock_words.py  the literals such as 'now' in a definition
 views.py        CREATE VIEW, and keeping the meaning of views when their tables change
 writers.py      waiting for the open writers of a table
 removal.py      DROP, TRUNCATE and the deletion of all rows

@@ -24,8 +24,8 @@ from argosy.sql.planner.context import PlanContext, QueryPlan
 from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.enums import resolve_types
-from argosy.sql.planner.stored.moments import with_fixed_clock
 from argosy.sql.planner.stored.views import expand_views, load_views, parse_view_query
+from argosy.sql.statements.schema.clock_words import with_clock_words, with_fixed_clock
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.literal_names import delete_view, follow_in_literals
 from argosy.sql.statements.schema.source_text import rename_at, replace_table
@@ -48,8 +48,10 @@ def create_view(context: SchemaContext, statement: changes.CreateView) -> Coro[N
         yield from context.require_unused(name, location)
     if name in (yield from load_views(statement.query, context.schema, transaction)):
         raise SqlError("42P17", f"view {name} cannot read itself", location)
-    query, meaning = yield from bind_query(context, statement.query)
-    statement = replace(statement, text=with_fixed_clock(statement.text, meaning, context.state.environment()))
+    query, _ = yield from bind_query(context, statement.query)
+    if marked := with_clock_words(parse_view_query(statement.text)):
+        yield from bind_query(context, marked)
+        statement = replace(statement, text=with_fixed_clock(statement.text, marked, context.state.environment()))
     columns = result_columns(context, query, statement.columns, location)
     view = View(old.id if old else (yield from allocate_id(transaction)), name, "", columns)
     if old is None:

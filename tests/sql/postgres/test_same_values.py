@@ -28,21 +28,3 @@ def test_an_equal_key_keeps_its_children(run, action):
     run("INSERT INTO child VALUES (1)")
     run("UPDATE parent SET k = 1.0")
     assert run("SELECT k FROM child") == [(1,)]
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "INSERT INTO t (b) VALUES ('a ')",
-        "INSERT INTO t (list) VALUES (ARRAY['a'::char(2)])",
-        "INSERT INTO t (r) VALUES (ROW('a '))",
-        "ALTER TABLE t ADD e bpchar DEFAULT 'a '",
-        "ALTER TABLE t ALTER c TYPE bpchar",
-        "CREATE TABLE u AS SELECT coalesce(c, 'none') FROM t",
-        "CREATE VIEW v AS SELECT 'today' AS label, 'today'::date",
-    ],
-)
-def test_a_value_that_would_be_stored_wrongly_is_refused(pg, text):
-    pg("BEGIN; CREATE TYPE coded AS (b bpchar); CREATE TABLE t (b bpchar, list bpchar[], r coded, c char(3))")
-    pg("INSERT INTO t VALUES ('a', '{a}', ROW('a'), 'a')")
-    assert pg.error(text).state == "0A000"

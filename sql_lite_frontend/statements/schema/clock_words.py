@@ -1,0 +1,38 @@
+"""The literals such as 'now' and 'today' in a definition, which PostgreSQL evaluates only once."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import TypeVar
+
+from argosy.sql.base.types import Type
+from argosy.sql.functions.environment import Environment
+from argosy.sql.parser import ast
+from argosy.sql.parser.utility.trees import find_nodes, rewrite
+from argosy.sql.planner.binding.clock import RELATIVE_DAYS, ClockWord
+from argosy.sql.statements.schema.source_text import replace_whole_names
+
+T = TypeVar("T")
+
+
+def with_clock_words(tree: T) -> T | None:
+    """Return the tree of a stored text with a `ClockWord` for each such literal, or None if it has none."""
+
+    def mark(node: object) -> ast.Constant | None:
+        if not isinstance(node, ast.Constant) or node.type is not Type.UNKNOWN:
+            return None
+        is_word = str(node.value).strip().lower() in ("now", *RELATIVE_DAYS)
+        return replace(node, value=ClockWord(node.value)) if is_word else None
+
+    marked = rewrite(tree, mark)
+    return None if marked is tree else marked
+
+
+def with_fixed_clock(text: str, bound_tree: object, environment: Environment) -> str:
+    """Return the text with the present value of each `ClockWord` that the binding of its tree has read as a time."""
+    now = datetime.fromtimestamp(environment.transaction_time, environment.zone)
+    literals = {}
+    for each in find_nodes(bound_tree, ast.Constant):
+        if isinstance(each.value, ClockWord) and each.value.is_time:
+            days = RELATIVE_DAYS.get(each.value.strip().lower())
+            literals[each.location] = f"'{now if days is None else now.date() + timedelta(days)}'"
+    return replace_whole_names(text, literals) if literals else text

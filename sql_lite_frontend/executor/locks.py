@@ -20,21 +20,21 @@ from argosy.sql.storage.key_encoding import (
     VIEWS_PREFIX,
     table_key,
     table_lock_key,
+    table_prefix,
     writers_key,
 )
 from argosy.sql.storage.transaction import loading_of
+from argosy.txn.client.locks.barriers import raise_barrier, wants_barrier
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.locks.records import Acquired
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention import modes
 from argosy.txn.contention.modes import Mode, Modes
 from argosy.txn.contention.room import NO_ROOM_MESSAGE
-from argosy.txn.protocol.errors import LockTimeout
 
 if TYPE_CHECKING:
     from argosy.sql.executor.transaction_state import TransactionState
 
-BRIEF_WAIT_SECONDS: Final = 0.4  # So short a wait is never reported, and cannot complete a deadlock (rule N6).
 ROW_MODES: Final = {
     "key share": modes.KEY_SHARE,
     "share": modes.SHARE,
@@ -139,21 +139,37 @@ def prepare_large_restart(transaction: KvTransaction, table: Table) -> Coro[None
     """Prepare the restart of a large statement that has locked all its rows, some of which have changed (rule N10).
 
     Rows that others keep adding and changing could outdate every run. From the third run on, the statement therefore
-    tries to keep writers out. That lock is not wanted after the restart, and so ends with the statement.
+    has a barrier. That is not wanted after the restart, and so ends with the statement.
     """
-    scope = locks_of(transaction).scopes[transaction.range_key(table.prefix)]
+    prefix = transaction.range_key(table.prefix)
+    scope = locks_of(transaction).scopes[prefix]
     scope.stale_runs += 1
     if scope.stale_runs > 1:
-        yield from try_lock_storage(transaction, table, modes.PREFIX_SHARE_ROW_EXCLUSIVE, BRIEF_WAIT_SECONDS)
+        yield from raise_barrier(transaction, prefix)
 
 
-def protect_full_scan(transaction: KvTransaction, table: Table) -> None:
-    """Have a table locked of which a large serializable write reads every row, because any writer would abort it."""
+def protect_large_write(transaction: KvTransaction, table: Table, only_adds_keys: bool) -> None:
+    """Raise StaleSnapshot if a large serializable write must first raise barriers (rule N16).
+
+    A write that `only_adds_keys` depends on no other rows of its table, unless the transaction has scanned that.
+    """
     state = transaction.state
-    if state.is_read_committed or state.locker is None or not state.locker.is_firm:
+    if state.is_read_committed or state.locker is None:
         return
-    if transaction.range_key(table.prefix) not in locks_of(transaction).protected_prefixes():
-        raise StaleSnapshot(table, modes.PREFIX_SHARE_ROW_EXCLUSIVE)
+    storage = transaction.range_key(table_prefix(table.storage_id))
+    reads_rows = not only_adds_keys or any(start.startswith(storage) for start, _ in state.spans)
+    needs_barrier = state.locker.contested or (state.locker.is_firm and reads_rows)
+    if needs_barrier and not wants_barrier(transaction, transaction.range_key(table.prefix)):
+        raise StaleSnapshot(table, modes.PREFIX_BARRIER)
+
+
+def _raise_barriers(transaction: KvTransaction, table: Table) -> Coro[Acquired]:
+    """Raise a barrier on a table, and on those whose writers have aborted the session's last large transactions."""
+    locker = transaction.state.locker
+    assert locker is not None, "a transaction needs a locker before it takes a lock"
+    for prefix in sorted({transaction.range_key(table.prefix), *locker.contested}):
+        yield from raise_barrier(transaction, prefix)
+    return Acquired()
 
 
 def claim_empty_table(transaction: KvTransaction, table: Table) -> Coro[bool]:
@@ -164,7 +180,8 @@ def claim_empty_table(transaction: KvTransaction, table: Table) -> Coro[bool]:
     locker = transaction.state.locker
     if locker is None or not locker.is_firm:
         return True
-    acquired = yield from try_lock_storage(transaction, table, modes.PREFIX_EXCLUSIVE, seconds=0.0)
+    prefix = transaction.range_key(table.prefix)
+    acquired = yield from locks_of(transaction).try_acquire_prefix(prefix, modes.PREFIX_EXCLUSIVE, seconds=0.0)
     if acquired is None:
         return False
     if acquired.keys:
@@ -237,27 +254,9 @@ def lock_and_read(
 
 def lock_storage(transaction: KvTransaction, table: Table, mode: Modes, wait: bool = True) -> Coro[Acquired]:
     """Lock all rows of a table, including those that do not exist yet."""
+    if mode == modes.PREFIX_BARRIER:
+        return _raise_barriers(transaction, table)
     return locks_of(transaction).acquire_prefix(transaction.range_key(table.prefix), mode, wait)
-
-
-def try_lock_storage(transaction: KvTransaction, table: Table, mode: Modes, seconds: float) -> Coro[Acquired | None]:
-    """Lock like `lock_storage`, but return None if a range is not free within `seconds`, or has no room."""
-    locker = transaction.state.locker
-    assert locker is not None, "a transaction needs a locker before it takes a lock"
-    held = locks_of(transaction)
-    position = held.position
-    timeout = locker.timeout
-    locker.timeout = min(timeout, seconds)
-    try:
-        acquired = yield from lock_storage(transaction, table, mode)
-    except LockTimeout:
-        return None
-    finally:
-        locker.timeout = timeout
-    if acquired.lacks_room:
-        held.restore(position)
-        return None
-    return acquired
 
 
 def lock_table(transaction: KvTransaction, table: Table, mode: Mode, wait: bool, may_write: bool = True) -> Coro[None]:

@@ -13,14 +13,18 @@ from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
+from argosy.ranges.base.sql_layout import CATALOG_END
+from argosy.sql.base.datatypes.keys import encode_integer
 from argosy.sql.storage.catalog import Schema, SchemaCache, Table, VersionReader, decode_table
 from argosy.sql.storage.compatibility import as_enforced, keeps_reads_valid, keeps_writes_valid
 from argosy.sql.storage.key_encoding import (
     CHANGE_LOG_KEY,
+    PRIMARY_INDEX_ID,
     VERSION_BYTES,
     VERSION_KEY,
     new_version,
     prefix_end,
+    storage_prefix_of,
     table_key,
     view_key,
 )
@@ -260,6 +264,12 @@ class CatalogDependency(VersionReader):
         """Repeat the checks of constraints that have scanned other rows."""
         if self.recheck_constraints is not None:
             yield from self.recheck_constraints()
+
+    def scope_of(self, key: bytes) -> bytes | None:
+        """Return the prefix of the rows of the table that a row or an index entry belongs to."""
+        if key < CATALOG_END:
+            return None
+        return self.key[:1] + storage_prefix_of(key) + encode_integer(PRIMARY_INDEX_ID)
 
     def _require_unconcerned(self, transaction: KvTransaction) -> Coro[None]:
         """Raise Aborted unless all that the attempt has used is the same at `version_ts` and at its snapshot."""

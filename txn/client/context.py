@@ -105,6 +105,10 @@ class Revalidation:
         """Repeat the checks of a READ COMMITTED transaction at the snapshot of its commit. Raises Aborted."""
         raise NotImplementedError
 
+    def scope_of(self, key: bytes) -> bytes | None:
+        """Return the prefix under which each writer of an `Aborted.key` writes, as a range key, if there is one."""
+        raise NotImplementedError
+
     def valid_until(self, state: "TxnState") -> int:
         """Return the highest timestamp at which the transaction can commit without `read` and `recheck`, or 0."""
         raise NotImplementedError

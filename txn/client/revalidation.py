@@ -1,4 +1,4 @@
-"""The moves of a transaction to a newer snapshot, and the commits that repeat on one (rules C8, N7 and N9).
+"""The moves of a transaction to a newer snapshot, and the commits that repeat on one (rules C8, N7, N9 and N16).
 
 The code for locks is imported where it is needed. It depends on `KvTransaction`, and most programs never load it.
 """
@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 ALL_KEYS: Final = (b"",)  # as the prefixes for `next_snapshot`
 CONCURRENT_CHECKS: Final = 16
 PAUSE_SECONDS_MAX: Final = 0.05  # between two attempts of a commit
+STARVING_SECONDS: Final = 1.0  # A commit that has kept failing for this long raises barriers, whatever its size.
+FAILURES_PER_BARRIER: Final = 4  # A commit survives these even after its deadline, because open writers pass a barrier.
 
 
 def move_to_present(transaction: "KvTransaction") -> Coro[None]:
@@ -96,6 +98,11 @@ def commit_revalidating(transaction: "KvTransaction", find_conflict: bool) -> Co
         state.finish()
     if state.locks is not None:
         yield from transaction.release_locks()
+    if state.is_large and state.locker is not None and not state.is_read_committed:
+        if failure is None:
+            state.locker.contested = frozenset()
+        elif isinstance(failure, Aborted) and (prefix := _contested_prefix(transaction, failure)):
+            state.locker.contested |= {prefix}
     if failure is not None:
         raise failure
     return commit_ts
@@ -107,8 +114,8 @@ def _commit_until_decided(transaction: "KvTransaction", find_conflict: bool) -> 
 
     state = transaction.state
     router = transaction.database.router
-    failures = 0
-    deadline = 0.0
+    failures = failures_min = 0
+    failing_since = 0.0
     if state.is_read_committed:
         next_snapshot(transaction, ALL_KEYS)
     while True:
@@ -123,16 +130,44 @@ def _commit_until_decided(transaction: "KvTransaction", find_conflict: bool) -> 
                 yield from write_marks(transaction, state.locks)
             return (yield from transaction.commit_once(find_conflict or state.revalidation is not None))
         except Aborted as error:
-            if not _may_repeat(state, error) or (failures and router.now() > deadline):
+            is_late = failures > failures_min and router.now() > failing_since + state.timeout
+            if is_late or not _may_repeat(state, error):
                 raise
             failure = error
         state.finished = False
         failures += 1
-        deadline = deadline or router.now() + state.timeout
+        failing_since = failing_since or router.now()
         if failure.is_blocked:
             yield from wait_for_lock(transaction, failure)
+        is_starving = state.is_large or state.key_spans or router.now() > failing_since + STARVING_SECONDS
+        if is_starving and (yield from _keep_writers_out(transaction, failure)):
+            failures_min = failures + FAILURES_PER_BARRIER - 1
         if failures > 1:
             yield Sleep(min(PAUSE_SECONDS_MAX, 0.001 * failures) * router.rng())
+
+
+def _contested_prefix(transaction: "KvTransaction", failure: Aborted) -> bytes | None:
+    """Return the prefix on which a barrier can prevent such a failure. There is none for a lock on a written key."""
+    state = transaction.state
+    if state.revalidation is None or state.locker is None:
+        return None
+    if failure.is_blocked and state.waits_for_locks and transaction.range_key(failure.key) in state.writes:
+        return None
+    return state.revalidation.scope_of(failure.key)
+
+
+def _keep_writers_out(transaction: "KvTransaction", failure: Aborted) -> Coro[bool]:
+    """Raise a barrier against the writers that have failed a commit, and return whether it is new (rule N16)."""
+    from argosy.txn.client.locks.barriers import raise_barrier, wants_barrier
+    from argosy.txn.client.locks.held import locks_of
+
+    prefix = _contested_prefix(transaction, failure)
+    if prefix is None:
+        return False
+    locks_of(transaction).is_committing = True
+    is_new = not wants_barrier(transaction, prefix)
+    yield from raise_barrier(transaction, prefix)
+    return is_new
 
 
 def _check_dependencies(transaction: "KvTransaction") -> Coro[None]:
@@ -151,6 +186,8 @@ def _may_repeat(state: "TxnState", error: Aborted) -> bool:
     if not state.finished:  # The writes were not sent yet, so the error is that of a dependency.
         return False
     if state.is_read_committed or (error.is_blocked and state.waits_for_locks):
+        return True
+    if state.key_spans:  # The commit has checked spans in place of some keys, whereas a new snapshot checks the keys.
         return True
     if not error.key:  # A coordinator cannot always name the key. The next snapshot shows whether a read has changed.
         return state.locks is not None and state.locks.is_firm

@@ -10,7 +10,17 @@ from typing import Final
 
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.state.observer import KeyWrite
-from argosy.txn.contention.modes import KEY_MODES, NO_KEY_UPDATE, NO_MODES, PREFIX_MODES, TURN, UPDATE, Modes, conflicts
+from argosy.txn.contention.modes import (
+    KEY_MODES,
+    NO_KEY_UPDATE,
+    NO_MODES,
+    PREFIX_BARRIER,
+    PREFIX_MODES,
+    TURN,
+    UPDATE,
+    Modes,
+    conflicts,
+)
 from argosy.txn.contention.packed_keys import PackedKeys
 from argosy.txn.contention.records import Owner, Queue, Waiter
 from argosy.txn.contention.room import LOCK_BYTES, PREFIX_WEIGHT
@@ -67,10 +77,11 @@ class LockTable:
         is_new = holders.get(owner, NO_MODES) & modes != modes
         # A table is locked range by range. If this owner holds one of its rows in another range, a conflicting lock on
         # the table is still waiting there. To wait for that lock here would be a deadlock, so the request passes it.
+        # An open writer passes a barrier in the same way (rule N16).
         passed = conflicts(inside) & PREFIX_MODES
         if is_new and holders:
             yield from _others(holders.items(), owner, refused, passed)
-        if modes & PREFIX_MODES and refused & KEY_MODES:
+        if modes & PREFIX_MODES & ~PREFIX_BARRIER and refused & KEY_MODES:
             for other in self.owners.values():
                 if other is not owner and _holds_under(other, key, refused & KEY_MODES):
                     yield other

@@ -24,6 +24,7 @@ class Mode(IntEnum):
     PREFIX_EXCLUSIVE = 1 << 9
 
     TURN = 1 << 10  # the right of a retried transaction to run next on a contended key (rule Q1)
+    PREFIX_BARRIER = 1 << 11  # keeps new writers out, but does not wait for open ones (rule N16)
 
 
 # A set of modes, as the union of their bits. It is no `IntFlag`, whose operators each cost several Python calls.
@@ -39,12 +40,14 @@ PREFIX_SHARE_UPDATE_EXCLUSIVE: Final = Mode.PREFIX_SHARE_UPDATE_EXCLUSIVE
 PREFIX_SHARE: Final = Mode.PREFIX_SHARE
 PREFIX_SHARE_ROW_EXCLUSIVE: Final = Mode.PREFIX_SHARE_ROW_EXCLUSIVE
 PREFIX_EXCLUSIVE: Final = Mode.PREFIX_EXCLUSIVE
+PREFIX_BARRIER: Final = Mode.PREFIX_BARRIER
 TURN: Final = Mode.TURN
 
 NO_MODES: Final[Modes] = 0
 EXCLUSIVE_MODES: Final = NO_KEY_UPDATE | UPDATE
 KEY_MODES: Final = KEY_SHARE | SHARE | EXCLUSIVE_MODES
-PREFIX_MODES: Final = (TURN - 1) & ~KEY_MODES
+_TABLE_MODES: Final = (TURN - 1) & ~KEY_MODES
+PREFIX_MODES: Final = _TABLE_MODES | PREFIX_BARRIER
 _PREFIX_WRITES: Final = EXCLUSIVE_MODES | PREFIX_ROW_EXCLUSIVE | PREFIX_SHARE_UPDATE_EXCLUSIVE
 
 # Each mode with the modes at or below it that it conflicts with.
@@ -54,8 +57,9 @@ _CONFLICTS: Final = {
     PREFIX_SHARE_UPDATE_EXCLUSIVE: PREFIX_SHARE_UPDATE_EXCLUSIVE,
     PREFIX_SHARE: _PREFIX_WRITES,
     PREFIX_SHARE_ROW_EXCLUSIVE: _PREFIX_WRITES | PREFIX_SHARE | PREFIX_SHARE_ROW_EXCLUSIVE,
-    PREFIX_EXCLUSIVE: KEY_MODES | PREFIX_MODES,
+    PREFIX_EXCLUSIVE: KEY_MODES | _TABLE_MODES,
     TURN: TURN,
+    PREFIX_BARRIER: EXCLUSIVE_MODES | PREFIX_BARRIER,
 }
 
 

@@ -366,6 +366,7 @@ TXN_PROBES = (
         lambda _, result: bool(result),
     ),
     CoverageProbe("txn: locks are granted in a page (N10)", "argosy.txn.contention.lock_table:LockTable.grant_packed"),
+    CoverageProbe("txn: a barrier is raised (N16)", "argosy.txn.client.locks.held:HeldLocks.want_barrier"),
     CoverageProbe("txn: two-phase commit (C3)", "argosy.txn.client.commit.committer:TxnCommitter._commit_two_phase"),
     CoverageProbe(
         "txn: prewrite gets ReadConflict",

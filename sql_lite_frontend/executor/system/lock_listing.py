@@ -19,7 +19,7 @@ from argosy.sql.storage.key_encoding import (
 from argosy.sql.system.context import ShownLock
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.contention.lock_messages import ListedLock, ListLocks, LocksListed, lock_kind, process_id_of
-from argosy.txn.contention.modes import KEY_MODES
+from argosy.txn.contention.modes import KEY_MODES, PREFIX_BARRIER
 from argosy.txn.recipes.lock import ENTRY_HEADER, Sharing
 from argosy.txn.recipes.names import ADVISORY_LOCKS, LOCK, NAME_END, kind_prefix
 
@@ -33,6 +33,7 @@ _ROW_NAMES = {
 _MODE_NAMES = {bit: name for name, bit in TABLE_MODES.items() if bit and name != "access exclusive"} | {
     bit: _ROW_NAMES[name] for name, bit in ROW_MODES.items()
 }
+_MODE_NAMES[PREFIX_BARRIER] = "share"
 _ADVISORY_NAME = re.compile(rb"(\d{1,9}/)?-?\d{1,20}(,-?\d{1,20})?")  # A client can take a lock of any other name too.
 _TABLE_MARK_END = table_lock_key(0)[1:]
 _WRITERS_END = writers_key(index_prefix(0, PRIMARY_INDEX_ID))[1:]

@@ -57,7 +57,6 @@ class WritePlan:
         # A join can produce a row twice, and so can the conflicts of an upsert.
         self._can_repeat = len(self._changes) > 1 if isinstance(root, plan.Insert) else root.joined
         self._frees_keys = any(each.frees_keys for each in self._changes)
-        self._reads_all_rows = _scans_whole_table(root.source, table)
         self._shows_progress = isinstance(root, plan.Insert) and not isinstance(root.source, plan.Values)
         self._row_id = _row_id_position(table) if isinstance(root, plan.Insert) else None
         self._retires_keys = isinstance(root, plan.Delete) and any(each.autoincrement for each in table.columns)
@@ -76,7 +75,6 @@ class WritePlan:
         if self._replaces:
             return (yield from self._replace(source, generators, execution, command))
         operation = RowOperation(command, self._changes, self._frees_keys)
-        operation.keys.reads_all_rows = self._reads_all_rows
         yield from operation.open()
         seen = KeyMap(state.transaction.database.limits) if self._can_repeat else None
         memory = None if self._returning is None else state.workspace.hold("RETURNING", state.transaction)
@@ -174,15 +172,6 @@ class WritePlan:
         command.state.statistics.note_write(self._table, count)
         row_id = None if last_inserted is None or self._row_id is None else last_inserted[self._row_id]
         return Outcome(count, returned, row_id)
-
-
-def _scans_whole_table(node: plan.Node, table: Table) -> bool:
-    """Return whether the source of a write is known to read every row of its table."""
-    if isinstance(node, plan.Scan):
-        return node.table.id == table.id and node.index.is_primary and node.span.is_full and not node.key_sources
-    if isinstance(node, plan.Join):
-        return _scans_whole_table(node.left, table) or (not node.lookup and _scans_whole_table(node.right, table))
-    return isinstance(node, plan.Project | plan.Filter | plan.Apply) and _scans_whole_table(node.source, table)
 
 
 def _row_id_position(table: Table) -> int | None:

@@ -14,7 +14,7 @@ from argosy.sql.executor.locks import (
     lock_keys,
     locks_writes,
     prepare_large_restart,
-    protect_full_scan,
+    protect_large_write,
     require_room,
 )
 from argosy.sql.executor.privileges import without_hidden_key
@@ -46,7 +46,6 @@ class RowStore:
 
     def __init__(self, table: Table, state: TransactionState, frees_keys: bool = False) -> None:
         self.has_infinite_time = False
-        self.reads_all_rows = False
         self._table = table
         self._state = state
         self._transaction = state.transaction
@@ -95,13 +94,18 @@ class RowStore:
         keys_max = limits.keys if needs_locks else min(limits.keys, BATCH_KEYS)
         if max(len(self._puts), len(self._deletes)) > keys_max or self._put_bytes > limits.size:
             if needs_locks:
-                if self.reads_all_rows:
-                    protect_full_scan(transaction, self._table)
+                protect_large_write(transaction, self._table, self._only_adds_keys())
                 yield from require_large_transactions(transaction.database)
                 self._is_large = True
             yield from self.flush(may_stay_stale=True)
         elif self._state.workspace.clock is not None:
             yield from self._state.reserve_writes(len(self._puts) + len(self._deletes), self._put_bytes)
+
+    def _only_adds_keys(self) -> bool:
+        """Return whether the batch changes no stored row, and needs no scan for the duplicates of a deferrable key."""
+        if self._deletes or any(each.deferral for each in self._table.indexes):
+            return False
+        return not any(map(methodcaller("startswith", self._table.prefix), self._puts.keys() - self._new_keys.keys()))
 
     def flush(self, may_stay_stale: bool = False) -> Coro[None]:
         """Pass the batch on, and begin the next one. Raises 23505 or StaleSnapshot."""

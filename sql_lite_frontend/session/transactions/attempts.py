@@ -43,6 +43,7 @@ class Transaction:
         self.is_explicit = is_explicit
         self.first_statement: object = None
         self.failure: Failure | None = None
+        self._contested = client.session.locker.contested
         self.retries = self._new_retries()
         self.state = self._new_state((self.retries if autocommit and commits else client.engine.database).begin())
 
@@ -133,14 +134,17 @@ class Transaction:
         return True
 
     def _widen(self, work: Work[T], held: HeldError, start: Position) -> Coro[bool]:
-        """Begin an attempt that has what the last one lacked, if possible: a commit, new storage or more time."""
+        """Begin an attempt that has what the last one lacked, if possible: a commit, new storage, barriers or time."""
         error = held.error
+        contested = self._client.session.locker.contested
         yield from self.retries.leave_queues()
         if isinstance(error, NeedsCommit):  # Only running a statement shows what its functions and triggers do.
             self._commits = True
             if error.creates_storage:
                 work.writes = True
                 work.storage = StorageAttempts(self._client.engine)
+        elif self._autocommit and isinstance(error, Aborted) and contested > self._contested:
+            self._contested = contested
         elif work.storage is None or not self._autocommit:
             return False
         elif not (isinstance(error, Aborted) and work.storage.take_more_time()):

@@ -18,7 +18,7 @@ NUMBERS = range(FIRST_NUMBER, FIRST_NUMBER + 3)  # the key that each transaction
 INITIAL_ROWS = tuple((value, 0) for value in (0, 0, 0, None, None, None, None))  # the value and version of each key
 RULES = frozenset(("validate locks", "validate parents", "recheck constraints", "marks"))
 RULES |= {"leader checks", "leader waits for proposed writes", "reread only under a lock"}
-RULES |= {"validate without room", "pages list their keys", "no table lock without room"}
+RULES |= {"validate without room", "pages list their keys", "no table lock without room", "barriers give way"}
 
 # A program is a series of statements. Each locks a key in a mode, or nothing, and then acts on its snapshot.
 PROGRAMS = {
@@ -54,6 +54,7 @@ class Txn(NamedTuple):
     locked: tuple = ()  # the key, mode and version of each lock that it has been granted
     holds: frozenset = frozenset()  # the keys that a finished statement has locked exclusively
     remembered: int = 0
+    barrier: str = ""  # It goes from "planned" over "raised" to "lifted", and covers all keys (rule N16).
 
 
 class State(NamedTuple):
@@ -102,6 +103,13 @@ def covered_keys(txn, key, has_room, rules):
     return [key] if "pages list their keys" in rules else range(min(page), max(page) + 1)
 
 
+def meets_barrier(state, number):
+    """Return whether a transaction is a new writer, and another one has a barrier."""
+    is_open_writer = any(owner == number and mode & EXCLUSIVE_MODES for owner, _, mode in state.locks)
+    others = state.txns[:number] + state.txns[number + 1 :]
+    return not is_open_writer and any(each.barrier == "raised" for each in others)
+
+
 def run_statement(state, number, txn, rules):
     """Take the statement's lock, and then run it or start it again. Returns None while it waits."""
     key, mode, action = PROGRAMS[txn.program][txn.position]
@@ -109,6 +117,8 @@ def run_statement(state, number, txn, rules):
         has_room = len(state.locks) < state.room
         keys = covered_keys(txn, key, has_room, rules)
         if any(owner != number and other in keys and held & conflicts(mode) for owner, other, held in state.locks):
+            return None
+        if mode & EXCLUSIVE_MODES and meets_barrier(state, number):
             return None
         if has_room:
             state = state._replace(locks=state.locks | {(number, each, mode) for each in keys})
@@ -196,6 +206,10 @@ def steps(state, number, rules):
         yield state, txn._replace(phase="statement")
     if (result := step(state, number, rules)) is not None:
         yield result
+    elif txn.barrier == "raised" and "barriers give way" in rules:
+        yield state, txn._replace(barrier="lifted")
+    if txn.barrier == "planned":
+        yield state, txn._replace(barrier="raised")
 
 
 def step(state, number, rules):
@@ -312,15 +326,23 @@ def test_keys_without_room_must_be_validated():
     assert found == {"lost update", "two holders committed", "duplicate number", "orphan"}
 
 
-@pytest.mark.parametrize("omitted", [None, "pages list their keys", "no table lock without room"])
+@pytest.mark.parametrize("omitted", [None, "pages list their keys", "no table lock without room", "barriers give way"])
 def test_transactions_without_a_common_key_both_commit(omitted):
     rules = RULES - {omitted}
+    odd, even = ([Txn(name, level, barrier="planned") for level in (False, True)] for name in ("odd keys", "even keys"))
     last_phases = {
         txn.phase
-        for levels in product((False, True), repeat=2)
+        for txns in product(odd, even)
         for room in range(5)
-        for state in reachable(tuple(map(Txn, ("odd keys", "even keys"), levels)), rules, loses_locks=False, room=room)
+        for state in reachable(txns, rules, loses_locks=False, room=room)
         if not any(successors(state, rules, loses_locks=False))
         for txn in state.txns
     }
     assert last_phases == ({"committed", "statement"} if omitted else {"committed"})  # Only a deadlock ends earlier.
+
+
+@pytest.mark.parametrize("barrier", ["", "raised"])
+def test_no_new_writer_overtakes_a_barrier(barrier):
+    txns = Txn("increment without a lock", False, barrier=barrier), Txn("increment", True)
+    can_abort = any(state.txns[0].phase == "aborted" for state in reachable(txns, loses_locks=False))
+    assert can_abort == (not barrier)

@@ -33,6 +33,7 @@ from argosy.txn.contention.modes import (
     KEY_MODES,
     KEY_SHARE,
     NO_MODES,
+    PREFIX_BARRIER,
     PREFIX_MODES,
     SHARE,
     Mode,
@@ -41,7 +42,7 @@ from argosy.txn.contention.modes import (
     with_weaker,
 )
 from argosy.txn.protocol.config import CHECK_KEYS_MAX, TRANSACTION_KEYS_MAX
-from argosy.txn.protocol.errors import Unavailable
+from argosy.txn.protocol.errors import LockTimeout, Unavailable
 from argosy.txn.protocol.replies import CHANGED, PRESENT
 from argosy.txn.requests.check import MUST_EXIST
 
@@ -183,10 +184,11 @@ class HeldLocks:
             assert locked, "a scope without keys must not gain a mode"
             self.scopes[prefix].modes |= demand.modes
 
-    def acquire_prefix(self, prefix: bytes, mode: Modes, wait: bool = True) -> Coro[Acquired]:
+    def acquire_prefix(self, prefix: bytes, mode: Modes, wait: bool = True, inside: Modes = NO_MODES) -> Coro[Acquired]:
         """Lock all keys with a prefix, range by range. Raises like `acquire`.
 
         The result `is_stale` only after a wait. It lists the prefix only if the attempt did not hold that lock before.
+        The request counts as one of a holder of the modes `inside`.
         """
         assert mode & PREFIX_MODES, f"{mode!r} is not a mode of a prefix"
         yield from self._state.ensure_start_ts()
@@ -198,8 +200,9 @@ class HeldLocks:
         while is_new and at < after_prefix(prefix):
             self._state.activity.note()
             end = (yield from requests.find_range(self._router, at, self._state.timeout)).end
+            message = self._message(LockKeys, (prefix,), demand).replace(at=at, inside=demand.scope.modes | inside)
             try:
-                reply = yield from self._send(self._message(LockKeys, (prefix,), demand).replace(at=at), demand)
+                reply = yield from self._send(message, demand)
             except requests.GaveUp:
                 return Acquired()
             if reply is not None:  # The range may have split during the wait.
@@ -214,6 +217,27 @@ class HeldLocks:
             demand.scope.modes |= mode
         self._want((prefix,), mode, Acquired())
         return Acquired(keys=[prefix] if is_new else [], is_stale=has_waited, lacks_room=lacks_room)
+
+    def try_acquire_prefix(self, prefix: bytes, mode: Modes, seconds: float) -> Coro[Acquired | None]:
+        """Lock like `acquire_prefix`, but return None if a range is not free within `seconds`, or has no room."""
+        locker = self._locker
+        position = self.position
+        timeout = locker.timeout
+        locker.timeout = min(timeout, seconds)
+        try:
+            acquired = yield from self.acquire_prefix(prefix, mode)
+        except LockTimeout:
+            return None
+        finally:
+            locker.timeout = timeout
+        if acquired.lacks_room:
+            self.restore(position)
+            return None
+        return acquired
+
+    def want_barrier(self, prefix: bytes) -> None:
+        """Record that the attempt has asked for a barrier. One that it does not hold is like a lost lock."""
+        self._want((prefix,), PREFIX_BARRIER, Acquired())
 
     def _request(
         self, keys: Sequence[bytes], demand: Demand, result: Acquired, needs_record: bool = False
@@ -440,6 +464,16 @@ class HeldLocks:
             for scope in self.scopes.values():
                 scope.logged = {modes: first for modes, first in scope.logged.items() if first < length}
 
+    def lift_barriers(self) -> Coro[bool]:
+        """Release the attempt's barriers, and return whether it had any (rule N16)."""
+        prefixes = [prefix for prefix, lock in self.prefixes.items() if lock.held & PREFIX_BARRIER]
+        for prefix in prefixes:
+            self.prefixes[prefix].held &= ~PREFIX_BARRIER
+            self.scopes[prefix].modes &= ~PREFIX_BARRIER
+        if prefixes:
+            yield from requests.unlock(self._router, self.owner_id, prefixes, prefixes, PREFIX_MODES & ~PREFIX_BARRIER)
+        return bool(prefixes)
+
     def on_finished(self) -> None:
         """Note that the attempt has ended, so that it wants none of its locks."""
         if self in self._locker.attempts and not self.is_committing:
@@ -475,11 +509,11 @@ class HeldLocks:
         self._unwanted = {}
         with suppress(Unavailable):  # If the log cannot be read, the locks stay until the attempt ends.
             if keys:
-                yield from self._reduce(keys)
+                yield from self.reduce(keys)
             while self.log is not None and (keys := self.log.take_dropped(self._state.keys_max)):
-                yield from self._reduce(keys)
+                yield from self.reduce(keys)
 
-    def _reduce(self, keys: list[bytes]) -> Coro[None]:
+    def reduce(self, keys: list[bytes]) -> Coro[None]:
         """Reduce the locks on keys to the modes that their records and their entries in the log want."""
         kept = dict.fromkeys(keys, NO_MODES)
         for key in filter(self._locks.__contains__, keys):

@@ -36,6 +36,8 @@ class Locker:
        call may raise an ArgosyError to end it.
     4. `blocked` holds the kind of lock and the parties that the session is known to wait for. `on_waited` gets the
        seconds of each wait that has ended.
+    5. `contested` holds the prefixes whose writers have aborted the session's large transactions since the last one
+       that committed. The next one raises barriers there (rule N16).
     """
 
     def __init__(self, database: "KvDatabase", is_firm: bool, process_id: int = 0) -> None:
@@ -46,6 +48,7 @@ class Locker:
         self.patience = PATIENCE_SECONDS
         self.attempts: dict[HeldLocks, float] = {}
         self.has_unwanted = False
+        self.contested: frozenset[bytes] = frozenset()
         self.is_renewing = False  # whether the task of `start_renewals` is running
         self.on_commit_wait: Callable[[bool], None] = _ignore
         self.blocked: tuple[str, tuple[bytes, ...]] | None = None
@@ -117,7 +120,13 @@ class Locker:
         self.on_waited(self.database.context.clock() - started_at)
 
     def find_deadlock(self, wait_id: int, blockers: tuple[bytes, ...]) -> Coro[tuple[int, ...]]:
-        """Report that a wait goes on. Returns the process ids of a cycle if this session must give up, or else ()."""
+        """Report that a wait goes on. Returns the process ids of a cycle if this session must give up, or else ().
+
+        A session with barriers lifts them instead, so that no cycle leads through one (rule N16).
+        """
+        for attempt in list(self.attempts):
+            if (yield from attempt.lift_barriers()):
+                return ()
         report = ReportWait(self.owner_id(0), wait_id, blockers[:BLOCKERS_MAX])
         reply = yield from self.database.router.call_pd(report, RPC_TIMEOUT_SECONDS)
         return tuple([process_id_of(each) for each in reply.cycle]) if type(reply) is Deadlocked else ()

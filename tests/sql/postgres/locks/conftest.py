@@ -1,8 +1,12 @@
 """Connections to a simulated node that the tests of a module share."""
 
+from io import BytesIO
+
 import pytest
 
-from tests.sql.support.interleavings import SETUP, SimulatedConnections, lock_table, steady_cluster
+from argosy.txn.client.context import MemoryLimits
+from argosy.txn.contention.room import LockLimits
+from tests.sql.support.interleavings import SETUP, SimulatedConnections, lock_service, lock_table, steady_cluster
 
 
 @pytest.fixture(scope="module")
@@ -28,3 +32,15 @@ def connect(cluster):
     for each in made:
         each.close()
     assert not lock_table(cluster).queues and not lock_table(cluster).weight, "a lock outlasts its connection"
+
+
+@pytest.fixture
+def limited(connect, cluster, monkeypatch):
+    def limited(keys=8, room=1_000, postgres_defaults=True):
+        connections = connect(postgres_defaults)
+        monkeypatch.setattr(lock_service(cluster), "limits", LockLimits(room, packed_keys_min=2))
+        for name in "abc":
+            connections.session(name)._engine.database.limits = MemoryLimits(keys, open_file=BytesIO)
+        return connections
+
+    return limited

@@ -1,7 +1,5 @@
 """Bulk writes, and transactions without room for their locks (rules N10, N15 and B8)."""
 
-from io import BytesIO
-
 import pytest
 
 from argosy.node.base.coroutine import Gather, Sleep
@@ -9,7 +7,6 @@ from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.executor.query import row_locks
 from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.storage.unpublished.storage import LoadLimits
-from argosy.txn.client.context import MemoryLimits
 from argosy.txn.contention.room import LockLimits
 from tests.sql.support.interleavings import lock_service, lock_table, run_script
 from tests.sql.support.postgres_client import simple_query
@@ -17,18 +14,6 @@ from tests.sql.support.postgres_client import simple_query
 LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 FILL = "INSERT INTO t SELECT n, 0 FROM generate_series(3, 60) n"
 in_small_batches = pytest.mark.parametrize("batch_size", [3], indirect=True)
-
-
-@pytest.fixture
-def limited(connect, cluster, monkeypatch):
-    def limited(keys=8, room=1_000):
-        connections = connect()
-        monkeypatch.setattr(lock_service(cluster), "limits", LockLimits(room, packed_keys_min=2))
-        for name in "abc":
-            connections.session(name)._engine.database.limits = MemoryLimits(keys, open_file=BytesIO)
-        return connections
-
-    return limited
 
 
 def test_a_bulk_write_takes_no_lock_for_each_row(connect, cluster):
@@ -175,20 +160,6 @@ b: SELECT id FROM t FOR UPDATE SKIP LOCKED => 71
 a: COMMIT => COMMIT""",
     )
     assert 1 in prefix_counts
-
-
-@in_small_batches
-@pytest.mark.parametrize(("where", "answer"), [("v >= 0", "waits"), ("id < 50", "INSERT 0 1")])
-def test_a_large_serializable_update_locks_only_a_table_that_it_reads_in_full(limited, batch_size, where, answer):
-    run_script(
-        limited(),
-        f"""-
-a: {FILL}
-a: BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE t SET v = v + 1 WHERE {where}
-b: INSERT INTO t VALUES (70, 0) => {answer}
-a: COMMIT => COMMIT
-b: => INSERT 0 1""",
-    )
 
 
 @pytest.mark.parametrize("delay", [0.0, 1.5], ids=["at once", "after the first has the table"])

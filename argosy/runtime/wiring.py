@@ -131,7 +131,8 @@ def build_store(
     tracker = SafePointTracker(router, gc_worker, retention, wall_clock, identity.cluster)
     locks = LockEndpoint(lambda: store, router.range_cache.nodes, lease_keeper)
     versions = versions or VersionGate()
-    make_range = _range_factory(router, resolver, locks, versions)
+    outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
+    make_range = _range_factory(router, resolver, locks, versions, outage)
 
     def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
         if group_id != PD_GROUP_ID:
@@ -140,7 +141,6 @@ def build_store(
         return _configure_catalog(catalog, lambda: store, router, retention, silent_seconds, cold_seconds, relay_limits)
 
     services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}
-    outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
     services |= HoldService(router, retention, wall_clock).services() | outage.services()
     collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds)
     sources = MetricSources(log_store, router, gc_worker, collector, tracker.dropped_tables, lease_keeper, busy_seconds)
@@ -152,7 +152,7 @@ def build_store(
 
 
 def _range_factory(
-    router: Router, resolver: IntentResolver, locks: LockEndpoint, versions: VersionGate
+    router: Router, resolver: IntentResolver, locks: LockEndpoint, versions: VersionGate, outage: OutageService
 ) -> Callable[[int, StateStorePort, bytes], RangeStateMachine]:
     """Return the function that creates a range from its group id, rows and state. All ranges share the rest."""
     return partial(
@@ -161,7 +161,7 @@ def _range_factory(
         get_timestamps=router.get_timestamps,
         leader_observer=locks,
         large_txn_agent=resolver.large,
-        cluster=ClusterKnowledge(versions, lambda: router.min_start_ts),
+        cluster=ClusterKnowledge(versions, lambda: router.min_start_ts, outage.owing_leaders),
     )
 
 

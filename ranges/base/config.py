@@ -22,7 +22,7 @@ READ_BYTES_MAX: Final = 4 << 20
 PIN_TIMESTAMPS: Final = 60_000
 TS_CACHE_KEYS_MAX: Final = 65_536  # keys in each of the two generations of the timestamp cache
 TS_CACHE_SPANS_MAX: Final = 2_048  # span boundaries in the timestamp cache
-OWED_KEYS_MAX: Final = 1_024  # keys that are owed an entry there, before one span replaces them (rule R8)
+OWED_KEYS_MAX: Final = 16_384  # keys that are owed an entry there, before one span replaces them (rule R8)
 GETS_DIVERTED_SECONDS: Final = 0.25  # how long a range's gets take timestamps after a write had to wait (rule R9)
 GETS_DIVERTED_SECONDS_MAX: Final = 4.0  # the same with a slow oracle; no request for a timestamp lasts longer
 

@@ -39,6 +39,11 @@ class OwedReads:
         self.diverted_until = -inf
         self.get_count = self.weight = 0
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether no key is owed an entry."""
+        return not self._read_at and not self._end
+
     def add(self, keys: Sequence[bytes], now: float) -> None:
         """Note a get of the keys."""
         self.get_count += 1
@@ -71,7 +76,10 @@ class OwedReads:
             if read_at >= before:
                 break
             keys.append(key)
-        if keys:
+        if len(keys) == len(self._read_at):  # A dictionary keeps its memory when its keys are deleted.
+            self._read_at = {}
+            self.weight = 0
+        elif keys:
             for key in keys:
                 del self._read_at[key]
             self.weight -= total_weight(keys)

@@ -115,13 +115,17 @@ NO_OBSERVER: Final = LeaderObserver()
 
 
 class ClusterKnowledge(NamedTuple):
-    """A node's copy of the cluster version, and of the `min_start_ts` that arrives with timestamps."""
+    """A node's copy of the cluster version, and of the `min_start_ts` that arrives with timestamps.
+
+    `owing_leaders` has the node's leaders that owe entries for gets, by group id. Its heartbeats pay them (rule R8).
+    """
 
     versions: VersionGate
     min_start_ts: Callable[[], int]
+    owing_leaders: dict[int, RangeLeaderState]
 
 
-NO_KNOWLEDGE: Final = ClusterKnowledge(VersionGate(), int)
+NO_KNOWLEDGE: Final = ClusterKnowledge(VersionGate(), int, {})
 
 
 class RangeStateMachine:
@@ -168,6 +172,7 @@ class RangeStateMachine:
         "merge_target",
         "min_start_ts",
         "mvcc",
+        "owing_leaders",
         "range_version",
         "read_floor",
         "request_count",
@@ -189,6 +194,7 @@ class RangeStateMachine:
         cluster: ClusterKnowledge = NO_KNOWLEDGE,
     ) -> None:
         self._cluster = cluster
+        self.owing_leaders = cluster.owing_leaders
         self.group_id = group_id
         self.mvcc = MvccStorage(view)
         self.leader_state: RangeLeaderState | None = None

@@ -189,8 +189,6 @@ class RangeLeaderState:
         self.raise_low_water_mark(max(self._older.values(), default=0))
         self._older, self._recent = self._recent, {}
         self._older_extra_weight, self._extra_weight = self._extra_weight, 0
-        if self.owed_reads is not None:
-            self.owed_reads.coarsen()
 
     def expire_reads(self, write_floor: int) -> None:
         """Evict the older generation of keys if that cannot push a write, so that memory follows the recent reads."""
@@ -331,3 +329,14 @@ class RangeLeaderState:
             del self.parked[token]
             return True
         return False
+
+
+def pay_owing_leaders(leaders: dict[int, RangeLeaderState], ts: int, before: float) -> None:
+    """Record a node's gets from before that time at `ts`, and forget the leaders that then owe nothing (rule R8).
+
+    Otherwise a get would push the next transaction that writes its key, however much later that begins.
+    """
+    for group_id, leader_state in list(leaders.items()):
+        leader_state.pay_owed_reads(ts, before)
+        if leader_state.owed_reads is not None and leader_state.owed_reads.is_empty:
+            del leaders[group_id]

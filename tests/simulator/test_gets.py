@@ -88,7 +88,8 @@ def stop_placement_driver(cluster):
     return members
 
 
-def test_gets_outlast_the_placement_driver_a_stranded_writer_and_their_leader(cluster):
+def test_gets_outlast_the_placement_driver_a_stranded_writer_and_their_leader(cluster, monkeypatch):
+    monkeypatch.setattr(owed_reads, "OWED_KEYS_MAX", 100)
     db = cluster.database
     version = db.put("a", "old")
     with pytest.raises((argosy.Unavailable, argosy.OutcomeUnknown, argosy.Aborted)), db.transaction() as transaction:
@@ -96,7 +97,7 @@ def test_gets_outlast_the_placement_driver_a_stranded_writer_and_their_leader(cl
         members = stop_placement_driver(cluster)
         assert db.get("a") == b"old"
     for minute in range(5):
-        others = [f"{minute}/{each}" for each in range(OWED_KEYS_MAX)]
+        others = [f"{minute}/{each}" for each in range(100)]
         assert db.get_many([*others, "a"]) == [None] * len(others) + [b"old"]
         assert db.get_versioned("a") == (b"old", version)
         if minute == 2:
@@ -107,6 +108,19 @@ def test_gets_outlast_the_placement_driver_a_stranded_writer_and_their_leader(cl
     cluster.run_for(12)
     db["a"] = "new"
     assert db.get("a") == b"new"
+
+
+def test_earlier_gets_and_those_of_other_keys_abort_no_transaction(cluster):
+    db = cluster.database
+    cluster.split("m")
+    assert db.get("m5 report") is None
+    cluster.run_for(2)
+    with db.transaction() as transaction:
+        assert transaction.get("changing") is None
+        db["changing"] = "new"
+        db.get_many([f"m{each}" for each in range(2_000)])
+        transaction["m5 report"] = "written"
+    assert db.get("m5 report") == b"written"
 
 
 def test_gets_alone_take_no_timestamps(cluster):

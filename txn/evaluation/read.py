@@ -70,6 +70,7 @@ def evaluate_get(machine: RangeStateMachine, request: Request, keys: tuple[bytes
         request.progress = newest
         return machine.wait_for_intent(newest)
     owed.add(keys, now)
+    machine.owing_leaders[machine.group_id] = leader_state
     return Answer(ReadResponse(0, newest))
 
 

@@ -28,11 +28,14 @@ def shrink_caches(states: Iterable[RangeLeaderState], keys_max: int) -> None:
     """Evict the older reads of the largest caches, until all together have at most `keys_max` keys or each had a turn.
 
     The recent reads go at a later call. Evicting them at once would push the transactions that are still running.
+    The keys that are owed an entry go last, for the same reason.
     """
     by_size = sorted(states, key=RangeLeaderState.cached_keys)
     excess = sum(map(RangeLeaderState.cached_keys, by_size)) - keys_max
     while excess > 0 and by_size:
         state = by_size.pop()
         excess -= state.cached_keys()
+        if state.owed_reads is not None and state.owed_reads.weight == state.cached_keys():
+            state.owed_reads.coarsen()
         state.evict_older_reads()
         excess += state.cached_keys()

@@ -19,12 +19,14 @@ from argosy.ranges.placement.protocol.outage import (
 )
 from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, Router
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.timestamp_cache import RangeLeaderState, pay_owing_leaders
 
 
 class OutageService:
     """The handler of the queries for routes, a read timestamp and the status. `store` returns the node's store.
 
-    `_read_ts` is 0, or covers every write that was acknowledged before `_covers_until` on this node's clock.
+    `_read_ts` is 0, or covers every write that was acknowledged before `_covers_until` on this node's clock. It also
+    pays for the gets that the `owing_leaders` have served until then (rule R8).
     """
 
     def __init__(self, store: Callable[[], Store], router: Router, max_staleness: float) -> None:
@@ -33,6 +35,7 @@ class OutageService:
         self._max_staleness = max_staleness
         self._read_ts = 0
         self._covers_until = 0.0
+        self.owing_leaders: dict[int, RangeLeaderState] = {}
 
     def services(self) -> dict[type, Callable[[Request], Coro[Message]]]:
         """Return the handlers that the node registers, by message class."""
@@ -45,6 +48,8 @@ class OutageService:
         if type(reply) is NodeHeartbeatResponse:
             self._read_ts = reply.read_ts
             self._covers_until = sent_at
+            if reply.read_ts:  # An earlier release sends none.
+                pay_owing_leaders(self.owing_leaders, reply.read_ts, sent_at)
         return reply
 
     def _routes(self, request: Request) -> Coro[RoutesResponse]:

@@ -1,12 +1,17 @@
 """Gets on one leader: the entries that they are owed, and the writers that wait for those (rules R7 to R9)."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from argosy.node.protocol.state_machine import WAIT_FOR_TIMESTAMP, Proposal, Wait
 from argosy.ranges.base.config import GETS_DIVERTED_SECONDS, KEY_BYTES_MAX, OWED_KEYS_MAX
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.ranges.placement.controller.outage import OutageService
+from argosy.ranges.placement.protocol.messages import NodeHeartbeatResponse
 from argosy.ranges.state.state_machine import LeaderObserver
+from argosy.runtime.memory.timestamp_caches import shrink_caches
 from argosy.txn.protocol.replies import Committed, ReadResponse
 from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.large import CommitLargeTxn
@@ -68,6 +73,27 @@ def test_put_pays_only_for_the_gets_before_its_arrival(arrived_at, outcome):
     assert type(leader.machine.admit(request, 2.0)) is outcome
 
 
+@pytest.mark.parametrize(
+    ("sent_at", "read_ts", "is_paid"),
+    [(0.5, NOW_TS - 1, False), (1.0, NOW_TS - 1, False), (1.5, 0, False), (1.5, NOW_TS - 1, True)],
+)
+def test_heartbeat_pays_only_for_the_gets_before_it_was_sent(sent_at, read_ts, is_paid):
+    leader = Leader()
+    router = SimpleNamespace(now=lambda: sent_at, call_pd=lambda heartbeat, timeout: (yield))
+    service = OutageService(None, router, 0.0)
+    leader.machine.owing_leaders = service.owing_leaders
+    leader.get()
+    heartbeat = service.send_heartbeat(None, 1.0)
+    next(heartbeat)
+    router.now = lambda: 2.0
+    with pytest.raises(StopIteration):
+        heartbeat.send(NodeHeartbeatResponse(1, 0, (), (), (), read_ts=read_ts))
+    state = leader.machine.leader_state
+    assert state.choose_commit_ts(KEY, TIMESTAMP_STEP, TIMESTAMP_STEP, 0) == 0
+    assert state.choose_commit_ts(KEY, NOW_TS, NOW_TS, 0) == (NOW_TS if is_paid else 0)
+    assert bool(service.owing_leaders) != is_paid
+
+
 def test_gets_cannot_starve_a_writer_when_the_oracle_is_slow():
     leader = Leader()
     leader.get()
@@ -92,7 +118,7 @@ def test_writers_divert_gets_only_once_while_the_oracle_is_silent():
 
 def test_owed_keys_are_bounded_and_none_is_forgotten():
     leader = Leader()
-    keys = [USER_SPACE + b"%05d" % (each * 7919 % 10_007) for each in range(3 * OWED_KEYS_MAX)]
+    keys = [USER_SPACE + b"%05d" % (each * 7919 % 50_021) for each in range(3 * OWED_KEYS_MAX)]
     state = leader.machine.leader_state
     for key in keys:
         assert leader.get(key).reply == MISSING
@@ -100,6 +126,17 @@ def test_owed_keys_are_bounded_and_none_is_forgotten():
     assert all(map(state.owed_reads.covers, keys))
     state.pay_owed_reads(NOW_TS, 2.0)
     assert {state.choose_commit_ts(key, 1, 1, 0) for key in keys} == {NOW_TS + 1}
+
+
+def test_only_a_shortage_of_memory_widens_a_few_owed_keys():
+    leader = Leader()
+    leader.get(USER_SPACE)
+    leader.get(KEY + b"z")
+    state = leader.machine.leader_state
+    state.expire_reads(1)
+    assert not state.owed_reads.covers(KEY)
+    shrink_caches([state], 0)
+    assert state.cached_keys() == 0 and state.owed_reads.covers(KEY)
 
 
 def test_new_leader_holds_back_the_record_of_a_large_transaction():

@@ -91,7 +91,7 @@ def test_invalid_batch_encoding_is_malformed(fields: Any) -> None:
 
 def leader_with_intent(cluster_version):
     machine = make_leader()
-    machine._cluster = ClusterKnowledge(VersionGate(version=cluster_version), int)
+    machine._cluster = ClusterKnowledge(VersionGate(version=cluster_version), int, {})
     apply_admitted(machine, admitted(machine, prewrite(TXN_1, KEY)))
     return machine
 

@@ -154,12 +154,19 @@ def protect_large_write(transaction: KvTransaction, table: Table, only_adds_keys
     A write that `only_adds_keys` depends on no other rows of its table, unless the transaction has scanned that.
     """
     state = transaction.state
-    if state.is_read_committed or state.locker is None:
+    if state.is_read_committed or state.locker is None or not state.locker.is_firm:
         return
     storage = transaction.range_key(table_prefix(table.storage_id))
     reads_rows = not only_adds_keys or any(start.startswith(storage) for start, _ in state.spans)
-    needs_barrier = state.locker.contested or (state.locker.is_firm and reads_rows)
-    if needs_barrier and not wants_barrier(transaction, transaction.range_key(table.prefix)):
+    if reads_rows and not wants_barrier(transaction, transaction.range_key(table.prefix)):
+        raise StaleSnapshot(table, modes.PREFIX_BARRIER)
+
+
+def _protect_retry(transaction: KvTransaction, table: Table, contested: Collection[bytes]) -> None:
+    """Raise StaleSnapshot if a write may be part of the retry of a large transaction, and lacks its barriers."""
+    if transaction.state.is_read_committed or not is_lockable(transaction, table) or is_temporary(table.name):
+        return
+    if not all(wants_barrier(transaction, prefix) for prefix in contested):
         raise StaleSnapshot(table, modes.PREFIX_BARRIER)
 
 
@@ -206,6 +213,8 @@ def announce_write(
     handle = state.catalog.open(table)
     if handle.outdated and not handle.may_write(table):
         raise StaleSnapshot
+    if state.session.locker.contested:
+        _protect_retry(state.transaction, table, state.session.locker.contested)
     needs_lock = state.announces_writes or (is_early and state.session.locker.is_firm)
     if needs_lock and is_lockable(state.transaction, table) and not is_temporary(table.name):
         transaction = state.transaction

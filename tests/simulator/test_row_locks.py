@@ -6,6 +6,7 @@ from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner import simulation
 from argosy.testing.workloads.sql.row_locks import CONSTRAINT_STATES, UNRELATED_CHANGES, RowLockWorkload
 from argosy.txn.client.context import DEFAULT_LIMITS
+from argosy.txn.client.locks.held import HeldLocks
 from argosy.txn.contention import service
 from argosy.txn.contention.room import LOCKS_MAX
 
@@ -44,3 +45,12 @@ def test_the_rules_hold_with_little_room_for_locks(large, monkeypatch):
     monkeypatch.setattr(service, "has_room", lambda *given: answers.append(has_room(*given)) or answers[-1])
     assert simulation.Simulation(0, RowLockWorkload, seconds=10.0, large=large).run().totals()["committed"]
     assert set(answers) == {False, True}
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 4))])
+def test_the_rules_hold_with_barriers(seed, monkeypatch):
+    monkeypatch.setattr(RowLockWorkload, "serializable_probability", 0.5)
+    raised, want_barrier = [], HeldLocks.want_barrier
+    monkeypatch.setattr(HeldLocks, "want_barrier", lambda *given: raised.append(want_barrier(*given)))
+    assert simulation.Simulation(seed, RowLockWorkload, seconds=15.0, large=True).run().totals()["committed"]
+    assert raised

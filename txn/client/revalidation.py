@@ -98,10 +98,11 @@ def commit_revalidating(transaction: "KvTransaction", find_conflict: bool) -> Co
         state.finish()
     if state.locks is not None:
         yield from transaction.release_locks()
-    if state.is_large and state.locker is not None and not state.is_read_committed:
-        if failure is None:
-            state.locker.contested = frozenset()
-        elif isinstance(failure, Aborted) and (prefix := _contested_prefix(transaction, failure)):
+    if state.locker is not None and failure is None:
+        state.locker.contested = frozenset()
+    elif state.locker is not None and state.is_large and isinstance(failure, Aborted):
+        prefix = _contested_prefix(transaction, failure)
+        if prefix is not None and not state.is_read_committed:
             state.locker.contested |= {prefix}
     if failure is not None:
         raise failure

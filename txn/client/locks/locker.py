@@ -36,8 +36,8 @@ class Locker:
        call may raise an ArgosyError to end it.
     4. `blocked` holds the kind of lock and the parties that the session is known to wait for. `on_waited` gets the
        seconds of each wait that has ended.
-    5. `contested` holds the prefixes whose writers have aborted the session's large transactions since the last one
-       that committed. The next one raises barriers there (rule N16).
+    5. `contested` holds the prefixes whose writers have aborted the session's large transactions since its last
+       commit. Its next write raises barriers there (rule N16).
     """
 
     def __init__(self, database: "KvDatabase", is_firm: bool, process_id: int = 0) -> None:

@@ -100,19 +100,26 @@ def test_without_firm_locks_the_retry_has_barriers_even_after_the_deadline(limit
     assert not both.session("a").locker.contested
 
 
-def test_the_retry_of_a_block_keeps_writers_out_of_a_table_that_it_only_reads(limited):
+@pytest.mark.parametrize(
+    "load",
+    [ADD_CHILDREN, ";".join(f"INSERT INTO child VALUES ({n}, 1500)" for n in range(12))],
+    ids=["one statement", "many statements"],
+)
+def test_the_retry_of_a_block_keeps_writers_out_of_a_table_that_it_only_reads(limited, load):
     run_script(
         limited(),
         f"""-
 a: {FILL}
-a: {SERIALIZABLE}; {ADD_CHILDREN}
+a: {SERIALIZABLE}; {load}
 b: {UPDATE}
 a: COMMIT => 40001
-a: {SERIALIZABLE}; {ADD_CHILDREN}
+a: {SERIALIZABLE}; {load}
 b: {UPDATE} => waits
 c: SELECT mode FROM pg_locks WHERE relation = 't'::regclass AND granted => ShareLock
 a: COMMIT => COMMIT
-b: => UPDATE 1""",
+b: => UPDATE 1
+a: {SERIALIZABLE}; INSERT INTO child VALUES (-1, 1)
+b: {UPDATE} => UPDATE 1""",
     )
 
 

@@ -186,6 +186,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/planner/check_constraints.py",
         "sql_lite_frontend/planner/sets/records.py",
         "sql_lite_frontend/planner/stored/moments.py",
+        "sql_lite_frontend/statements/schema/clock_words.py",
         "sql_lite_frontend/planner/pg_rules/*",
         "sql_lite_frontend/executor/spill/codec.py",
         "sql_lite_frontend/executor/transaction_state.py",

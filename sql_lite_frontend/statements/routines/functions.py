@@ -97,7 +97,7 @@ def create_function(context: SchemaContext, statement: routines.CreateFunction) 
         raise SqlError("54000", f"a function can have at most {PARAMETERS_MAX} parameters")
     for each in statement.parameters:
         default = yield from qualified_expression(context, each.default)
-        if default and with_clock_words(tree := parse_stored_expression(default)):
+        if default and with_clock_words(tree := parse_stored_expression(default)) is not None:
             kind = yield from find_type(each.type, (yield from context.path()), context.schema, context.transaction)
             column = Column(each.name, kind.type, False, declared=kind.declared)
             column = yield from with_default(column, tree, default, context.state, -1)

@@ -157,7 +157,7 @@ def protect_large_write(transaction: KvTransaction, table: Table, only_adds_keys
     if state.is_read_committed or state.locker is None or not state.locker.is_firm:
         return
     storage = transaction.range_key(table_prefix(table.storage_id))
-    reads_rows = not only_adds_keys or any(start.startswith(storage) for start, _ in state.spans)
+    reads_rows = not only_adds_keys or state.has_scanned(storage)
     if reads_rows and not wants_barrier(transaction, transaction.range_key(table.prefix)):
         raise StaleSnapshot(table, modes.PREFIX_BARRIER)
 

@@ -359,7 +359,11 @@ class TxnState:
         """Forget all reads that lie outside `prefix`."""
         self.add_reads(self.take_reads().under((prefix,)))
 
-    def has_read_only(self, key: bytes) -> bool:
+    def has_scanned(self, prefix: bytes) -> bool:
+        """Return whether a span of the read set starts under `prefix`."""
+        return any(start.startswith(prefix) for start, _ in self.spans)
+
+    def has_read_nothing_but(self, key: bytes) -> bool:
         """Return whether the read set holds nothing, apart from `key`."""
         return not (self.spans or self.key_spans) and self.reads.keys() <= {key}
 

@@ -152,6 +152,8 @@ def _contested_prefix(transaction: "KvTransaction", failure: Aborted) -> bytes |
     state = transaction.state
     if state.revalidation is None or state.locker is None:
         return None
+    if failure.space != state.revalidation.key[:1]:  # The key of a joined key-value call belongs to no table.
+        return None
     if failure.is_blocked and state.waits_for_locks and transaction.range_key(failure.key) in state.writes:
         return None
     return state.revalidation.scope_of(failure.key)

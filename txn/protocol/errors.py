@@ -28,6 +28,7 @@ class Aborted(ArgosyError):
     """
 
     is_blocked = False  # whether the commit met a lock or an intent on `key`, and not a change
+    space = b""  # the first byte of the range key of `key`, if a commit has reported that
 
     def __init__(self, why: str, key: bytes | None = None) -> None:
         super().__init__(why)

@@ -513,11 +513,13 @@ def is_last_chance(intent: Intent, seconds_left: float) -> bool:
 def conflict_error(range_key: bytes) -> Aborted:
     """Return the error for a key that has changed since the transaction read it."""
     key = range_key[1:]
-    return Aborted(
+    error = Aborted(
         f"transaction aborted: key {key!r} was changed by another transaction after this one read it; "
         "retry the transaction",
         key,
     )
+    error.space = range_key[:1]
+    return error
 
 
 def blocked_error(range_key: bytes) -> Aborted:
@@ -525,6 +527,7 @@ def blocked_error(range_key: bytes) -> Aborted:
     key = range_key[1:]
     error = Aborted(f"transaction aborted: another transaction was writing key {key!r}; retry the transaction", key)
     error.is_blocked = True
+    error.space = range_key[:1]
     return error
 
 
@@ -563,11 +566,13 @@ def write_error(result: SendResult, contended: bool, conflict_key: bytes | None)
     if contended:
         key = None if conflict_key is None else conflict_key[1:]
         where = "" if key is None else f" on key {key!r}"
-        return Aborted(
+        error = Aborted(
             f"transaction aborted because it conflicted with other transactions{where} until it timed out; retry the "
             "transaction",
             key,
         )
+        error.space = (conflict_key or b"")[:1]
+        return error
     return Unavailable(f"the range's leader did not respond in time and nothing was written; {QUORUM_HINT}")
 
 

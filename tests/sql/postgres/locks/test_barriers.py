@@ -6,7 +6,9 @@ import pytest
 
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.node.protocol.versions import VERSION_MAX
+from argosy.ranges.base.keys import USER_SPACE
 from argosy.sql.base.errors import SqlError
+from argosy.txn.client.commit.committer import conflict_error
 from argosy.txn.client.transaction import KvTransaction
 from tests.sql.support.interleavings import run_script
 from tests.sql.support.postgres_client import simple_query
@@ -150,3 +152,18 @@ a: {last.format("u")}; COMMIT => waits
 b: {last.format("t")}; COMMIT => COMMIT
 a: => COMMIT""",
     )
+
+
+def test_conflicts_on_joined_keys_name_no_table_and_do_not_prolong_a_commit(limited, monkeypatch):
+    both = limited()
+    run_script(both, f"-\na: {FILL}\na: {SERIALIZABLE}; {ADD_CHILDREN}")
+    numbers = iter(range(100))
+
+    def meet_another_new_key(transaction, _):
+        yield Sleep(1.0)
+        transaction.state.finished = True
+        raise conflict_error(USER_SPACE + b"user%d" % next(numbers))
+
+    monkeypatch.setattr(KvTransaction, "commit_once", meet_another_new_key)
+    assert both.send("a", "COMMIT", 30.0) == "40001"
+    assert not both.session("a").locker.contested

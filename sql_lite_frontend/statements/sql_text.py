@@ -11,6 +11,7 @@ from math import isfinite
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING, enum_of
+from argosy.sql.base.datatypes.builtin.text import with_padding
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES, TEXT_FORM_TYPES, to_text
 from argosy.sql.base.errors import SEPARATOR
 from argosy.sql.base.infinity import Infinity
@@ -30,11 +31,11 @@ def format_literal(value: Value) -> str:
         return format_literal(value[1])
     if isinstance(value, float) and not isfinite(value):
         return f"non_finite('{value}')"
+    if isinstance(value, str):
+        return _text_literal(with_padding(value))
     if isinstance(value, Array | Infinity):
         return _text_literal(to_text(value))
     match sql_type := Type.TIMESTAMPTZ if getattr(value, "tzinfo", None) else SQL_TYPES[type(value)]:
-        case Type.TEXT:
-            return _text_literal(value)
         case Type.BLOB:
             return f"x'{value.hex()}'"
         case Type.BOOLEAN:

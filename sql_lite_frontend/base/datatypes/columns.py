@@ -35,8 +35,8 @@ def _plain_form(kind: DataType) -> tuple[str, Callable[[list[str]], Iterator[Val
         return r"[^\0\n]*+", iter
     if type(kind) is Varchar:
         return rf"[^\0\n]{{0,{kind.length or ''}}}+", iter
-    if type(kind) is Char:
-        return rf"[^\0\n]{{0,{kind.length or ''}}}+", partial(map, methodcaller("rstrip", kind.padding))
+    if type(kind) is Char and kind.length:
+        return rf"[^\0\n]{{0,{kind.length}}}+", partial(map, methodcaller("rstrip", kind.padding))
     if kind is BOOLEAN:
         return "[tf]", partial(map, "t".__eq__)
     if kind is REAL:

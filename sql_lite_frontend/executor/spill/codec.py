@@ -12,6 +12,7 @@ from decimal import Decimal
 from msgspec import msgpack
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.builtin.text import PaddedText, hide_spaces, with_padding
 from argosy.sql.base.datatypes.definition import Converter, DataType
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
 from argosy.sql.base.rows import Rows, Value
@@ -28,6 +29,7 @@ def _as_text(kind: DataType) -> tuple[Converter, Converter]:
 NATIVE_TYPES = frozenset((type(None), bool, int, float, str))
 CONVERTERS: dict[type, tuple[Converter, Converter]] = {
     **{each: _as_text(PLAIN_TYPES[kind]) for each, kind in SQL_TYPES.items() if each not in NATIVE_TYPES},
+    PaddedText: (with_padding, hide_spaces),
     Decimal: (str, Decimal),
     date: (date.toordinal, date.fromordinal),
     datetime: (datetime.isoformat, datetime.fromisoformat),

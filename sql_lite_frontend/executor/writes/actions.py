@@ -5,8 +5,11 @@ from functools import partial
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.text import Char
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.system.qualified import PUBLIC_PATH
+from argosy.sql.base.types import Typed, TypeInfo
 from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.references.links import Link, RowSink, Value, read_rows, scan_table
 from argosy.sql.executor.transaction_state import TransactionState
@@ -17,6 +20,8 @@ from argosy.sql.executor.writes.operation import RowOperation
 from argosy.sql.expression.compiler import BatchFunction, compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.planner import plan
+from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.columns import before_triggers, coerce_to_column, old_column_positions, plan_row_update
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.routines.calls import load_binder
@@ -116,7 +121,7 @@ def run_action(
     link = finder.link
     if link.child.triggers or link.action(is_delete) == "set default":  # Code needs the schema of the present snapshot.
         schema = yield from state.current_schema()
-    action = yield from schema.compiled(state.transaction, _compile, link, is_delete)
+    action = yield from schema.compiled(state.transaction, _compile, link, is_delete, state.session.backend is not None)
     run = partial(action.run, finder, removed, queue, schema, state)
     state.trigger_depth += 1  # In PostgreSQL, an action is a trigger itself.
     try:
@@ -125,14 +130,17 @@ def run_action(
         state.trigger_depth -= 1
 
 
-def _compile(schema: Schema, transaction: KvTransaction, link: Link, is_delete: bool) -> Coro[_Action]:
+def _compile(
+    schema: Schema, transaction: KvTransaction, link: Link, is_delete: bool, is_postgres: bool
+) -> Coro[_Action]:
     child = link.child
     assert link.parent is not None, "only an existing table can lose rows"
     action = link.action(is_delete)
     routines = (yield from load_binder(schema, transaction, PUBLIC_PATH)) if action == "set default" else None
     context = PlanContext({}, (), {}, plan_query, routines)
     fields = plan.table_fields(child)
-    new_key = [Field("", link.parent.columns[each].type, True) for each in link.parent_positions]
+    key_columns = [link.parent.columns[each] for each in link.parent_positions]
+    new_key = [Field("", each.type, True, declared=each.declared if _is_char(each) else None) for each in key_columns]
     root: plan.Update | plan.Delete
     if action == "cascade" and is_delete:
         root = plan.Delete(child, plan.NO_ROWS, old_column_positions(child, child.indexes))
@@ -141,7 +149,10 @@ def _compile(schema: Schema, transaction: KvTransaction, link: Link, is_delete: 
         assigned: dict[int, Expression] = {}
         for position, new_field in zip(link.positions, new_key, strict=True):
             column = before_triggers(child, child.columns[position], "UPDATE")
-            value = new_field if action == "cascade" else Constant(None, column.type)
+            value: Expression = new_field if action == "cascade" else Constant(None, column.type)
+            if is_postgres and position in child.layout.padded and _is_char(value):  # Its trailing spaces follow it.
+                target = TypeInfo(column.type, True, column.declared)
+                value = rules_of(Dialect.POSTGRES).assign(value, target, Site(column.name, -1))
             is_default = action == "set default"
             assigned[position] = bind_default(column, context) if is_default else coerce_to_column(column, value, -1)
         root, row = plan_row_update(child, fields, assigned)
@@ -158,3 +169,7 @@ def _compile(schema: Schema, transaction: KvTransaction, link: Link, is_delete: 
         targets=(child,),
     )
     return _Action(link, RowChange(child, root), compile_projection(row, (*fields, *new_key)), prepared)
+
+
+def _is_char(typed: Typed) -> bool:
+    return isinstance(typed.declared, Char)

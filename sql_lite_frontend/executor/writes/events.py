@@ -23,6 +23,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.triggers import Triggers
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import tuple_getter
+from argosy.sql.storage.padding import padded_positions
 from argosy.sql.storage.row_encoding import row_layout
 
 
@@ -110,7 +111,8 @@ class TableEvents:
         """
         if is_same_value(old, new):
             return False
-        layout = row_layout(tuple([self.table.columns[each].type for each in positions]))
+        columns = [self.table.columns[each] for each in positions]
+        layout = row_layout(tuple([each.type for each in columns]), (), padded_positions(columns))
         if layout.encode(old) == layout.encode(new):
             return False
         if self._is_postgres:

@@ -86,6 +86,8 @@ def explicit_cast(expression: Expression, node: ast.Cast) -> Expression:
     result = cast(expression, node.type, node.location)
     if node.declared:
         return fit_declared(result, node.declared, None)
+    if may_hide_padding(result):
+        return without_padding(result)
     if result.declared:
         return (
             strict(f"to_{node.type}", (result,), node.type, lambda value: value)
@@ -128,6 +130,13 @@ def to_inner_result(expression: Expression) -> Expression:
 def may_hide_padding(value: Expression) -> bool:
     """Return whether a value may be a `PaddedText`."""
     return isinstance(value.declared, Char) and value.declared.length is None
+
+
+def without_padding(value: Expression) -> Expression:
+    """Return a value that `may_hide_padding` as plain text, and any other as it is."""
+    if not may_hide_padding(value):
+        return value
+    return strict("without_padding", (value,), value.type, elementwise(str, value.type))
 
 
 def to_result(expression: Expression) -> Expression:

@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import shown
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.rows import Row
@@ -26,6 +27,7 @@ from argosy.sql.statements.reflection.objects import read_catalog
 from argosy.sql.storage.catalog import Table, all_enums, all_routines
 from argosy.sql.storage.descriptors import Namespace
 from argosy.sql.storage.namespaces import all_namespaces
+from argosy.sql.storage.padding import padded_positions
 from argosy.sql.storage.routines import Routine
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import ArgosyError
@@ -127,6 +129,16 @@ def _paragraph(statements: Sequence[str]) -> str:
 def _rows(context: TransferContext, table: Table, on_rows: Callable[[int], None]) -> Iterator[Row]:
     names = ", ".join(quote_identifier(each.name) for each in dumped_columns(table))
     result = context.run(context.session.execute(f"SELECT {names} FROM {quote_identifier(table.name)}"))
+    padded = padded_positions(dumped_columns(table))
     for rows in context.batches(result):
+        if any(_ends_with_space(row[position]) for position in padded for row in rows):
+            warning = f"loading {table.name} drops the trailing spaces of its bpchar values; use pg_dump or a backup"
+            context.screen.warn(shown(warning))
+            padded = ()
         yield from rows
         on_rows(len(rows))
+
+
+def _ends_with_space(value: object) -> bool:
+    texts = value.items if isinstance(value, Array) else (value,)
+    return any(isinstance(each, str) and each.endswith(" ") for each in texts)

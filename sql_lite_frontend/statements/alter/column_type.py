@@ -32,6 +32,7 @@ from argosy.sql.statements.schema.views import views_using
 from argosy.sql.statements.types.uses import require_type_unnamed
 from argosy.sql.storage.catalog import Column, Index, Table
 from argosy.sql.storage.descriptors import Reference
+from argosy.sql.storage.padding import can_have_padding
 
 
 def set_types(context: SchemaContext, table: Table, actions: Sequence[SetType]) -> Coro[None]:
@@ -97,6 +98,8 @@ def _is_widening(old: Column, new: Column) -> bool:
     """Return whether every value of the old type is also one of the new type, with the same stored form."""
     if old.type is not new.type or new.domain not in (None, old.domain):
         return False
+    if can_have_padding(old.declared):  # Any other type drops the stored spaces.
+        return new.declared == old.declared
     if old.declared is None or new.declared is None:
         # A type with an order of its own gives stored expressions another meaning than its storage type does.
         return new.declared is None and (old.declared is None or old.declared.sort_key() is None)

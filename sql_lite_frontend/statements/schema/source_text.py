@@ -68,7 +68,16 @@ def replace_whole_names(text: str, replacements: Mapping[int, str]) -> str:
     """Replace the name, with its schema, or the literal at each location with SQL text."""
     tokens = _tokens(text)
     parts = ((_dotted_name(tokens, location), each) for location, each in replacements.items())
-    return _apply(text, ((tokens[part[0]].start, tokens[part[-1]].end, each) for part, each in parts))
+    return _apply(text, ((tokens[part[0]].start, _end_of(tokens, part[-1]), each) for part, each in parts))
+
+
+def _end_of(tokens: list[Token], index: int) -> int:
+    """Return the end of a name or a literal. A literal has several tokens if it is continued, or starts with `U&`."""
+    words = [each.word for each in tokens[index:]] + ["", ""]
+    last = 2 if words[:2] == ["u", "&"] and words[2].startswith("'") else 0
+    while words[last].endswith("'") and words[last + 1].startswith("'"):
+        last += 1
+    return tokens[index + last + (2 if last and words[last + 1] == "uescape" else 0)].end
 
 
 def rename_column(text: str, old: str, new: str) -> str:

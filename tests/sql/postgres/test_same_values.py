@@ -1,8 +1,20 @@
 """Values and expressions that are equal, but not the same, never stand for each other."""
 
+import io
+from datetime import UTC
 from pathlib import Path
 
 import pytest
+
+import argosy
+from argosy.sql.base.datatypes.builtin.text import Char, with_padding
+from argosy.sql.base.datatypes.columns import column_reader
+from argosy.sql.executor.spill.codec import BlockCodec
+from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.session.session import SqlEngine
+from argosy.sql.shell.console.pager import Screen
+from tests.sql.shell.conftest import ShellHarness
+from tests.sql.support.postgres_client import PostgresClient
 
 pytestmark = pytest.mark.quick
 
@@ -28,3 +40,31 @@ def test_an_equal_key_keeps_its_children(run, action):
     run("INSERT INTO child VALUES (1)")
     run("UPDATE parent SET k = 1.0")
     assert run("SELECT k FROM child") == [(1,)]
+
+
+@pytest.mark.parametrize("literal", ["U&'today'", "U&'tod!0061y' UESCAPE '!'", "'to'\n'day'"])
+def test_a_clock_literal_of_several_tokens_is_replaced_whole(pg, literal):
+    pg(f"CREATE VIEW v AS SELECT 'żż' AS a, {literal}::date AS d")
+    assert pg("SELECT a, d <= current_date FROM v") == [("żż", True)]
+
+
+def test_the_own_dialect_accepts_the_spaces_of_bpchar(pg, run):
+    pg("CREATE TABLE t (b bpchar DEFAULT 'a '); INSERT INTO t DEFAULT VALUES")
+    run("CREATE TABLE u (x)")
+    assert run("SELECT b, CAST(b AS TEXT), typeof(coalesce((SELECT x FROM u), b)) FROM t") == [("a ", "a", "text")]
+    assert "DEFAULT 'a '" in run("SHOW CREATE TABLE t")[0][-1]
+
+
+def test_columns_of_copy_and_of_temporary_files_keep_the_spaces_of_bpchar():
+    rows = [(each,) for each in column_reader(Char(), UTC)(["a ", "b"])]
+    assert [with_padding(each) for (each,) in BlockCodec().decode(BlockCodec().encode(rows))] == ["a ", "b"]
+
+
+def test_the_shell_dump_warns_of_spaces_that_its_load_drops(tmp_path):
+    with argosy.open(tmp_path) as database:
+        pg = PostgresClient(PostgresEngine(database.router), database.runner.run)
+        pg("CREATE TABLE t (b bpchar); CREATE TABLE u (b bpchar[]); CREATE TABLE v (b bpchar, c char(3))")
+        pg("INSERT INTO t VALUES ('a '); INSERT INTO u VALUES (ARRAY['a ']); INSERT INTO v VALUES ('a', 'a')")
+        screen = Screen(io.StringIO(), io.StringIO(), interactive=False)
+        output = ShellHarness(SqlEngine(database.router), database.runner, screen).run_command(".dump")
+    assert [name for name in "tuv" if f"loading {name} drops" in output] == ["t", "u"]

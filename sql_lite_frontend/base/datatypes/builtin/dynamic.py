@@ -45,7 +45,7 @@ class Dynamic(DataType):
 def to_any(value: Value) -> tuple[int, Value]:
     """Convert a number, a BOOLEAN or a text to a value of type ANY."""
     if isinstance(value, str):
-        return 1, value
+        return 1, str(value)  # It may be of a subclass.
     return 0, int(value) if isinstance(value, int) and INTEGER_MIN <= value <= INTEGER_MAX else check_real(
         float(Decimal(value))
     )

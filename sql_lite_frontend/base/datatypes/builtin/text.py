@@ -139,7 +139,7 @@ class Char(Varchar):
         return super().with_sizes(name, sizes, location)
 
     def postgres_fit(self, explicit: bool = False) -> Converter | None:
-        return super().postgres_fit(explicit) if self.length else _hide_spaces
+        return super().postgres_fit(explicit) if self.length else hide_spaces
 
     def writer(self, zone: tzinfo = UTC) -> Writer:
         return methodcaller("ljust", self.length) if self.length else with_padding
@@ -160,7 +160,8 @@ def keep_padding(length: int, text: str) -> str:
     return value
 
 
-def _hide_spaces(text: str) -> str:
+def hide_spaces(text: str) -> str:
+    """Return a written text as a value of CHAR without a length."""
     return keep_padding(len(text), text.rstrip(" ")) if text.endswith(" ") else text
 
 

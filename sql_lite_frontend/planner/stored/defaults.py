@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Iterable
 
+from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text, quote_unless_plain
 from argosy.sql.base.rows import Rows
@@ -20,9 +21,9 @@ from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
-from argosy.sql.planner.stored.views import pin_literal, relation_literals
+from argosy.sql.planner.stored.views import parse_view_query, pin_literal, relation_literals
 from argosy.sql.planner.subquery import ClauseBinder
-from argosy.sql.storage.catalog import Column, Table
+from argosy.sql.storage.catalog import Column, Table, View
 
 _NAME = r'"(?:[^"]|"")+"|[^".\s]+'
 _QUALIFIED_NAME = re.compile(rf"\s*(?:({_NAME})\s*\.\s*)?({_NAME})\s*")
@@ -124,3 +125,20 @@ def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:
         return rows
 
     return compute
+
+
+def named_by_view(view: View) -> Iterable[str]:
+    """Return the relations that the literals of a view's query name."""
+    return relation_literals(parse_view_query(view.text)).values() if "'" in view.text else ()
+
+
+def named_by_type(descriptor: TypeDescriptor) -> Iterable[str]:
+    """Return the relations that the literals of a type's default name."""
+    return named_by_domain(descriptor.declared)
+
+
+def named_by_domain(domain: object) -> Iterable[str]:
+    """Return the relations that the literals of a domain's default name."""
+    if not isinstance(domain, Domain) or not domain.default:
+        return ()
+    return relation_literals(parse_stored_expression(domain.default)).values()

@@ -7,13 +7,13 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor
+from argosy.sql.base.datatypes.user_types import Domain
 from argosy.sql.base.errors import SqlError
-from argosy.sql.planner.stored.defaults import relations_in_defaults
+from argosy.sql.planner.stored.defaults import named_by_domain, named_by_type, named_by_view, relations_in_defaults
 from argosy.sql.planner.stored.expressions import parse_stored_expression
-from argosy.sql.planner.stored.views import parse_view_query, relation_literals
+from argosy.sql.planner.stored.views import relation_literals
 from argosy.sql.statements.schema.source_text import rename_relation
-from argosy.sql.storage.catalog import Column, Table, View
+from argosy.sql.storage.catalog import Column, Table
 from argosy.sql.storage.catalog_dependency import find_by_term
 from argosy.sql.storage.catalog_searches import views_reading
 from argosy.sql.storage.catalog_writes import Rng, bump_catalog_version, put_table, put_view
@@ -25,9 +25,9 @@ from argosy.txn.client.transaction import KvTransaction
 
 def release_literals(name: str, cascade: bool, transaction: KvTransaction, rng: Rng) -> Coro[None]:
     """Drop the defaults and views that name a dropped relation. Without `cascade`, raise 2BP01 if there are any."""
-    views = yield from find_by_term(transaction, VIEWS, _named_by_view, name)
+    views = yield from find_by_term(transaction, VIEWS, named_by_view, name)
     tables = yield from find_by_term(transaction, TABLES, _named_by_table, name)
-    types = yield from find_by_term(transaction, USER_TYPES, _named_by_type, name)
+    types = yield from find_by_term(transaction, USER_TYPES, named_by_type, name)
     users = [f"view {each.name}" for each in views]
     users += [f"a default of table {each.name}" for each in tables] + [f"domain {each.name}" for each in types]
     if users and not cascade:
@@ -51,9 +51,9 @@ def follow_in_literals(old: str, new: str, transaction: KvTransaction, rng: Rng)
     for table in (yield from find_by_term(transaction, TABLES, _named_by_table, old)):
         columns = tuple(_renamed_in_column(each, old, new) for each in table.columns)
         put_table(replace(table, columns=columns), transaction, rng)
-    for view in (yield from find_by_term(transaction, VIEWS, _named_by_view, old)):
+    for view in (yield from find_by_term(transaction, VIEWS, named_by_view, old)):
         put_view(replace(view, text=rename_relation(view.text, old, new, is_query=True)), transaction, rng)
-    for descriptor in (yield from find_by_term(transaction, USER_TYPES, _named_by_type, old)):
+    for descriptor in (yield from find_by_term(transaction, USER_TYPES, named_by_type, old)):
         assert isinstance(descriptor.declared, Domain), "no other type has a default"
         renamed = replace(descriptor, declared=_renamed_in_domain(descriptor.declared, old, new))
         transaction.put(user_type_key(descriptor.name), encode_descriptor(renamed))
@@ -76,18 +76,4 @@ def _renamed_in_domain(domain: Domain, old: str, new: str) -> Domain:
 
 
 def _named_by_table(table: Table) -> Iterable[str]:
-    return relations_in_defaults(table) + [name for each in table.columns for name in _named_by_domain(each.domain)]
-
-
-def _named_by_view(view: View) -> Iterable[str]:
-    return relation_literals(parse_view_query(view.text)).values() if "'" in view.text else ()
-
-
-def _named_by_type(descriptor: TypeDescriptor) -> Iterable[str]:
-    return _named_by_domain(descriptor.declared)
-
-
-def _named_by_domain(domain: object) -> Iterable[str]:
-    if not isinstance(domain, Domain) or not domain.default:
-        return ()
-    return relation_literals(parse_stored_expression(domain.default)).values()
+    return relations_in_defaults(table) + [name for each in table.columns for name in named_by_domain(each.domain)]

@@ -7,7 +7,7 @@ from itertools import product
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.keys import Key
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
-from argosy.sql.planner.stored.defaults import relations_in_defaults, used_sequences
+from argosy.sql.planner.stored.defaults import named_by_type, named_by_view, relations_in_defaults, used_sequences
 from argosy.sql.storage.descriptors import Namespace, Sequence, Table, View
 from argosy.sql.storage.key_encoding import sequence_key
 from argosy.sql.storage.routines import Overloads
@@ -87,6 +87,8 @@ def _dependents(objects: CatalogObjects, oid: int) -> list[Owner] | None:
             return None
         if isinstance(used, Table | View | Sequence):
             found += objects.sections.tables.find(relations_in_defaults, used.name)
+            found += objects.sections.views.find(named_by_view, used.name)
+            found += objects.sections.user_types.find(named_by_type, used.name)
         if isinstance(used, Sequence):
             found += objects.sections.tables.find(used_sequences, used.name)
         elif isinstance(used, Table):

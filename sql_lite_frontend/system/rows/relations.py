@@ -12,7 +12,7 @@ from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
-from argosy.sql.planner.stored.defaults import default_relations
+from argosy.sql.planner.stored.defaults import default_relations, named_by_type, named_by_view
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index
 from argosy.sql.storage.terms import is_unbuilt
 from argosy.sql.system.builtins import COLLATIONS, HEAP_OID, INDEX_METHODS, operator_class
@@ -216,6 +216,8 @@ def _type_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Iterator[
     for oid, descriptor in group.user_types.items():
         for used in dict.fromkeys(each.id for each in nested_types(descriptor.declared) if each.id != descriptor.id):
             yield PG_TYPE, oid, PG_TYPE, FIRST_OBJECT_OID + used, 0, "n"
+        for named in filter(None, map(objects.find, dict.fromkeys(named_by_type(descriptor)))):
+            yield PG_TYPE, oid, PG_CLASS, named.oid, 0, "n"
     for oid in group.composites:
         yield PG_CLASS, oid, PG_TYPE, oid, 0, "i"
     for oid in group.types.keys() & group.row_types.keys():
@@ -252,7 +254,8 @@ def _relation_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Itera
                     yield PG_CLASS, index.oid, PG_CLASS, each.oid, number, "a"
     for oid, view in group.rules.items():
         yield PG_REWRITE, oid, PG_CLASS, view.oid, 0, "i"
-        for source in filter(None, (objects.find(name) for name in view.source.dependencies)):
+        names = dict.fromkeys((*view.source.dependencies, *named_by_view(view.source)))
+        for source in filter(None, map(objects.find, names)):
             yield PG_REWRITE, oid, PG_CLASS, source.oid, 0, "n"
         for key in dict.fromkeys(grouped_keys(view, objects)):
             yield PG_REWRITE, oid, PG_CONSTRAINT, key.oid, 0, "n"

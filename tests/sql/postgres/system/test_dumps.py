@@ -55,3 +55,9 @@ def test_a_copy_in_postgres_dialect_computes_the_same_row(dump, pg):
 
 def test_other_sessions_see_the_definitions_as_they_were_written(dump, pg):
     assert pg(COLUMNS)[1][3] == "datetime('now'::text)"
+
+
+def test_views_and_domains_depend_on_the_relations_in_their_literals(pg):
+    pg("CREATE SEQUENCE s; CREATE VIEW v AS SELECT nextval('s'); CREATE DOMAIN d AS int DEFAULT nextval('s')")
+    users = pg("SELECT classid::regclass::text FROM pg_depend WHERE refobjid = 's'::regclass ORDER BY 1")
+    assert users == [("pg_rewrite",), ("pg_type",)]

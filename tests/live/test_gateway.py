@@ -190,6 +190,7 @@ def test_restarted_node_becomes_ready_with_idle_and_outdated_ranges():
     with Cluster() as cluster:
         cluster.start(3)
         cluster.split_at([b"idle", b"missed"])
+        wait_for("the first gateway", lambda: cluster.gateway_pids(3))
         cluster.kill(3)
         with argosy.connect(cluster.address()) as db:
             db.batch((f"missed{number}", os.urandom(100_000)) for number in range(500))

@@ -42,3 +42,12 @@ def with_lengths(value: Value, lengths: Lengths) -> Value:
     if isinstance(value, Array):
         return Array(list(map(with_lengths, value.items, lengths)), value.shape)
     return type(value)(map(with_lengths, value, lengths))
+
+
+def without_lengths(value: Value) -> Value:
+    """Return a value or a row without those spaces, as releases up to 0.4.0 read it."""
+    if not lengths_of(value):
+        return value
+    if isinstance(value, Array):
+        return Array(list(map(without_lengths, value.items)), value.shape)
+    return str(value) if isinstance(value, PaddedText) else type(value)(map(without_lengths, value))

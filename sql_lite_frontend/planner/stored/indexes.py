@@ -4,8 +4,10 @@ The text never qualifies a column, so it can be bound to the fields of a table u
 """
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
+from functools import partial
 
 from argosy.sql.base.datatypes.pg_types import data_type
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.expression.compiler import compile_filter, compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts
@@ -15,6 +17,7 @@ from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index, Table
 from argosy.sql.storage.index_entries import tuple_getter
+from argosy.sql.storage.padding import lengths_of, padded_positions, without_lengths
 from argosy.sql.storage.terms import value_terms
 
 
@@ -78,7 +81,18 @@ def compile_entries(table: Table, index: Index, positions: Sequence[int] | None 
     if index.is_inert:
         return lambda _: []
     entry_columns = _compile_entry_columns(table, index, positions)
+    if padded_positions(table.columns[each] for each in index.inputs):
+        entry_columns = partial(_entries_without_padding, index, entry_columns)
     return _compile_terms(table, index, entry_columns) if index.term_classes else entry_columns
+
+
+def _entries_without_padding(index: Index, entry_columns: Callable[[Rows], Rows], rows: Rows) -> Rows:
+    """Raise 0A000 for an entry that a client of 0.4.0 would not delete with its row, because it sees no spaces."""
+    padded = list(filter(lengths_of, rows))
+    if entry_columns(padded) != entry_columns(list(map(without_lengths, padded))):
+        message = f"an entry of index {index.name} cannot depend on the trailing spaces of a bpchar without a length"
+        raise SqlError("0A000", message, hint="change the column's type to text or char(n), or remove the spaces")
+    return entry_columns(rows)
 
 
 def _compile_terms(table: Table, index: Index, entry_columns: Callable[[Rows], Rows]) -> Callable[[Rows], Rows]:

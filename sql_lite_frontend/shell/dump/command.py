@@ -116,7 +116,7 @@ def _script(
             for statement in insert_statements(table, _rows(context, table, on_rows), staging_table):
                 context.raise_if_cancelled()
                 yield f"{statement};\n"
-    except ArgosyError:
+    except (ArgosyError, ShellError):
         yield INCOMPLETE_LINE
         raise
     yield f"{_paragraph(outline.last)}\n{DUMP_END}\n"
@@ -132,9 +132,7 @@ def _rows(context: TransferContext, table: Table, on_rows: Callable[[int], None]
     padded = padded_positions(dumped_columns(table))
     for rows in context.batches(result):
         if any(_ends_with_space(row[position]) for position in padded for row in rows):
-            warning = f"loading {table.name} drops the trailing spaces of its bpchar values; use pg_dump or a backup"
-            context.screen.warn(shown(warning))
-            padded = ()
+            raise ShellError(f"{table.name} has bpchar values with trailing spaces; use pg_dump or a backup")
         yield from rows
         on_rows(len(rows))
 

@@ -9,10 +9,12 @@ import pytest
 import argosy
 from argosy.sql.base.datatypes.builtin.text import Char, with_padding
 from argosy.sql.base.datatypes.columns import column_reader
+from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.spill.codec import BlockCodec
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.shell.console.pager import Screen
+from argosy.sql.shell.dump.command import INCOMPLETE_LINE
 from tests.sql.shell.conftest import ShellHarness
 from tests.sql.support.postgres_client import PostgresClient
 
@@ -60,11 +62,26 @@ def test_columns_of_copy_and_of_temporary_files_keep_the_spaces_of_bpchar():
     assert [with_padding(each) for (each,) in BlockCodec().decode(BlockCodec().encode(rows))] == ["a ", "b"]
 
 
-def test_the_shell_dump_warns_of_spaces_that_its_load_drops(tmp_path):
+def test_the_shell_dump_refuses_spaces_that_its_load_would_drop(tmp_path):
     with argosy.open(tmp_path) as database:
         pg = PostgresClient(PostgresEngine(database.router), database.runner.run)
         pg("CREATE TABLE t (b bpchar); CREATE TABLE u (b bpchar[]); CREATE TABLE v (b bpchar, c char(3))")
         pg("INSERT INTO t VALUES ('a '); INSERT INTO u VALUES (ARRAY['a ']); INSERT INTO v VALUES ('a', 'a')")
         screen = Screen(io.StringIO(), io.StringIO(), interactive=False)
-        output = ShellHarness(SqlEngine(database.router), database.runner, screen).run_command(".dump")
-    assert [name for name in "tuv" if f"loading {name} drops" in output] == ["t", "u"]
+        shell = ShellHarness(SqlEngine(database.router), database.runner, screen)
+        outputs = {name: shell.run_command(f".dump {name}") for name in "tuv"}
+    assert [name for name in outputs if f"{name} has bpchar values" in outputs[name]] == ["t", "u"]
+    assert screen.out.getvalue().count(INCOMPLETE_LINE) == 2
+
+
+@pytest.mark.parametrize("key", ["(octet_length(b))", "(octet_length(a[1]))", "(b) WHERE b LIKE '%x'"])
+def test_no_index_entry_depends_on_spaces_that_earlier_releases_do_not_see(pg, key):
+    pg("CREATE TABLE t (b bpchar, a bpchar[]); CREATE INDEX ON t (lower(b)) WHERE b LIKE 'x%'")
+    insert = "INSERT INTO t VALUES ('x ', ARRAY['x '])"
+    pg(insert)
+    with pytest.raises(SqlError, match="trailing spaces"):
+        pg(f"CREATE INDEX ON t {key}")
+    pg("UPDATE t SET b = 'x', a = ARRAY['x']")
+    pg(f"CREATE INDEX ON t {key}")
+    with pytest.raises(SqlError, match="trailing spaces"):
+        pg(insert)

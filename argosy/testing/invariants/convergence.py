@@ -87,11 +87,15 @@ def run_full_gc(router: Router) -> Coro[int]:
         yield Sleep(RETRY_SECONDS)
 
 
-def has_deferred_garbage(nodes: Sequence[SimNode], gc_ts: int) -> bool:
-    """Return whether a large range has so little garbage that its collection waits for further safe points."""
-    ranges = [each.mvcc.statistics for node in nodes if node.up for each in led_ranges(node.store)]
-    summaries = [each.summary() for each in ranges if each.may_have_expired(gc_ts)]
-    return any(each.size > max(SMALL_RANGE_BYTES, each.dead_bytes * SCANNED_BYTES_PER_DEAD_BYTE) for each in summaries)
+def ranges_with_deferred_garbage(nodes: Sequence[SimNode], gc_ts: int) -> list[int]:
+    """Return the large ranges with so little garbage that their collection waits for further safe points."""
+    ranges = {each.group_id: each.mvcc.statistics for node in nodes if node.up for each in led_ranges(node.store)}
+    summaries = {group_id: each.summary() for group_id, each in ranges.items() if each.may_have_expired(gc_ts)}
+    return [
+        group_id
+        for group_id, each in summaries.items()
+        if each.size > max(SMALL_RANGE_BYTES, each.dead_bytes * SCANNED_BYTES_PER_DEAD_BYTE)
+    ]
 
 
 def is_collected(nodes: Iterable[SimNode], safe_point: int) -> bool:

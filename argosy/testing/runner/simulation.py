@@ -4,6 +4,7 @@ The seed determines every random choice, including the number of nodes, their se
 """
 
 import gc
+from collections import Counter
 from collections.abc import Callable, Container
 from io import BytesIO
 from random import Random
@@ -34,8 +35,8 @@ from argosy.testing.invariants.convergence import (
     check_garbage_collected,
     check_queues_drained,
     check_replicas_caught_up,
-    has_deferred_garbage,
     is_collected,
+    ranges_with_deferred_garbage,
     run_full_gc,
     wait_for_quiescence,
     write_to_every_range,
@@ -292,8 +293,10 @@ class Simulation:
         """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
         router = self.admin_client.client.router
         gc_ts = self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
-        for _ in range(DEFERRED_SAFE_POINTS_MAX):
-            if not has_deferred_garbage(self.cluster.nodes, gc_ts):
+        waited: Counter[int] = Counter()  # by range, because one that gets garbage by a merge starts its own count
+        while deferred := ranges_with_deferred_garbage(self.cluster.nodes, gc_ts):
+            waited.update(deferred)
+            if all(waited[each] > DEFERRED_SAFE_POINTS_MAX for each in deferred):
                 break
             self.world.run(CHECK_SECONDS)
             self._run_until_done("a further GC", GC_TIMEOUT_SECONDS, run_full_gc(router))

@@ -27,7 +27,16 @@ from argosy.sql.planner.arrays.operands import (
 from argosy.sql.planner.binding.coercion import strict, to_result
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
-from argosy.sql.planner.pg_rules.casts import TEXT, coerce, coerce_to_declared, implicit, is_untyped, type_of, unify
+from argosy.sql.planner.pg_rules.casts import (
+    TEXT,
+    coerce,
+    coerce_to_declared,
+    ignoring_padding,
+    implicit,
+    is_untyped,
+    type_of,
+    unify,
+)
 from argosy.sql.planner.pg_rules.ordering import equality_key
 from argosy.sql.planner.pg_rules.resolution import bind_postgres_call
 from argosy.sql.planner.routines.variables import assigned
@@ -99,7 +108,8 @@ def _concatenation(args: Arguments, site: Site) -> Expression | None:
 def _containment(args: Arguments, site: Site) -> Expression | None:
     if len(args) != 2 or not any(each.type.element for each in args):
         return None
-    operands = tuple(computed_once(equality_key(each)) for each in convert_arguments(args, "aa", site)[0])
+    arrays = map(ignoring_padding, convert_arguments(args, "aa", site)[0])
+    operands = tuple(computed_once(equality_key(each)) for each in arrays)
     return strict(site.name, operands, Type.BOOLEAN, CONTAINMENT[site.name])
 
 

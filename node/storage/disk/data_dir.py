@@ -369,8 +369,8 @@ def _acquire_lock(path: Path, lock_fd: int) -> None:
         owner = os.pread(lock_fd, 20, 0).decode("ascii", "replace").strip()
         is_this_process = owner == str(os.getpid())
         hint = (
-            "that is this process; call close() on the earlier database, or `del` every variable that holds it or "
-            "one of its mappings, queues or connections; or else open it with shared=True"
+            "that is this process; share the open database between threads, or call close() on it, or `del` every "
+            "variable that holds it or one of its mappings, queues or connections; or else open it with shared=True"
             if is_this_process
             else "stop that process, or use argosy.open(..., shared=True) to share the directory with it"
         )

@@ -102,7 +102,7 @@ def test_the_commands_and_options_exist():
         if command.name != "bench":  # It passes its arguments on to another program.
             known = {"--help", *(option for each in command.params for option in (*each.opts, *each.secondary_opts))}
             own_words = words[: words.index("--")] if "--" in words else words
-            unknown = {word for word in own_words if word.startswith("-")} - known
+            unknown = {word for word in own_words if re.match("-.", word)} - known
             assert not unknown, f"{page}: {command.name} has no option {unknown}"
 
 

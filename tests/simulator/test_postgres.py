@@ -12,7 +12,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.session.sources import simulated_sources
-from argosy.sql.session.transactions.machine import Transactions
+from argosy.sql.session.transactions.attempts import ON_COMMIT, Transaction
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers.history import Violation
@@ -114,24 +114,25 @@ def test_reported_outcomes_are_true_under_faults():
 
 
 def keep_settings_of_a_failed_commit(monkeypatch):
-    commit = Transactions._commit
+    commit = Transaction.commit
 
-    def commit_settings_first(transactions, state, retries):
-        transactions.session_state.commit_settings(state)
-        return commit(transactions, state, retries)
+    def commit_settings_first(transaction):
+        transaction._client.session.commit_settings()
+        transaction._client.session.end_transaction(ON_COMMIT)
+        return commit(transaction)
 
-    monkeypatch.setattr(Transactions, "_commit", commit_settings_first)
+    monkeypatch.setattr(Transaction, "commit", commit_settings_first)
 
 
 def retry_without_the_earlier_statements(monkeypatch):
-    def restart_and_commit(transactions, state, retries):
+    def restart_and_commit(transaction):
         try:
-            yield from commit(transactions, state, retries)
+            yield from commit(transaction)
         except Aborted:
-            transactions.rollback()
+            transaction.end(ON_COMMIT)
 
-    commit = Transactions._commit
-    monkeypatch.setattr(Transactions, "_commit", restart_and_commit)
+    commit = Transaction.commit
+    monkeypatch.setattr(Transaction, "commit", restart_and_commit)
 
 
 @pytest.mark.parametrize("plant", [keep_settings_of_a_failed_commit, retry_without_the_earlier_statements])

@@ -290,6 +290,7 @@ def test_partial_read_response_is_completed_by_another_request():
 
 
 def test_oversized_read_set_is_condensed_into_spans(monkeypatch):
+    monkeypatch.setattr(transaction_module, "READ_SET_KEY_BYTES_MAX", 3 * transaction_module.KEY_BYTES_MAX)
     monkeypatch.setattr(transaction_module, "TRANSACTION_KEYS_MAX", 3)
     harness, transaction = begin(ReadResponse(START_TS, (None,) * 4), Committed(START_TS))
     harness.run(transaction.get_many([b"a", b"b", b"c", b"d"]))

@@ -5,9 +5,10 @@ from itertools import combinations
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.config import LEADER_TOLERANCE_PERCENT
 from argosy.ranges.placement.protocol.messages import ClusterSettings
-from argosy.ranges.placement.scheduler.projection import desired_voter_count, is_dead
+from argosy.ranges.placement.scheduler.projection import ProjectedView, desired_voter_count, is_dead
 from tests.ranges.placement.scheduler.policy_convergence_support import random_clusters
 from tests.ranges.support.scheduler_harness import SchedulerHarness
 
@@ -24,7 +25,7 @@ def test_scheduling_converges_and_meets_its_goals(harness: SchedulerHarness) -> 
         for view in cluster_view.nodes.values()
         if view.state not in staying_states or is_dead(view, cluster_view)
     }
-    for placement in cluster_view.groups_by_placement:
+    for placement, groups in cluster_view.groups_by_placement.items():
         live = [node for node in placement.voters if cluster_view.nodes[node].silent_seconds < 3]
         if len(live) <= len(placement.voters) // 2:
             continue  # without a quorum, nothing can be changed
@@ -32,6 +33,8 @@ def test_scheduling_converges_and_meets_its_goals(harness: SchedulerHarness) -> 
             continue  # the best placement depends on whether the suspect node returns
         assert not placement.learners
         desired = desired_voter_count(cluster_view.settings.replicas, cluster_view.node_count, len(placement.voters))
+        if groups == {PD_GROUP_ID}:
+            desired = ProjectedView(cluster_view).desired_voters(placement, is_pd=True)
         free = [node for node in targets if node not in placement.voters]
         assert len(placement.voters) <= desired
         if len(free) >= 2:

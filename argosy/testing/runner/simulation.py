@@ -6,6 +6,7 @@ The seed determines every random choice, including the number of nodes, their se
 import gc
 from collections import Counter
 from collections.abc import Callable, Container
+from functools import partial
 from io import BytesIO
 from random import Random
 from typing import Any
@@ -289,18 +290,26 @@ class Simulation:
             packed_keys_min = rng.choice((1, 2, LockLimits().packed_keys_min))
             endpoint.limits = LockLimits(rng.choice(self.workload.lock_rooms), packed_keys_min)
 
-    def _check_convergence(self, watch_checker: WatchReplyChecker) -> None:
-        """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
-        router = self.admin_client.client.router
+    def _collect_garbage(self) -> int:
+        """Raise the safe point as often as deferred garbage needs, and wait for the nodes. Returns the first one."""
+        router, nodes = self.admin_client.client.router, self.cluster.nodes
         gc_ts = self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
+        find_deferred = partial(ranges_with_deferred_garbage, nodes, gc_ts)
         waited: Counter[int] = Counter()  # by range, because one that gets garbage by a merge starts its own count
-        while deferred := ranges_with_deferred_garbage(self.cluster.nodes, gc_ts):
+        while True:
+            self.world.run(GC_TIMEOUT_SECONDS, lambda: is_collected(nodes, gc_ts) or bool(find_deferred()))
+            deferred = find_deferred()
             waited.update(deferred)
             if all(waited[each] > DEFERRED_SAFE_POINTS_MAX for each in deferred):
                 break
             self.world.run(CHECK_SECONDS)
             self._run_until_done("a further GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
-        self.world.run(GC_TIMEOUT_SECONDS, lambda: is_collected(self.cluster.nodes, gc_ts))
+        self.world.run(GC_TIMEOUT_SECONDS, lambda: is_collected(nodes, gc_ts))
+        return gc_ts
+
+    def _check_convergence(self, watch_checker: WatchReplyChecker) -> None:
+        """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
+        gc_ts = self._collect_garbage()
         if self.world.network.layout is not None:
             check_spread(self.cluster, self.world.network.layout.leader_preferences)
         wait_for_quiescence(self.world)

@@ -293,7 +293,7 @@ class Simulation:
     def _collect_garbage(self) -> int:
         """Raise the safe point as often as deferred garbage needs, and wait for the nodes. Returns the first one."""
         router, nodes = self.admin_client.client.router, self.cluster.nodes
-        gc_ts = self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
+        gc_ts: int = self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
         find_deferred = partial(ranges_with_deferred_garbage, nodes, gc_ts)
         waited: Counter[int] = Counter()  # by range, because one that gets garbage by a merge starts its own count
         while True:

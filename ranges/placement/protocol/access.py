@@ -123,7 +123,7 @@ class AccessRules(Message, frozen=True, tag=Tag.ACCESS_RULES):
 
     @property
     def valid_seconds(self) -> float:
-        """How long a copy of the rules, or of the grants, may be used after it was last confirmed."""
+        """The maximum age of cached access rules and grants, counted from their last confirmation."""
         return float(self.max_age or VALID_SECONDS)
 
     def check(self) -> None:

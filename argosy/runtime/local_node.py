@@ -13,7 +13,7 @@ from functools import partial
 from os import PathLike
 from pathlib import Path
 
-from argosy.node.base.clock import Clock, wall_time
+from argosy.node.base.clock import Clock, boot_name, wall_time
 from argosy.node.base.config import INPUT_BYTES_MAX, NodeSettings
 from argosy.node.base.errors import AddressError, CorruptionError, DirectoryError, NodeError
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
@@ -192,7 +192,9 @@ class LocalNode:
         from argosy.runtime.wiring import build_store
 
         state_store = self._state_store
-        self.identity = NodeIdentity(stored.cluster, stored.node, stored.incarnation, stored.address, options.labels)
+        self.identity = NodeIdentity(
+            stored.cluster, stored.node, stored.incarnation, stored.address, options.labels, boot_name()
+        )
 
         def save_addresses(routes: NodeAddresses, peers: NodeAddresses) -> None:
             assert directory.identity is not None, "a running node must have an identity"

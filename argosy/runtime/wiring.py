@@ -7,6 +7,7 @@ This module chooses each group's state machine, and registers the node's service
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
+from hashlib import blake2b
 from typing import Any
 
 import argosy.ranges.state.unsafe_recovery
@@ -54,6 +55,7 @@ from argosy.txn.gc.collector import NodeCollector
 from argosy.txn.gc.hold_service import HoldService
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import GcWorker
+from argosy.txn.leases.checkpoints import LeaseClocks
 from argosy.txn.leases.reaper import LeaseKeeper
 from argosy.txn.protocol.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, Retention
 from argosy.txn.protocol.programs import PROGRAM_LOADERS, ProgramRun
@@ -127,7 +129,7 @@ def build_store(
     router, scale = _node_router(identity, addresses, rng, lambda: store.now), settings.memory_scale
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
     resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)
-    gc_worker, lease_keeper = GcWorker(router, resolver), LeaseKeeper(router, settings.clock_rate_error)
+    gc_worker, lease_keeper = GcWorker(router, resolver), _lease_keeper(identity, router, settings, now, wall_clock)
     tracker = SafePointTracker(router, gc_worker, retention, wall_clock, identity.cluster)
     locks = LockEndpoint(lambda: store, router.range_cache.nodes, lease_keeper)
     versions = versions or VersionGate()
@@ -149,6 +151,18 @@ def build_store(
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     _start_tasks(store, sources, outage, partial(addresses.update, identity.node, router.range_cache), silent_seconds)
     return store
+
+
+def _lease_keeper(
+    identity: NodeIdentity, router: Router, settings: NodeSettings, now: float, wall_clock: Callable[[], float]
+) -> LeaseKeeper:
+    """Return the keeper of TTL leases. Its clock's id includes the node, because cloned machines share a boot."""
+    name = repr((identity.cluster, identity.node, identity.boot or identity.incarnation))
+    clock_id = int.from_bytes(blake2b(name.encode(), digest_size=8).digest())
+    clocks = LeaseClocks(
+        clock_id, now, router.now, wall_clock, lambda: settings.is_embedded and len(router.range_cache.nodes()) == 1
+    )
+    return LeaseKeeper(router, clocks, settings.clock_rate_error)
 
 
 def _range_factory(

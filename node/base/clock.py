@@ -2,12 +2,14 @@
 
 The monotonic clock includes suspended time where the system offers that, so that a lease also expires during a suspend.
 Leases depend on its rate, never on its value (docs/internals/lease-protocol.md). Wall time is used for display,
-certificates and the retention of old versions (txn/gc/safe_point.py).
+certificates, the retention of old versions (txn/gc/safe_point.py), and the TTLs of an embedded database across a boot.
 """
 
 import time
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from pathlib import Path
 from typing import Protocol, TypeAlias, TypeVar
 
 T = TypeVar("T")
@@ -31,6 +33,18 @@ class Clock:
 
     # Returns the seconds since the machine booted, including suspended time.
     now = staticmethod(partial(time.clock_gettime, _CLOCK))
+
+
+def boot_name() -> bytes:
+    """Return a name for the moment from which `Clock` counts, or no bytes if the system has none.
+
+    A container's time namespace can shift that moment.
+    """
+    name = b""
+    with suppress(OSError):
+        name += Path("/proc/sys/kernel/random/boot_id").read_bytes()
+        name += Path("/proc/self/timens_offsets").read_bytes()
+    return name
 
 
 def to_seconds(duration: T | timedelta) -> T | float:

@@ -194,6 +194,7 @@ class NodeIdentity:
     """The identity of a running node.
 
     `incarnation` counts the node's starts, and is durable before it sends anything. `labels` may differ for each start.
+    `boot` is the same for two starts only if the node's clock has run on between them. It is empty if that is unknown.
     """
 
     cluster: bytes
@@ -201,6 +202,7 @@ class NodeIdentity:
     incarnation: int
     address: str
     labels: tuple[tuple[str, str], ...] = ()
+    boot: bytes = b""
 
 
 @dataclass(slots=True)

@@ -280,11 +280,8 @@ class StateMachine(Protocol):
         """Answer a query, park it, or grant a follower read."""
         ...
 
-    def on_become_leader(self, term: int, previous_term: int) -> None:
-        """Create empty leader state. This is called when the new leader has applied an entry of its own term.
-
-        `previous_term` is that of the entry before, or 0 if it is unknown. No leader of a term in between has served.
-        """
+    def on_become_leader(self, term: int) -> None:
+        """Create empty leader state. This is called when the new leader has applied an entry of its own term."""
         ...
 
     def on_step_down(self) -> None:

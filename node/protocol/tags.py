@@ -250,6 +250,7 @@ class Tag:
     LEASE_STATUS: Final = 225
     CHECKPOINT_LEASES: Final = 560
     RESUME_LEASES: Final = 561
+    STORE_DEADLINES: Final = 900
 
     # txn/watch/messages.py
     CHANGES_REQUEST: Final = 230

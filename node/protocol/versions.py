@@ -28,6 +28,7 @@ SHARDED_KEYS_VERSION: Final = 13  # the one that has hash-sharded primary keys a
 # The one that has exclusion constraints, row-level security, the NULLS order of indexes, regclass columns, tables
 # without columns, `json_populate_record`, and `version` in Argosy's dialect.
 TABLE_FEATURES_VERSION: Final = 13
+DEADLINES_VERSION: Final = 14  # the one that stores the deadlines of TTL leases
 PLANES_VERSION: Final = 14  # the one whose placement driver grows, and whose nodes answer while that is down
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"

@@ -383,7 +383,7 @@ class Replica:
         assert raft.leader_state is not None, "only a leader can serve"
         if self.machine is not None:
             self.leader_term = raft.term
-            self.machine.on_become_leader(raft.term, raft.log.term(raft.leader_state.term_start_index - 1) or 0)
+            self.machine.on_become_leader(raft.term)
             self.store.observer.on_leadership_changed(self, raft.term, True)
             self.unpark(LEADER_READY_TOKEN)
 

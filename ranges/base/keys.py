@@ -61,6 +61,7 @@ INTENT_SUFFIX: Final = b"\x01"
 TXN_RECORD_SUFFIX: Final = b"\x02\x01"  # followed by the transaction id
 ROLLBACK_SUFFIX: Final = b"\x02\x02"  # followed by the transaction id
 SPAN_RECORD_SUFFIX: Final = b"\x02\x03"  # followed by the transaction id
+DEADLINE_SUFFIX: Final = b"\x02\x04"  # the checkpoint of a TTL lease, which is a record that never expires
 VERSION_SUFFIX: Final = b"\x03"  # followed by the inverted commit timestamp
 
 HEAVY_KEY_BYTES: Final = 512  # A shorter key has a `key_weight` of 1.

@@ -17,6 +17,7 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.protocol.state_machine import HEAD_FIRST_BYTE, HEAD_VALUE_SIZE, StateView
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import (
+    DEADLINE_SUFFIX,
     HEAVY_KEY_BYTES,
     INTENT_KIND,
     INTENT_SUFFIX,
@@ -57,6 +58,7 @@ _LIVE: Final = b"\x00"  # a version is _LIVE or _TOMBSTONE, then the transaction
 _TOMBSTONE: Final = b"\x01"
 VERSION_TXN_ID: Final = slice(1, 1 + TXN_ID_BYTES)
 VERSION_VALUE: Final = slice(1 + TXN_ID_BYTES, None)
+_NEVER_EXPIRES: Final = TIMESTAMP_MAX.to_bytes(8, "big")  # in the place of a record's start timestamp
 _VERSION_SUFFIX_BYTES: Final = len(version_suffix(0))
 ROWS_BEFORE_SEEK: Final = 8  # rows of one key that the search for garbage steps over before it starts a new scan
 CLEARED_BYTES_MAX: Final = 4 << 20  # the rows that one call of `clear_span` reads
@@ -537,7 +539,7 @@ class MvccStorage:
                 max_ts = max(max_ts, intent_start_ts(row), intent_commit_ts(row))
             elif suffix.startswith(SPAN_RECORD_SUFFIX):
                 max_ts = max(max_ts, record_start_ts(row))
-            else:  # a transaction record or rollback record, which holds only timestamps
+            elif suffix != DEADLINE_SUFFIX:  # a transaction record or rollback record, which holds only timestamps
                 max_ts = max(
                     max_ts, *(int.from_bytes(row[offset : offset + 8], "big") for offset in range(0, len(row), 8))
                 )
@@ -718,6 +720,20 @@ class MvccStorage:
         self._put_record(
             encode_key(primary), SPAN_RECORD_SUFFIX + txn_id, start_ts.to_bytes(8, "big") + encode_plain(spans)
         )
+
+    def get_deadline(self, key: bytes) -> bytes | None:
+        """Return the value of the key's deadline row, if it has one."""
+        row = self.view.get(encode_key(key), DEADLINE_SUFFIX)
+        return None if row is None else row[len(_NEVER_EXPIRES) :]
+
+    def set_deadline(self, key: bytes, value: bytes | None) -> None:
+        """Replace the key's deadline row, or with None delete it."""
+        prefix = encode_key(key)
+        row = self.view.get(prefix, DEADLINE_SUFFIX)
+        if row is not None:
+            self._delete(prefix, DEADLINE_SUFFIX, row)
+        if value is not None:
+            self._put(prefix, DEADLINE_SUFFIX, _NEVER_EXPIRES + value)
 
     def has_span_record(self, primary: bytes, txn_id: bytes) -> bool:
         """Return whether a large transaction has begun, and its intents are not known to be resolved."""

@@ -99,12 +99,20 @@ def pack_entry_header(range_version: int, commit_ts: int = 0, request_ts: int = 
     return _ENTRY_HEADER.pack(commit_ts, request_ts, range_version, extra_count)
 
 
+def entry_commit_ts(header: bytes) -> int:
+    """Return the commit timestamp in an entry header."""
+    return int(_ENTRY_HEADER.unpack_from(header)[0])
+
+
 @mypyc_attr(allow_interpreted_subclasses=True)
 class LeaderObserver:
     """An upper layer that keeps state of its own on a range's leader. This base class keeps none."""
 
     def on_lead(self, machine: "RangeStateMachine") -> None:
         """Note that a leader begins to serve its span: after an election, a change of the span, or a freeze."""
+
+    def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
+        """Note that a leader's clock showed this time before it proposed the entry that any replica is applying."""
 
     def now(self) -> float:
         """Return the time on the node's clock. Applied rows and replies must not depend on it."""
@@ -145,7 +153,6 @@ class RangeStateMachine:
       merge at a time.
     - `closed_state` is (range version, closed timestamp). For the range at that version, all writes at or below the
       timestamp are applied here, and no leader will accept another (`txn/requests/follower_read.py`).
-    - `ttl_checkpoints` holds the lease deadlines that this replica has noted (`txn/leases/checkpoints.py`), or None.
     """
 
     __slots__ = (
@@ -178,7 +185,6 @@ class RangeStateMachine:
         "request_count",
         "safe_point",
         "start",
-        "ttl_checkpoints",
         "write_floor",
     )
 
@@ -226,7 +232,6 @@ class RangeStateMachine:
         )
         self._on_span_changed()
         self.closed_state = (0, 0)
-        self.ttl_checkpoints: object = None
 
     def _on_span_changed(self) -> None:
         """Discard what was derived from the previous span."""
@@ -334,12 +339,12 @@ class RangeStateMachine:
 
     # -- leadership ----------------------------------------------------------------------------------------------------
 
-    def on_become_leader(self, term: int, previous_term: int = 0) -> None:
+    def on_become_leader(self, term: int) -> None:
         """Create the leader state, after an entry of the new term has been applied (rule L1).
 
         Reads are served at once. Writes wait until the low-water mark is set (rule L2).
         """
-        leader_state = RangeLeaderState(term, previous_term)
+        leader_state = RangeLeaderState(term)
         self.leader_state = leader_state
         self._background_tasks = [self._enable_writes(leader_state)]
         self.may_have_tasks = True

@@ -121,7 +121,6 @@ class RangeLeaderState:
         "merge_entries_in_flight",
         "owed_reads",
         "parked",
-        "previous_term",
         "term",
         "ttl_leases",
         "unpinning",
@@ -130,8 +129,8 @@ class RangeLeaderState:
         "writes_enabled",
     )
 
-    def __init__(self, term: int = 0, previous_term: int = 0) -> None:
-        self.term, self.previous_term = term, previous_term
+    def __init__(self, term: int = 0) -> None:
+        self.term = term
         self.low_water_mark = 0
         self.merge_entries_in_flight = 0
         self.writes_enabled = False

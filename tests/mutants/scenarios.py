@@ -4,6 +4,7 @@ import hypothesis
 
 from argosy.testing.runner.simulation import Simulation
 from tests.simulator import (
+    deadline_scenarios,
     load_scenarios,
     outage_scenarios,
     test_counts,
@@ -21,7 +22,7 @@ from tests.txn.watch.test_structures import test_buffer_delivers_each_change_onc
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
 SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS
-SCENARIOS |= test_ownership.SCENARIOS | outage_scenarios.SCENARIOS
+SCENARIOS |= test_ownership.SCENARIOS | outage_scenarios.SCENARIOS | deadline_scenarios.SCENARIOS
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
 SCENARIOS["many-spans"] = test_many_spans.run_spans
 SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans

@@ -58,6 +58,7 @@ OUTSIDE = {
     "readinto": "`io.BufferedReader` calls it",
     "prec": "the decimal module reads it",
     "COORDINATION_SPACE": "a reserved key space",
+    "CheckpointLeases": "a command in the logs of earlier releases",
     "RECORD_KIND": "a row kind whose position the storage format fixes",
 }
 # SQLAlchemy and Alembic use the classes in this package, and find their methods and attributes by name.

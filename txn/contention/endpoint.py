@@ -46,6 +46,10 @@ class LockEndpoint(LeaderObserver):
         if self.service is not None:
             self.service.on_lead(machine)
 
+    def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
+        """Pass the reading on."""
+        self._observer.on_clock_reading(clock_id, milliseconds)
+
     def now(self) -> float:
         """Return the time on the node's clock."""
         return self._observer.now()

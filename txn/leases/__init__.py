@@ -1,11 +1,11 @@
 """Leases with a time to live (TTL), and the keys that are deleted with them.
 
 These are the leases of applications. They are unrelated to the leader leases in `node/raft/lease.py`, apart from
-relying on them as every read does. `docs/internals/ttl-leases.md` states the rules E1 to E8 that comments cite.
+relying on them as every read does. `docs/internals/ttl-leases.md` states the rules E1 to E9 that comments cite.
 
 - `records`: the stored rows, and the limits.
-- `table`: the deadlines, which exist only in the memory of a range's leader.
-- `checkpoints`: the deadlines that every replica notes for the next leader.
+- `table`: the deadlines in the memory of a range's leader.
+- `checkpoints`: the stored deadlines, and the clocks that they count on.
 - `requests`: the commands and queries that grant, renew, inspect and expire leases.
 - `reaper`: the leader's task that expires leases and cleans up after them.
 - `cleanup`: the transactions that find and delete attached keys.

@@ -1,62 +1,107 @@
-"""Checkpoints of TTL leases, which let a deadline outlast a change of leader (rule E8).
+"""The stored deadlines of TTL leases, and the clocks by which a node tells how much of them is left (E8 and E9).
 
-A checkpoint is a log entry that changes no row. Every replica notes the deadline in memory, on its own clock. A replica
-that loses this memory gives the lease a full TTL, which is always safe.
+A checkpoint is an unversioned row under the key of the lease's record. No split can separate the two, and no
+transaction conflicts with it.
 """
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field
-from typing import Final
+from collections.abc import Callable, Sequence
+from math import ceil, floor
+from struct import Struct
+from typing import Final, NamedTuple
 
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.leases.records import record_range_key
 
-# A new leader expires no lease sooner than this, so that a holder that could reach no leader has time to renew.
-NEW_LEADER_GRACE_SECONDS: Final = 2.0
-
-
-@dataclass(slots=True)
-class Checkpoints:
-    """The deadlines, by lease id, beyond which the leader of `term` promised nothing at this range version."""
-
-    term: int
-    range_version: int
-    deadlines: dict[int, float] = field(default_factory=dict)
+CLOCKS_MAX: Final = 1_024  # other clocks whose latest reading a node remembers
+WALL_SECONDS_MIN: Final = 1.6e9  # A wall clock that shows a time before September 2020 has not been set.
+_CHECKPOINT: Final = Struct(">QQQQ")
 
 
-def _stored(machine: RangeStateMachine) -> Checkpoints | None:
-    checkpoints = machine.ttl_checkpoints
-    if isinstance(checkpoints, Checkpoints) and checkpoints.range_version == machine.range_version:
-        return checkpoints
-    return None
+class Reading(NamedTuple):
+    """One moment on a node's two clocks. `clock_id` names the node and the boot from which `boot_ms` counts."""
+
+    clock_id: int
+    boot_ms: int
+    wall_ms: int
+
+    def ms_until(self, deadline: float) -> int:
+        """Return the milliseconds until a time on the boot clock, but at least 1."""
+        return max(1, ceil(deadline * 1000) - self.boot_ms)
 
 
-def record_checkpoints(
-    machine: RangeStateMachine, term: int, lease_ids: Sequence[int], remaining_ms: Sequence[int]
-) -> None:
-    """Note the deadline of each lease whose remaining time is not 0. They replace those of an earlier term."""
-    checkpoints, now = _stored(machine), machine.leader_observer.now()
-    if checkpoints is None or checkpoints.term != term:
-        machine.ttl_checkpoints = checkpoints = Checkpoints(term, machine.range_version)
-    for lease_id, milliseconds in zip(lease_ids, remaining_ms, strict=True):
-        if milliseconds:
-            checkpoints.deadlines[lease_id] = now + milliseconds / 1000
+class Checkpoint(NamedTuple):
+    """The time from a reading beyond which nothing has been promised to a lease's holder."""
+
+    reading: Reading
+    remaining_ms: int
 
 
-def drop_checkpoint(machine: RangeStateMachine, lease_id: int) -> None:
-    """Forget the deadline of a lease that is renewed, has ended or is granted again."""
-    checkpoints = _stored(machine)
-    if checkpoints is not None:
-        checkpoints.deadlines.pop(lease_id, None)
-    if checkpoints is None or not checkpoints.deadlines:
-        machine.ttl_checkpoints = None
+class LeaseClocks:
+    """A node's clocks, and what it knows of others. `is_alone` returns whether it is embedded and has no peer."""
+
+    def __init__(
+        self,
+        clock_id: int,
+        started_at: float,
+        now: Callable[[], float],
+        wall_clock: Callable[[], float],
+        is_alone: Callable[[], bool],
+    ) -> None:
+        self.now = now
+        self.is_alone = is_alone
+        self._clock_id = clock_id
+        self._wall_clock = wall_clock
+        self._wall_offset = wall_clock() - started_at  # `now` stands still during a step, unlike the wall clock.
+        self._seen: dict[int, tuple[int, float]] = {}  # a clock's latest reading, and when this node has learned of it
+
+    def read(self) -> Reading:
+        """Return the present moment."""
+        return Reading(self._clock_id, floor(self.now() * 1000), max(0, ceil(self._wall_clock() * 1000)))
+
+    def observe(self, clock_id: int, boot_ms: int) -> None:
+        """Note that a clock has passed this time."""
+        self._seen.pop(clock_id, None)
+        self._seen[clock_id] = boot_ms, self.now()
+        if len(self._seen) > CLOCKS_MAX:
+            del self._seen[next(iter(self._seen))]
+
+    def is_own(self, reading: Reading) -> bool:
+        """Return whether a reading is from this node's running boot clock. A restored virtual machine sets it back."""
+        return reading.clock_id == self._clock_id and reading.boot_ms <= self.now() * 1000
+
+    def seconds_since(self, reading: Reading) -> float:
+        """Return a time that has surely passed since a reading (rule E9)."""
+        if self.is_own(reading):
+            return self.now() - reading.boot_ms / 1000
+        if self.is_alone():
+            wall_seconds = reading.wall_ms / 1000
+            return max(0.0, self.now() + self._wall_offset - wall_seconds) if wall_seconds >= WALL_SECONDS_MIN else 0.0
+        seen_ms, seen_at = self._seen.get(reading.clock_id, (-1, 0.0))
+        if seen_ms < reading.boot_ms:
+            return 0.0
+        return (seen_ms - reading.boot_ms) / 1000 + self.now() - seen_at
 
 
-def take_inherited(machine: RangeStateMachine) -> dict[int, float]:
-    """Remove the checkpoints of a range that this replica now leads, and return the deadlines that still hold.
+def stored_checkpoint(machine: RangeStateMachine, lease_id: int) -> Checkpoint | None:
+    """Return the checkpoint of a lease, if it has one."""
+    value = machine.mvcc.get_deadline(record_range_key(lease_id))
+    if value is None:
+        return None
+    *reading, remaining_ms = _CHECKPOINT.unpack(value)
+    return Checkpoint(Reading(*reading), remaining_ms)
 
-    Only those of the preceding term do. A leader in between may have renewed leases without knowing of them.
-    """
-    checkpoints, machine.ttl_checkpoints = _stored(machine), None
-    if checkpoints is None or checkpoints.term != machine.active_leader_state.previous_term:
-        return {}
-    return checkpoints.deadlines
+
+def store_checkpoint(machine: RangeStateMachine, lease_id: int, checkpoint: Checkpoint | None) -> None:
+    """Replace or erase the checkpoint of a lease, while an entry is applied."""
+    value = None
+    if checkpoint is not None:
+        machine.leader_observer.on_clock_reading(checkpoint.reading.clock_id, checkpoint.reading.boot_ms)
+        value = _CHECKPOINT.pack(*checkpoint.reading, checkpoint.remaining_ms)
+    machine.mvcc.set_deadline(record_range_key(lease_id), value)
+
+
+def checkpoints_in(header: Sequence[int]) -> list[Checkpoint]:
+    """Decode the numbers of an entry header: a reading, and then the remaining time of each lease."""
+    clock_id, boot_ms, wall_ms, *remaining = header
+    reading = Reading(clock_id, boot_ms, wall_ms)
+    return [Checkpoint(reading, remaining_ms) for remaining_ms in remaining]

@@ -3,17 +3,19 @@
 from collections import deque
 from collections.abc import Iterator
 from itertools import islice
+from math import inf
 from typing import Final
 
-from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send, Sleep, Spawn
+from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.ranges.base.keys import COORDINATION_SPACE, decode_key, encode_key
-from argosy.ranges.routing.router import Router, write_timeout
+from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.leases.checkpoints import LeaseClocks
 from argosy.txn.leases.cleanup import clean_up
 from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, record_id
-from argosy.txn.leases.requests import CheckpointLeases, ExpireLeases
-from argosy.txn.leases.table import LeaseCounters, LeaseEntry, LeaseTable, stored_record
+from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
+from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseCounters, LeaseEntry, LeaseTable, stored_record
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 
@@ -21,9 +23,8 @@ SCAN_PAGE_KEYS: Final = 1_000  # records that a new leader reads in one step
 # The shortest sleep of a reaper. Leases that become due within it share one step and one log entry.
 REAP_INTERVAL_SECONDS: Final = 0.05
 RETRY_SECONDS: Final = 0.5
-# A new leader waits this long before a first checkpoint. Most holders whose renewal was overdue need none by then.
-CHECKPOINT_DELAY_SECONDS: Final = 0.5
-CHECKPOINTS_IN_FLIGHT_MAX: Final = 8
+SETTLE_POLL_SECONDS: Final = 0.001
+STALL_SECONDS: Final = 10.0
 CLEANUPS_MAX: Final = 16  # concurrent cleanups per range
 
 
@@ -33,9 +34,10 @@ class LeaseKeeper(LeaderObserver):
     A node without leases runs no task and sets no timer for them.
     """
 
-    def __init__(self, router: Router, rate_error: float) -> None:
+    def __init__(self, router: Router, clocks: LeaseClocks, rate_error: float) -> None:
         self.counters = LeaseCounters()
         self._router = router
+        self._clocks = clocks
         self._rate_error = rate_error
         self._database: KvDatabase | None = None
         self._tables: list[LeaseTable] = []
@@ -44,6 +46,34 @@ class LeaseKeeper(LeaderObserver):
     def lease_count(self) -> int:
         """The number of leases in the ranges that this node leads, including those that await cleanup."""
         return sum([len(table.entries) for table in self._tables if table.is_current])
+
+    def settle(self) -> Coro[bool]:
+        """Wait until the leases that have ended are cleaned up, and the others have checkpoints (rule E9).
+
+        Returns False if that has stalled, as on a full disk.
+        """
+        for table in self._tables:
+            while table.is_loading and table.is_current:
+                yield Sleep(0.0)
+            now = table.now()
+            ended = [lease_id for lease_id, entry in table.entries.items() if entry.expired or entry.deadline <= now]
+            unstored = sorted(
+                [
+                    each
+                    for each, entry in table.entries.items()
+                    if entry.stored_until == inf or entry.checkpoint_at <= now
+                ]
+            )
+            while unstored and table.machine.cluster_version >= StoreDeadlines.since:
+                yield send_to(table.machine, StoreDeadlines(tuple(unstored[:LEASES_PER_MESSAGE_MAX])))
+                del unstored[:LEASES_PER_MESSAGE_MAX]
+            if not (yield from _await_cleanups(table, ended)):
+                return False
+        return True
+
+    def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
+        """Remember the reading, by which this node can tell the age of that clock's checkpoints (rule E9)."""
+        self._clocks.observe(clock_id, milliseconds)
 
     def now(self) -> float:
         """Return the time on the node's clock."""
@@ -56,11 +86,12 @@ class LeaseKeeper(LeaderObserver):
         first, last = _record_span(machine)
         if first >= last:
             return
-        table = LeaseTable(machine, self._router.now, self._rate_error, self.counters, self._start_reaper)
+        table = LeaseTable(machine, self._clocks, self._rate_error, self.counters, self._start_reaper)
         leader_state.ttl_leases = table
         self._tables = [*[each for each in self._tables if each.is_current], table]
         if next(_record_keys(machine, first, last), None) is not None:
-            machine.start_leader_task(_inherit(table))
+            table.is_loading = True
+            machine.start_leader_task(_load_records(table))
 
     def _start_reaper(self, table: LeaseTable) -> None:
         if self._database is None:
@@ -78,28 +109,20 @@ def _record_keys(machine: RangeStateMachine, first: bytes, last: bytes) -> Itera
         yield decode_key(prefix)
 
 
-def _inherit(table: LeaseTable) -> Coro[None]:
-    """Load the records, and checkpoint the leases that are not renewed meanwhile (rule E8).
-
-    Below cluster version 3 the node refuses the command, and each new leader gives a full TTL.
-    """
-    machine, had_checkpoints = table.machine, bool(table.inherited_deadlines)
-    yield from _load_records(table)
-    table.inherited_deadlines = {}
-    if len(machine.configuration.voters) < 2:
-        return  # No other replica could use a checkpoint.
-    if not had_checkpoints:
-        yield Sleep(CHECKPOINT_DELAY_SECONDS)
-    lease_ids = sorted([lease_id for lease_id, entry in table.entries.items() if entry.inherited])
-    size = LEASES_PER_MESSAGE_MAX
-    pages = [tuple(lease_ids[first : first + size]) for first in range(0, len(lease_ids), size)]
-    while pages and table.is_current:
-        term, version = machine.active_leader_state.term, machine.range_version
-        messages = [CheckpointLeases(page, term) for page in pages[:CHECKPOINTS_IN_FLIGHT_MAX]]
-        del pages[:CHECKPOINTS_IN_FLIGHT_MAX]
-        yield from Gather(
-            tuple([Send(LOCAL_NODE, machine.group_id, version, each, write_timeout(size)) for each in messages])
-        )
+def _await_cleanups(table: LeaseTable, lease_ids: list[int]) -> Coro[bool]:
+    """Wait until the records of leases are gone. Returns False if the node has stopped cleaning up."""
+    progress, deadline = -1, inf
+    while lease_ids:
+        if stored_record(table.machine, lease_ids[-1])[0] is None:
+            lease_ids.pop()
+            continue
+        if progress != table.machine.mvcc.statistics.newest_write:
+            progress = table.machine.mvcc.statistics.newest_write
+            deadline = table.now() + STALL_SECONDS
+        if table.now() > deadline:
+            return False
+        yield Sleep(SETTLE_POLL_SECONDS)
+    return True
 
 
 def _load_records(table: LeaseTable) -> Coro[None]:
@@ -115,6 +138,7 @@ def _load_records(table: LeaseTable) -> Coro[None]:
         for task in machine.background_tasks(table.now()):
             yield Spawn(task)
         if len(keys) <= SCAN_PAGE_KEYS:
+            table.is_loading = False
             return
         first = keys[-1]
         yield Sleep(0.0)
@@ -138,8 +162,8 @@ class Reaper:
             for _ in range(min(len(self._awaiting_cleanup), CLEANUPS_MAX - self._cleaner_count)):
                 yield Spawn(self._clean())
             if versions:
-                yield from self._expire(versions)
-            if due:
+                yield from self._expire_or_store(versions)
+            if due or table.is_loading:
                 yield Sleep(0.0)
             else:  # A lease that is granted meanwhile cannot be due before the shortest TTL has passed.
                 yield Sleep(min(max(table.next_due_at - table.now(), REAP_INTERVAL_SECONDS), TTL_SECONDS_MIN))
@@ -160,14 +184,26 @@ class Reaper:
             else:
                 entry.expired = False
                 versions[lease_id] = version
-                table.schedule(lease_id, entry, table.now() + RETRY_SECONDS)
+                seconds_left = entry.deadline - table.now()
+                pause = seconds_left if 0 < seconds_left < RETRY_SECONDS else RETRY_SECONDS
+                table.schedule(lease_id, entry, table.now() + pause)
         return versions
 
-    def _expire(self, versions: dict[int, int]) -> Coro[None]:
-        """Ask this leader once to expire the leases. Those that remain live are due again after RETRY_SECONDS."""
-        machine, lease_ids = self._table.machine, tuple(sorted(versions))
-        message = ExpireLeases(lease_ids, tuple([versions[lease_id] for lease_id in lease_ids]), False)
-        yield Send(LOCAL_NODE, machine.group_id, machine.range_version, message, write_timeout(len(lease_ids)))
+    def _expire_or_store(self, versions: dict[int, int]) -> Coro[None]:
+        """Ask this leader once to expire the leases that have ended, and for checkpoints of the others.
+
+        Those for which that fails are due again after RETRY_SECONDS.
+        """
+        table, now = self._table, self._table.now()
+        ended = tuple(sorted([lease_id for lease_id in versions if table.entries[lease_id].deadline <= now]))
+        others = tuple(sorted(versions.keys() - ended))
+        if ended:
+            yield send_to(table.machine, ExpireLeases(ended, tuple([versions[lease_id] for lease_id in ended]), False))
+        if others and table.machine.cluster_version >= StoreDeadlines.since:
+            yield send_to(table.machine, StoreDeadlines(others))
+        else:
+            for entry in filter(None, map(table.entries.get, others)):
+                entry.checkpoint_at = now + CHECKPOINT_SECONDS
 
     def _clean(self) -> Coro[None]:
         table = self._table
@@ -178,7 +214,10 @@ class Reaper:
                 yield from clean_up(self._database, lease_id)
             except OPERATION_ERRORS:
                 pass
-            # The next triage drops the entry, or tries again.
-            if table.is_current and table.entries.get(lease_id) is entry:
+            if not table.is_current or table.entries.get(lease_id) is not entry:
+                continue
+            if stored_record(table.machine, lease_id)[0] is None:
+                del table.entries[lease_id]
+            else:  # The next triage drops the entry, or tries again.
                 table.schedule(lease_id, entry, table.now() + RETRY_SECONDS)
         self._cleaner_count -= 1

@@ -1,7 +1,7 @@
 """The commands and queries of TTL leases, and their replies (rules E1, E2, E4 and E8)."""
 
 from collections.abc import Sequence
-from math import ceil
+from math import inf
 from struct import pack
 from typing import ClassVar
 
@@ -11,14 +11,15 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import DEADLINES_VERSION
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.routing.router import write_timeout
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.requests import RangeCommand, RangeQuery
-from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.state_machine import RangeStateMachine, entry_commit_ts
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation.put import admit_put, apply_put
-from argosy.txn.leases.checkpoints import drop_checkpoint, record_checkpoints
+from argosy.txn.leases.checkpoints import checkpoints_in, store_checkpoint
 from argosy.txn.leases.records import (
     LEASE_ID_MAX,
     LEASES_PER_MESSAGE_MAX,
@@ -27,7 +28,7 @@ from argosy.txn.leases.records import (
     is_valid_ttl_ms,
     record_range_key,
 )
-from argosy.txn.leases.table import LeaseTable, stored_record, table_of
+from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseEntry, LeaseTable, stored_record, table_of
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.replies import Committed
 from argosy.txn.protocol.validation import is_valid_txn_id, require
@@ -36,6 +37,7 @@ from argosy.txn.requests.put import batch_puts
 # The client that revokes a lease also cleans up. The leader waits this long, so that the two rarely conflict.
 REVOKER_GRACE_SECONDS = 1.0
 RESUME_RETRY_SECONDS = 0.1
+LONG_TTL_SECONDS = 30.0  # In a cluster, only such a lease gets a checkpoint with its grant.
 
 
 class LeaseIdInUse(BadInput):
@@ -120,11 +122,19 @@ class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
         return _are_within((self.lease_id,), start, end)
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Admit the grant like a put, but in a log entry of its own."""
-        if len(_active_table(machine).entries) >= LEASES_PER_RANGE_MAX:
+        """Admit the grant like a put, but in a log entry of its own, whose header may have a checkpoint."""
+        table = _active_table(machine)
+        if len(table.entries) >= LEASES_PER_RANGE_MAX:
             return Answer(Refused(f"too many leases (the limit is {LEASES_PER_RANGE_MAX}); let more keys share one"))
         outcome = admit_put(machine, request, self.created_ts, record_range_key(self.lease_id), batch_puts)
-        return Proposal(outcome.header) if isinstance(outcome, Proposal) else outcome
+        if not isinstance(outcome, Proposal):
+            return outcome
+        is_worth_storing = self.ttl_ms >= LONG_TTL_SECONDS * 1000 or len(machine.configuration.voters) == 1
+        if not is_worth_storing or machine.cluster_version < DEADLINES_VERSION:
+            return Proposal(outcome.header)
+        reading = table.clocks.read()
+        checkpoint = *reading, reading.ms_until(now + self.ttl_ms / 1000)
+        return machine.propose(request, entry_commit_ts(outcome.header), checkpoint)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
@@ -134,13 +144,16 @@ class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
         is_repeat = machine.mvcc.find_commit_ts(key, self.txn_id, self.created_ts) > 0
         if not is_repeat and stored_record(machine, self.lease_id)[0] is not None:
             return ApplyResult(LeaseExists())
-        drop_checkpoint(machine, self.lease_id)
         result = apply_put(machine, self.txn_id, self.created_ts, key, record.pack(), commit_ts, request_ts)
+        if type(result.reply) is Committed and not is_repeat:
+            store_checkpoint(machine, self.lease_id, checkpoints_in(key_commit_ts)[0] if key_commit_ts else None)
         table = table_of(machine)
         if type(result.reply) is not Committed or table is None:  # Only the leader's reply is ever sent.
             return result
         if not is_repeat:
-            table.add(self.lease_id, record)
+            entry = table.add(self.lease_id, record)
+            if key_commit_ts:
+                entry.on_stored(table.now(), -inf)
             table.counters.granted += 1
         return ApplyResult(LeaseGranted(table.rate_error))
 
@@ -166,7 +179,7 @@ class _AtLeases:
 
 
 class KeepLeasesAlive(_AtLeases, RangeQuery, Message, frozen=True, tag=Tag.KEEP_LEASES_ALIVE):
-    """A query that gives each live lease a full TTL from now on, without a log write (rule E2).
+    """A query that gives each live lease a full TTL from now on, usually without a log write (rule E2).
 
     If `renew` is false, it only reports the deadlines. The reply is LeaseStatus.
     """
@@ -180,21 +193,16 @@ class KeepLeasesAlive(_AtLeases, RangeQuery, Message, frozen=True, tag=Tag.KEEP_
         return _records_access(self.lease_ids) if self.renew else KeyAccess(_record_keys(self.lease_ids))
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """Renew the leases, and answer once none of them has an in-flight write of its record or a checkpoint.
+        """Renew the leases, and answer once none of them has an in-flight write of its record or an old checkpoint.
 
         The renewal comes first, so that one lease that is being expired does not endanger the others.
         """
         table, in_flight = _active_table(machine), machine.active_leader_state.in_flight
         live = [None if entry is None or entry.expired else entry for entry in map(table.find, self.lease_ids)]
         if self.renew:
-            for entry in filter(None, live):
-                entry.deadline = now + entry.ttl_ms / 1000
-                entry.inherited = False
-            held = tuple(
-                [each for each, entry in zip(self.lease_ids, live, strict=True) if entry and entry.checkpointed]
-            )
-            if held:
-                return Wait(("resume", held), _resume(machine, held))
+            entries = {lease_id: entry for lease_id, entry in zip(self.lease_ids, live, strict=True) if entry}
+            if held := _renew(table, entries, request.arrived_at, now):
+                return Wait(("resume", held), _resume(table, held))
         if in_flight:
             for key in map(record_range_key, self.lease_ids):
                 if key in in_flight:
@@ -270,7 +278,7 @@ class ExpireLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.EXPIRE
         record, stored_version = stored_record(machine, lease_id)
         if record is None or record.expired or stored_version != version or machine.mvcc.get_intent(key) is not None:
             return
-        drop_checkpoint(machine, lease_id)
+        store_checkpoint(machine, lease_id, None)
         expired = LeaseRecord(True, record.ttl_ms)
         txn_id = pack(">QQ", lease_id, commit_ts)  # Each expiry counts as a transaction of its own.
         machine.mvcc.put_version(encode_key(key), commit_ts, txn_id, expired.pack())
@@ -290,65 +298,106 @@ class ExpireLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.EXPIRE
         return [key for key, write_ts in writes if write_ts and leader_state.release_write(key, write_ts)]
 
 
-class CheckpointLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.CHECKPOINT_LEASES):
-    """A command by which the leader of `term` tells all replicas the deadlines of inherited leases (rule E8).
+class StoreDeadlines(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.STORE_DEADLINES):
+    """A command that stores a checkpoint of each live lease (rule E8). The reply is Done.
 
-    The entry header holds the remaining milliseconds of each lease, or 0 for one that is left alone. The reply is Done.
+    The entry header holds the checkpoints. A remaining time of 0 marks a lease that is left alone.
     """
 
     lease_ids: tuple[int, ...]
-    term: int
-    since: ClassVar[int] = 3
-    allowed_when_disk_full: ClassVar[bool] = True  # It writes no row.
+    since: ClassVar[int] = DEADLINES_VERSION
+    allowed_when_disk_full: ClassVar[bool] = True  # Each lease has at most one small row.
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Read the deadlines and hold back the keep-alives in one step. A lease gets one checkpoint in each term."""
-        if self.term != machine.active_leader_state.term:
-            return Answer(Done())
+        """Read the deadlines and hold back the keep-alives in one step."""
+        table = _active_table(machine)
+        reading = table.clocks.read()
         remaining_ms = []
-        for entry in map(_active_table(machine).entries.get, self.lease_ids):
-            if entry is None or entry.expired or not entry.inherited:
+        for entry in map(table.find, self.lease_ids):
+            if entry is None or entry.expired or entry.is_storing:
                 remaining_ms.append(0)
             else:
-                entry.inherited, entry.checkpointed = False, True
-                remaining_ms.append(max(1, ceil((entry.deadline - now) * 1000)))
-        return machine.propose(request, 0, remaining_ms) if any(remaining_ms) else Answer(Done())
+                entry.is_storing = True
+                remaining_ms.append(reading.ms_until(entry.deadline))
+        return machine.propose(request, 0, [*reading, *remaining_ms])
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Note the deadlines."""
-        record_checkpoints(machine, self.term, self.lease_ids, key_commit_ts)
+        """Store the checkpoints of the leases that are still live."""
+        table = table_of(machine)
+        for lease_id, checkpoint in zip(self.lease_ids, checkpoints_in(key_commit_ts), strict=True):
+            record = stored_record(machine, lease_id)[0]
+            if not checkpoint.remaining_ms or record is None or record.expired:
+                continue
+            store_checkpoint(machine, lease_id, checkpoint)
+            if table is not None and lease_id in table.entries:
+                until = (checkpoint.reading.boot_ms + checkpoint.remaining_ms) / 1000
+                table.entries[lease_id].on_stored(table.now(), until)
+        return ApplyResult(Done())
+
+
+class CheckpointLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.CHECKPOINT_LEASES):
+    """The checkpoints of releases up to 0.4.0, which stayed in memory. Ignoring them only makes an expiry late."""
+
+    lease_ids: tuple[int, ...]
+    term: int
+    since: ClassVar[int] = 3
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
+        """Do nothing."""
+        return Answer(Done())
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Do nothing."""
         return ApplyResult(Done())
 
 
 class ResumeLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.RESUME_LEASES):
-    """A command that ends the checkpoints of leases, so that they can be renewed (rule E8). The reply is Done."""
+    """A command that erases the checkpoints of leases, so that they can be renewed (rule E8). The reply is Done."""
 
     lease_ids: tuple[int, ...]
     since: ClassVar[int] = 3
-    allowed_when_disk_full: ClassVar[bool] = True  # It writes no row.
+    allowed_when_disk_full: ClassVar[bool] = True  # It adds no row.
 
-    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Propose the command. No checkpoint of these leases may follow it in this term."""
-        for entry in filter(None, map(_active_table(machine).find, self.lease_ids)):
-            entry.inherited = False
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal:
+        """Propose the command."""
         return machine.propose(request)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Forget the deadlines."""
+        """Erase the checkpoints."""
         table = table_of(machine)
         for lease_id in self.lease_ids:
-            drop_checkpoint(machine, lease_id)
+            store_checkpoint(machine, lease_id, None)
             if table is not None and lease_id in table.entries:
-                table.entries[lease_id].checkpointed = False
+                table.entries[lease_id].stored_until = inf
         return ApplyResult(Done())
 
 
-def _resume(machine: RangeStateMachine, lease_ids: tuple[int, ...]) -> Coro[None]:
-    """Ask this leader once to end the checkpoints. The waiting keep-alive is evaluated again afterwards."""
-    message, timeout = ResumeLeases(lease_ids), write_timeout(len(lease_ids))
-    if type((yield Send(LOCAL_NODE, machine.group_id, machine.range_version, message, timeout))) is not Done:
+def send_to(machine: RangeStateMachine, command: ExpireLeases | StoreDeadlines | ResumeLeases) -> Send:
+    """Return the instruction that sends a command once to this replica."""
+    return Send(LOCAL_NODE, machine.group_id, machine.range_version, command, write_timeout(len(command.lease_ids)))
+
+
+def _renew(table: LeaseTable, entries: dict[int, LeaseEntry], arrived_at: float, now: float) -> tuple[int, ...]:
+    """Move the deadlines, and return the leases whose checkpoints would end before what the reply promises."""
+    held = []
+    for lease_id, entry in entries.items():
+        entry.deadline = now + entry.ttl_ms / 1000
+        entry.checkpoint_at = now + CHECKPOINT_SECONDS
+        if entry.checkpoint_at < entry.due_at:
+            table.schedule(lease_id, entry, entry.next_event_at)
+        if entry.is_storing or entry.stored_until < arrived_at + entry.ttl_ms / 1000:
+            held.append(lease_id)
+    return tuple(held)
+
+
+def _resume(table: LeaseTable, lease_ids: tuple[int, ...]) -> Coro[None]:
+    """Ask this leader once to replace the checkpoints. The waiting keep-alive is evaluated again afterwards."""
+    command = StoreDeadlines(lease_ids) if table.clocks.is_alone() else ResumeLeases(lease_ids)
+    if type((yield send_to(table.machine, command))) is not Done:
         yield Sleep(RESUME_RETRY_SECONDS)

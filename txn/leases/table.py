@@ -1,4 +1,4 @@
-"""The deadlines of the TTL leases in one range, which exist only in the memory of its leader (rule E1)."""
+"""The deadlines of the TTL leases in one range, in the memory of its leader (rule E1)."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -9,10 +9,16 @@ from typing import Final
 from argosy.ranges.base.keys import VERSION_SUFFIX, encode_key, version_commit_ts
 from argosy.ranges.state.mvcc import VERSION_VALUE
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.leases.checkpoints import NEW_LEADER_GRACE_SECONDS, take_inherited
+from argosy.txn.leases.checkpoints import LeaseClocks, stored_checkpoint
 from argosy.txn.leases.records import LeaseRecord, record_range_key, unpack_record
 
 HEAP_SLACK: Final = 64  # The heap is rebuilt when it has this many items more than twice the number of leases.
+# A new leader expires no lease sooner than this, so that a holder that could reach no leader has time to renew.
+NEW_LEADER_GRACE_SECONDS: Final = 2.0
+# A new leader waits this long before a first checkpoint. Most holders whose renewal was overdue need none by then.
+CHECKPOINT_DELAY_SECONDS: Final = 0.5
+CHECKPOINT_SECONDS: Final = 60.0  # from a renewal to a checkpoint, and at least between two checkpoints
+CHECKPOINTS_PER_TTL: Final = 100
 
 
 @dataclass(slots=True)
@@ -26,17 +32,32 @@ class LeaseCounters:
 
 
 class LeaseEntry:
-    """A leader's knowledge of one lease. An expired lease keeps its entry until it has been cleaned up."""
+    """A leader's knowledge of one lease. An expired lease keeps its entry until it has been cleaned up.
 
-    __slots__ = ("checkpointed", "deadline", "due_at", "expired", "inherited", "ttl_ms")
+    A keep-alive may promise nothing beyond `stored_until`, and nothing at all while `is_storing` (rule E8).
+    """
+
+    __slots__ = ("checkpoint_at", "deadline", "due_at", "expired", "is_storing", "stored_until", "ttl_ms")
 
     def __init__(self, record: LeaseRecord, deadline: float) -> None:
         self.expired = record.expired
         self.ttl_ms = record.ttl_ms
         self.deadline = deadline
         self.due_at = inf  # when the reaper looks at the lease next
-        self.inherited = False  # This leader has found the lease, and has neither renewed nor checkpointed it.
-        self.checkpointed = False  # A keep-alive must first end the checkpoint of this term (rule E8).
+        self.checkpoint_at = inf
+        self.stored_until = inf
+        self.is_storing = False
+
+    @property
+    def next_event_at(self) -> float:
+        """The time of the expiry or of the next checkpoint."""
+        return min(self.deadline, self.checkpoint_at)
+
+    def on_stored(self, now: float, until: float) -> None:
+        """Note that a checkpoint has been applied."""
+        self.stored_until = until
+        self.is_storing = False
+        self.checkpoint_at = now + max(CHECKPOINT_SECONDS, self.ttl_ms / 1000 / CHECKPOINTS_PER_TTL)
 
 
 class LeaseTable:
@@ -44,8 +65,8 @@ class LeaseTable:
 
     1. An entry is live only if the record is. The commands that write records update the table when they are applied.
     2. A record may lack an entry, until the reaper's scan or a request finds it. It then gets a full TTL (rule E2),
-       or what a checkpoint of the previous leader has left of that (rule E8).
-    3. A keep-alive changes only `deadline`. The heap is ordered by `due_at`, which is corrected when it is reached, so
+       or what its checkpoint has left of that (rule E8).
+    3. A keep-alive rarely touches the heap. That is ordered by `due_at`, which is corrected when it is reached, so
        the cost of a keep-alive does not grow with the number of leases.
     4. `wake_reaper` is called whenever there is work and `has_reaper` is false.
     """
@@ -53,17 +74,18 @@ class LeaseTable:
     def __init__(
         self,
         machine: RangeStateMachine,
-        now: Callable[[], float],
+        clocks: LeaseClocks,
         rate_error: float,
         counters: LeaseCounters,
         wake_reaper: Callable[["LeaseTable"], None],
     ) -> None:
         self.machine = machine
-        self.now = now
+        self.clocks = clocks
+        self.now = clocks.now
         self.rate_error = rate_error
         self.counters = counters
         self.entries: dict[int, LeaseEntry] = {}
-        self.inherited_deadlines = take_inherited(machine)  # of the leases that have no entry yet
+        self.is_loading = False
         self.has_reaper = False
         self._wake_reaper = wake_reaper
         self._heap: list[tuple[float, int]] = []
@@ -78,10 +100,11 @@ class LeaseTable:
         """The earliest time at which `pop_due` may return a lease."""
         return self._heap[0][0] if self._heap else inf
 
-    def add(self, lease_id: int, record: LeaseRecord, limit: float = inf) -> LeaseEntry:
-        """Start a TTL for a live record, which ends no later than `limit`, or schedule an expired one's cleanup."""
-        entry = self.entries[lease_id] = LeaseEntry(record, min(self.now() + record.ttl_ms / 1000, limit))
-        self.schedule(lease_id, entry, self.now() if record.expired else entry.deadline)
+    def add(self, lease_id: int, record: LeaseRecord) -> LeaseEntry:
+        """Start a TTL for a record that was just written, or schedule an expired one's cleanup."""
+        entry = self.entries[lease_id] = LeaseEntry(record, self.now() + record.ttl_ms / 1000)
+        entry.checkpoint_at = self.now() + CHECKPOINT_SECONDS
+        self.schedule(lease_id, entry, self.now() if record.expired else entry.next_event_at)
         return entry
 
     def find(self, lease_id: int) -> LeaseEntry | None:
@@ -90,11 +113,20 @@ class LeaseTable:
         if entry is not None:
             return entry
         record, _ = stored_record(self.machine, lease_id)
-        if record is None:
-            return None
-        limit = max(self.inherited_deadlines.pop(lease_id, inf), self.now() + NEW_LEADER_GRACE_SECONDS)
-        entry = self.add(lease_id, record, limit)
-        entry.inherited = True
+        return None if record is None else self._inherit(lease_id, record)
+
+    def _inherit(self, lease_id: int, record: LeaseRecord) -> LeaseEntry:
+        now, is_alone = self.now(), self.clocks.is_alone()
+        entry = self.entries[lease_id] = LeaseEntry(record, now + record.ttl_ms / 1000)
+        entry.checkpoint_at = now if is_alone else now + CHECKPOINT_DELAY_SECONDS
+        checkpoint = stored_checkpoint(self.machine, lease_id)
+        if checkpoint is not None:
+            remaining = checkpoint.remaining_ms / 1000 - self.clocks.seconds_since(checkpoint.reading)
+            entry.deadline = min(entry.deadline, now + max(remaining, 0.0 if is_alone else NEW_LEADER_GRACE_SECONDS))
+            entry.stored_until = -inf
+            if self.clocks.is_own(checkpoint.reading):
+                entry.checkpoint_at = now + CHECKPOINT_SECONDS
+        self.schedule(lease_id, entry, now if record.expired else entry.next_event_at)
         return entry
 
     def schedule(self, lease_id: int, entry: LeaseEntry, at: float) -> None:
@@ -112,7 +144,7 @@ class LeaseTable:
         self.entries, self._heap = {}, []
 
     def pop_due(self, limit: int) -> list[tuple[int, LeaseEntry]]:
-        """Return up to `limit` leases that are past their deadline or await cleanup. They are no longer scheduled."""
+        """Return up to `limit` leases that are due for expiry, cleanup or a checkpoint, and unschedule them."""
         due: list[tuple[int, LeaseEntry]] = []
         now, heap = self.now(), self._heap
         while heap and heap[0][0] <= now and len(due) < limit:
@@ -120,12 +152,12 @@ class LeaseTable:
             entry = self.entries.get(lease_id)
             if entry is None or entry.due_at != at:
                 continue
-            if entry.expired or entry.deadline <= now:
+            if entry.expired or entry.next_event_at <= now:
                 entry.due_at = inf
                 due.append((lease_id, entry))
             else:
-                entry.due_at = entry.deadline
-                heappush(heap, (entry.deadline, lease_id))
+                entry.due_at = entry.next_event_at
+                heappush(heap, (entry.due_at, lease_id))
         return due
 
 

@@ -8,12 +8,14 @@ from argosy.node.raft.messages import Role
 from argosy.node.replica.replica import Replica
 from argosy.ranges.base.keys import (
     COORDINATION_SPACE,
+    DEADLINE_SUFFIX,
     ETCD_SPACE,
     INTENT_KIND,
     NOTIFICATIONS,
     RECORD_KIND,
     SQL_SPACE,
     USER_SPACE,
+    VERSION_KIND,
     version_commit_ts,
 )
 from argosy.ranges.placement.protocol.admin import ListRanges, ListRangesResponse
@@ -187,7 +189,10 @@ def check_garbage_collected(nodes: Iterable[SimNode], gc_ts: int) -> None:
 
 def _check_rows(node: SimNode, group_id: int, rows: list[tuple[bytes, bytes, bytes]], gc_ts: int) -> None:
     visible_prefix = b""
+    with_values = {prefix for prefix, suffix, row in rows if suffix[0] == VERSION_KIND and not row[0]}
     for prefix, suffix, _ in rows:
+        if suffix == DEADLINE_SUFFIX and prefix in with_values:
+            continue
         leftover = {INTENT_KIND: "an intent", RECORD_KIND: "a transaction or rollback record"}.get(suffix[0], "")
         if leftover or prefix == visible_prefix:
             raise Violation(

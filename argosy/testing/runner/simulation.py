@@ -404,13 +404,13 @@ class Simulation:
     def _build_store(self, node: SimNode) -> Store:
         first, busy_at_start = self.cluster.nodes[0], node.stepper.busy_seconds
         store = build_store(
-            NodeIdentity(CLUSTER_ID, node.node, node.incarnation, node.address, node.locality.labels()),
+            NodeIdentity(CLUSTER_ID, node.node, node.incarnation, node.address, node.locality.labels(), node.boot),
             node.log_store,
             node.state_store,
             Random(self.world.rng.random()).random,
             self.settings,
             node.clock,
-            lambda: self.world.now,
+            lambda: self.world.now + node.wall_offset,
             SavedAddresses(node.saved_routes or ((first.node, first.address),), node.saved_peers, node.save_addresses),
             intent_timeout=self._intent_wait_seconds,
             cold_seconds=self.membership.cold_seconds,

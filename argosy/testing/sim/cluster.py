@@ -52,6 +52,8 @@ class SimNode(SimProcess):
         self.locality = cluster.world.network.place(self, node_id)
         self.disk = SimDisk()
         self.incarnation = 0
+        self.boot = b""  # With a name, the node knows that its clock runs on across a restart.
+        self.wall_offset = 0.0  # the time on its wall clock at the start of the simulation
         self.dead = False
         self.has_latent_corruption = False
         self.was_repaired = False  # whether a start has ever repaired its disk

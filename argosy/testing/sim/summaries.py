@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from argosy.ranges.base.config import TXN_ID_BYTES
-from argosy.ranges.base.keys import INTENT_KIND, VERSION_KIND, version_commit_ts
+from argosy.ranges.base.keys import DEADLINE_SUFFIX, INTENT_KIND, VERSION_KIND, version_commit_ts
 from argosy.ranges.state.mvcc import intent_start_ts, record_start_ts
 from argosy.ranges.state.statistics import NEVER, RangeStatistics, RangeSummary
 from argosy.testing.checkers.history import Violation
@@ -21,6 +21,8 @@ def exact_summary(rows: Iterable[tuple[bytes, bytes, bytes]]) -> RangeSummary:
         size += row_bytes
         if suffix[0] == INTENT_KIND:
             intents.append(intent_start_ts(row))
+        elif suffix == DEADLINE_SUFFIX:
+            continue
         elif suffix[0] != VERSION_KIND:
             garbage.append((record_start_ts(row), row_bytes))
         else:

@@ -216,7 +216,7 @@ class ClusterCatalog:
             return Answer(Refused(f"the placement driver does not accept the query {type(request.message).__name__}"))
         return query(self, request.message)
 
-    def on_become_leader(self, term: int, previous_term: int = 0) -> None:
+    def on_become_leader(self, term: int) -> None:
         """Create the leader state. Its timestamp window starts above those of all earlier leaders (rule O1)."""
         self.leader_state = CatalogLeaderState(term, self._storage.upper_bound(), self.inherited_silence)
         self.cluster_view.update_stats(PD_GROUP_ID, RangeStats(term, self._node, 0, 0))

@@ -110,7 +110,7 @@ class ScriptedMachine:
         self.calls.append(("apply", body, request and request.request_id))
         return self.apply_results.get(body) or ApplyResult(body)
 
-    def on_become_leader(self, term: int, previous_term: int) -> None:
+    def on_become_leader(self, term: int) -> None:
         self.calls.append(("become_leader", term))
 
     def on_step_down(self) -> None:

@@ -11,14 +11,16 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.merge import AdminMerge
-from argosy.txn.leases import cleanup, reaper, table
+from argosy.txn.leases import cleanup
 from argosy.txn.leases import client as client_module
 from argosy.txn.leases.attachments import commit_expiring
+from argosy.txn.leases.checkpoints import stored_checkpoint
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import attachment_key, record_key, record_range_key
 from argosy.txn.leases.renewal import renewal_period
 from argosy.txn.leases.requests import ExpireLeases, GrantLease, KeepLeasesAlive, LeaseIdInUse
 from argosy.txn.protocol.replies import StartTsTooOld
+from tests.simulator import deadline_scenarios
 
 
 @pytest.fixture
@@ -101,7 +103,7 @@ def test_remaining_counts_from_the_request_and_allows_for_clock_drift(cluster, d
     assert lease.core.confirmed_at < db._core.context.clock()
 
 
-def test_a_new_leader_starts_a_full_ttl(cluster, db):
+def test_a_new_leader_starts_a_short_ttl_again(cluster, db):
     db.put("a", "1", lease=db.lease(6, keep_alive=False))
     cluster.run_for(4)
     cluster.crash(cluster.leader("a"))
@@ -145,26 +147,17 @@ def test_a_renewal_after_a_checkpoint_holds_under_the_next_leader(cluster, db):
     db.put("a", "1", lease=lease)
     replace_leader(cluster, "transfer")
     cluster.run_for(15)
-    assert all(each.machine.ttl_checkpoints for each in range_replicas(cluster))
+    assert all(stored_checkpoint(each.machine, lease.id) for each in range_replicas(cluster))
     lease.keep_alive()
     replace_leader(cluster, "crash")
     cluster.run_for(lease.remaining)
     assert "a" in db
 
 
-def test_a_checkpoint_is_void_after_a_leader_that_did_not_know_it(cluster, db, monkeypatch):
-    lease = db.lease(20, keep_alive=False)
-    db.put("a", "1", lease=lease)
-    replace_leader(cluster, "transfer")
-    cluster.run_for(15)
-    monkeypatch.setattr(reaper, "CHECKPOINT_DELAY_SECONDS", 1000.0)
-    with monkeypatch.context() as patched:
-        patched.setattr(table, "take_inherited", lambda machine: {})
-        replace_leader(cluster, "transfer")
-        lease.keep_alive()
-    replace_leader(cluster, "crash")
-    cluster.run_for(lease.remaining)
-    assert "a" in db
+@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("scenario", deadline_scenarios.SCENARIOS)
+def test_stored_deadlines(scenario, seed):
+    deadline_scenarios.SCENARIOS[scenario](seed)
 
 
 def test_a_holder_can_renew_after_an_outage_that_outlasts_the_checkpoint(cluster, db):

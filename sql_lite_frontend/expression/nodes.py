@@ -2,11 +2,14 @@
 
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field, replace
+from itertools import islice
 
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.identity import is_same_value
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
+
+REPEATED_NODES_MAX = 1_000  # Copies of a larger operand would multiply with each level of nested NULLIF or IN.
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -149,6 +152,11 @@ def walk(expression: Expression) -> Iterator[Expression]:
             yield from walk(each)
 
 
+def is_larger(expression: Expression, size: int) -> bool:
+    """Return whether the expression has more than `size` nodes, counting each repetition. It visits no further ones."""
+    return isinstance(expression, Operation) and next(islice(walk(expression), size, None), None) is not None
+
+
 def is_volatile(expression: Expression) -> bool:
     """Return whether two evaluations of the expression for the same row can differ."""
     return isinstance(expression, Operation) and (expression.volatile or any(map(is_volatile, expression.arguments)))
@@ -159,12 +167,17 @@ def calls_table_function(*expressions: Expression) -> bool:
     return any(type(part) is TableCall for each in expressions if is_volatile(each) for part in walk(each))
 
 
+def is_repeatable(value: Expression) -> bool:
+    """Return whether an operand may be copied, which it may unless it is volatile or very large."""
+    return not (is_larger(value, REPEATED_NODES_MAX) or is_volatile(value))
+
+
 def evaluate_once(value: Expression, build: Callable[[Expression], Expression], slot: int = 0) -> Expression:
-    """Return `build(value)`, in which `value` may appear several times but is evaluated only once if it is volatile.
+    """Return `build(value)`, in which `value` may appear several times but is evaluated once unless it is repeatable.
 
     If `build` makes another such call whose result uses both values, the two calls need different slots.
     """
-    if not is_volatile(value):
+    if is_repeatable(value):
         return build(value)
     number = Constant(slot, Type.INTEGER)
     # A grouping set can still replace a column of `value` by NULL.

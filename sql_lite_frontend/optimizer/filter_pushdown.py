@@ -17,6 +17,7 @@ from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import is_bound_by, original_value, transform_up
 from argosy.sql.planner import plan
 
+COPIED_KEYS_MAX = 64  # A condition with more uses of computed group keys stays, or each grouping could multiply it.
 Conjuncts = tuple[Expression, ...]
 
 
@@ -221,11 +222,12 @@ def _push_through(
     mapping: dict[Expression, Expression],
 ) -> plan.Node:
     """Push down the conjuncts whose fields are all in `mapping`, which has their values in the source."""
-    pushable = tuple(
-        conjunct for conjunct in conjuncts if all(each in mapping for each in nodes.referenced_fields(conjunct))
-    )
-    rest = tuple(conjunct for conjunct in conjuncts if conjunct not in pushable)
-    pushed = replace(
-        node, source=push_conjuncts(node.source, tuple(nodes.substitute(each, mapping.get) for each in pushable))
-    )
+    pushable, rest = [], []
+    for conjunct in conjuncts:
+        values = [mapping.get(each) for each in nodes.walk(conjunct) if isinstance(each, Field)]
+        if all(values) and sum(isinstance(each, Operation) for each in values) <= COPIED_KEYS_MAX:
+            pushable.append(nodes.substitute(conjunct, mapping.get))
+        else:
+            rest.append(conjunct)
+    pushed = replace(node, source=push_conjuncts(node.source, tuple(pushable)))
     return plan.with_filter(pushed, conjoin(*rest))

@@ -209,7 +209,7 @@ class Binder:
     def _bind_sharing(self, shared: Sequence[ast.Expression], node: ast.Call) -> Expression:
         """Bind a call that uses some operands several times, so that each volatile one is evaluated once."""
         values = {id(each): self.bind(each) for each in shared}
-        volatile = [key for key, value in values.items() if nodes.is_volatile(value)]
+        volatile = [key for key, value in values.items() if not nodes.is_repeatable(value)]
         if len(volatile) > SHARED_VOLATILES_MAX:
             message = f"a comparison of rows can have at most {SHARED_VOLATILES_MAX} volatile values"
             raise SqlError("54001", message, node.location, "compute the values in a subquery")

@@ -12,6 +12,7 @@ from argosy.sql.planner import plan
 
 EFFORT_MAX = 5_000  # After so many steps, a statement's search tries only the alternatives that it needs to finish.
 PRESORTED_KEYS_MAX = 3  # the longest part of an order that is tried for an incremental sort
+ORDER_NODES_MAX = 256  # A larger key is sorted where it stands. Each projection below could multiply its size.
 
 
 class OrderKey(NamedTuple):
@@ -48,8 +49,10 @@ class Goal(NamedTuple):
         return Goal(order, self.share)
 
     def uses_only(self, fields: Iterable[Field]) -> bool:
-        """Return whether the order depends on nothing but `fields`."""
+        """Return whether the order depends on nothing but `fields`, and is small enough to be passed on."""
         values = [each.value for each in self.order]
+        if any(nodes.is_larger(each, ORDER_NODES_MAX) for each in values):
+            return False
         return nodes.referenced_fields(*values).keys() <= set(fields) and not any(map(nodes.is_volatile, values))
 
 

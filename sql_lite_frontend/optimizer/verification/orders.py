@@ -12,7 +12,7 @@ from argosy.sql.expression.nodes import Expression, Field, Operation, conjoin, s
 from argosy.sql.optimizer.conditions import fixed_values, is_null, negation
 from argosy.sql.optimizer.constant_propagation import equated_fields
 from argosy.sql.optimizer.outer_joins import non_null_fields
-from argosy.sql.optimizer.search.paths import Order, OrderKey, Promise, order_of
+from argosy.sql.optimizer.search.paths import ORDER_NODES_MAX, Order, OrderKey, Promise, order_of
 from argosy.sql.optimizer.verification.errors import invalid_plan
 from argosy.sql.optimizer.visitor import original_value
 from argosy.sql.planner import plan
@@ -83,12 +83,17 @@ def _through(wanted: Sequence[_Key], fields: Iterable[Field], values: Iterable[E
     definitions = dict[Expression, Expression](zip(fields, values, strict=False))
     return [
         _Key(
-            {nodes.substitute(each, definitions.get) for each in key.values},
+            _without_large([nodes.substitute(each, definitions.get) for each in key.values]),
             key.descending,
             key.nulls_first if all(each.nullable for each in key.values) else None,
         )
         for key in wanted
     ]
+
+
+def _without_large(equal_values: Sequence[Expression]) -> set[Expression]:
+    """Drop the values that are too large to have provided an order, unless there are no others."""
+    return {each for each in equal_values if not nodes.is_larger(each, ORDER_NODES_MAX)} or set(equal_values)
 
 
 def _has_order(node: plan.Node, wanted: Sequence[_Key], promises: Mapping[int, Sequence[Promise]]) -> bool:

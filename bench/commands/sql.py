@@ -96,6 +96,35 @@ def sql_bulk(rows: int, runs: int, seed: int, as_json: bool) -> None:
     run_and_print(as_json, lambda progress: run(rows, runs, seed, progress))
 
 
+@click.command(short_help="Measure a quiet application beside a busy one.")
+@click.option(
+    "--work",
+    multiple=True,
+    metavar="KIND",
+    type=click.Choice(["chain", "view", "connections", "logins", "scan", "copy", "insert", "size-limit"]),
+    help="Run only this kind of work.",
+)
+@click.option("--rows", default=60_000, type=click.IntRange(10, 60_000), help="Scan, copy and insert this many rows.")
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Repeat each kind of work for at least this long.")
+@json_option
+def neighbours(work: tuple[str, ...], rows: int, seconds: float, as_json: bool) -> None:
+    """Time the short reads and writes of one user, alone and while another user works on the same node and gateway.
+
+    The kinds of work are a `chain` of WITH queries, new queries on a large `view`, 45 busy `connections`, failing
+    `logins`, a `scan`, a `copy`, an `insert` with casts, and writes beyond a `size-limit`.
+
+    `p99_ratio` compares with the time alone. `longest_wait_cpu_ms` is the most CPU time that the gateway used during one
+    statement. The command fails if that exceeds 250, or if a statement or a login fails.
+    """
+    from argosy.bench.harness.postgres import unmet_requirement
+
+    if reason := unmet_requirement(with_server=False):
+        raise click.ClickException(reason)
+    from argosy.bench.scenarios.neighbours.run import run
+
+    run_and_print(as_json, lambda progress: run(work, rows, seconds, progress))
+
+
 @click.command(short_help="Run a benchmark derived from TPC-C.")
 @nodes_option
 @click.option("--warehouses", default=4, type=click.IntRange(1, 1_000), help="Load this many warehouses per node.")

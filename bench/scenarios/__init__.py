@@ -7,6 +7,7 @@
 - `pgbench`: PostgreSQL's benchmark, compared with PostgreSQL.
 - `tpcc`: a benchmark that is derived from TPC-C, optionally compared with PostgreSQL.
 - `sql_bulk`: statements on a whole table, compared with PostgreSQL.
+- `neighbours`: a quiet application beside the work of a busy one.
 - `cost`: the calls, requests, log entries and syncs of single operations.
 - `contention`: many clients that increment one counter.
 - `bulk`: bulk loading, scans and repair, optionally compared with another release.

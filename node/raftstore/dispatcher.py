@@ -6,19 +6,21 @@ from itertools import filterfalse
 from math import inf
 from typing import TYPE_CHECKING, Any, cast
 
+from argosy.node.admission.deferred import DeferredRequests
 from argosy.node.admission.disk import DiskAdmission, DispatchQueues
 from argosy.node.base.config import (
     DEFERRED_QUERIES_MAX,
     FLUSH_RETRY_SECONDS,
     INBOX_REQUESTS_MAX,
     KEYS_SCANNED_PER_STEP,
+    LARGE_COMMAND_BYTES,
     LEGACY_ENTRY_BYTES_MAX,
     REQUEST_TIMEOUT_SECONDS,
 )
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.disk_messages import DiskReport
 from argosy.node.protocol.messages import OVERLOADED, Busy, GroupNotFound, NotLeader, Refused
-from argosy.node.protocol.requests import QueryRequest, ServiceRequest
+from argosy.node.protocol.requests import CommandRequest, QueryRequest, ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.proxy import ProxyRequest, serve_proxy_request
 from argosy.node.replica.admin import handle_admin_request
@@ -30,6 +32,7 @@ if TYPE_CHECKING:
     from argosy.node.replica.replica import Replica
 
 CLOSED_CONNECTIONS_MAX = 4_096
+WRITTEN_ROW_KEYS = 4  # Writing a row counts as scanning this many keys.
 ORACLE_SILENT_SECONDS = 5.0  # for which requests are refused after a fetch of timestamps has failed
 ORACLE_PROBE_SECONDS = 0.25  # between the fetches during that time
 NO_ORACLE = Busy(
@@ -58,7 +61,7 @@ class Dispatcher(DispatchQueues):
        cannot invalidate a check (rule L4).
     3. A long query starts only while the step has scanned fewer than KEYS_SCANNED_PER_STEP keys, and otherwise goes to
        `deferred`. Without this limit, a burst of scans would run in a single step, and leases would expire before it
-       ended.
+       ended. Large commands share that budget. The senders of deferred requests take turns.
     """
 
     def __init__(
@@ -73,7 +76,7 @@ class Dispatcher(DispatchQueues):
         self._services = {ProxyRequest: self._proxy, DiskReport: self.disk.on_report, **services}
         self._fetch_timestamps = fetch_timestamps
         self.timestamp_shares: list[TimestampShare] = []
-        self.deferred: list[Request] = []
+        self.deferred = DeferredRequests()
         self._batched_count = 0
         self._last_sync_step = -1  # The step in which the log store last reported a sync.
         self.follower_reads = FollowerReads(store)
@@ -123,23 +126,35 @@ class Dispatcher(DispatchQueues):
         )
 
     def try_defer(self, request: Request) -> bool:
-        """Defer a long query to the next step, or reject it if too many wait. Returns False if it is not long."""
+        """Defer a long query to a later step. If too many wait, one is rejected. Returns False if it is not long."""
         if not cast(QueryRequest, request.message).is_long:
             return False
-        if len(self.deferred) < DEFERRED_QUERIES_MAX:
-            self.deferred.append(request)
-        else:
-            self._store.reply(request, OVERLOADED)
+        self._defer(request)
         return True
 
+    def _defer(self, request: Request) -> None:
+        self.deferred.add(request)
+        if self.deferred.count > DEFERRED_QUERIES_MAX:
+            self._store.reply(self.deferred.pop_excess(), OVERLOADED)
+
+    def _defer_bulk_write(self, request: Request) -> bool:
+        """Defer a large command and return True, or else count its rows against the budget of this step."""
+        if self._store.keys_scanned >= KEYS_SCANNED_PER_STEP and self.deferred.count < DEFERRED_QUERIES_MAX:
+            self._defer(request)
+            return True
+        self._store.keys_scanned += WRITTEN_ROW_KEYS * (cast(CommandRequest, request.message).row_count or 0)
+        return False
+
     def resume_deferred(self) -> None:
-        """Dispatch the queries that the previous step deferred, ahead of newer requests."""
-        requests, self.deferred = self.deferred, []
-        for request in requests:
-            if self._store.keys_scanned < KEYS_SCANNED_PER_STEP:
-                self.dispatch(request)
-            else:  # A dispatch would only probe its pages again.
-                self.deferred.append(request)
+        """Dispatch the requests that earlier steps deferred, ahead of newer ones, until the budget is spent."""
+        store = self._store
+        for _ in range(self.deferred.count):
+            before = store.keys_scanned
+            if before >= KEYS_SCANNED_PER_STEP:
+                return
+            request = self.deferred.pop_next()
+            self.dispatch(request)
+            self.deferred.charge(request, store.keys_scanned - before)
 
     def on_log_synced(self) -> None:
         """Record a log sync, which lets this step release batched commands even if the log store is still busy."""
@@ -197,7 +212,10 @@ class Dispatcher(DispatchQueues):
             self._store.reply(request, Busy())
         elif kind == "service":
             self._run_service(request)
-        elif self.disk.active and kind == "command" and self.disk.intercept(request):
+        elif kind == "command" and (
+            (len(request.body) >= LARGE_COMMAND_BYTES and self._defer_bulk_write(request))
+            or (self.disk.active and self.disk.intercept(request))
+        ):
             return
         elif kind == "command" and (
             self._store.log_batcher.is_busy

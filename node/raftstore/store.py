@@ -139,7 +139,7 @@ class Store(StoreContext):
     @property
     def wake_at(self) -> float:
         """The time at which `step` must be called even if no event arrives, in seconds of the node's clock."""
-        if self._has_pending_sends or self._resumptions or self._apply_queue or self.dispatcher.deferred:
+        if self._has_pending_sends or self._resumptions or self._apply_queue or self.dispatcher.deferred.count:
             return self.now
         earliest = self.coroutines.wake_at
         if self.outbox.detector.wake_at < earliest:
@@ -203,7 +203,7 @@ class Store(StoreContext):
         self.processed = []
         if self._apply_queue:
             self._apply_committed()
-        if self.dispatcher.deferred:
+        if self.dispatcher.deferred.count:
             self.dispatcher.resume_deferred()
         self.admission.is_light_step = len(events) <= LIGHT_STEP_EVENTS
         for event in events:

@@ -32,10 +32,11 @@ class StatementCache(OrderedDict[Any, Any]):
     def add(self, key: Any, value: Any, text: str, capacity: int) -> None:
         """Cache `value`, which was derived from `text`, and keep at most `capacity` entries.
 
+        A value that can be larger than its text suggests, as a plan can, states its size in `held_bytes`.
         The new entry stays until the next `add` or `trim` even if it is too large, because it is about to be used.
         """
         self.discard(key)
-        size = ENTRY_BYTES + len(text) * TREE_BYTES_PER_CHAR
+        size = ENTRY_BYTES + max(len(text) * TREE_BYTES_PER_CHAR, getattr(value, "held_bytes", 0))
         if len(self) >= capacity:
             self.discard(next(iter(self)))
         self._make_room(size)

@@ -31,8 +31,6 @@ from argosy.sql.planner import plan
 Accumulator = Count | DistinctAggregate
 Groups = dict[Row, list[Accumulator]]  # the accumulators of each key
 
-LONG_COLLECTION = 10_000  # Sorting and combining more values than this takes longer than a few turns.
-
 
 class CompiledAggregation:
     """The generated functions of a GroupBy node."""
@@ -71,8 +69,6 @@ class HashAggregate:
         if self._output is None:
             groups = yield from self._aggregate()
             execution, batches = self._execution, _result_batches(groups, self._memory)
-            if self._collected_count > LONG_COLLECTION and execution.workspace.run_in_thread is not None:
-                batches = iter((yield from execution.workspace.compute(partial(list, batches), is_long=True)))
             if self._overflow is None and len(groups) <= BATCH_ROWS:
                 self._output, self.exhausted = Append(), True
                 return next(batches, None)

@@ -7,6 +7,7 @@ from typing import assert_never
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.user_types import nested_types
+from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
@@ -56,6 +57,7 @@ from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.txn.client.transaction import KvTransaction
 
 
+@pausable
 def prepare(
     statement: Planned,
     tables: Tables,
@@ -130,6 +132,7 @@ def _uninstrumented(_: plan.Node, factory: OperatorFactory) -> OperatorFactory:
     return factory
 
 
+@pausable
 def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninstrumented) -> Executable:
     """Compile a plan. `instrument` can wrap the operator factory of each node."""
 
@@ -219,6 +222,7 @@ def _changes_a_key(update: plan.Update) -> bool:
     return any(each.id in key_ids for each in changed) or any(each.unique or each.deferral for each in update.indexes)
 
 
+@pausable
 def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
     """Compile the plan of a write for `executemany`."""
     executable = compile_plan(prepared)
@@ -336,6 +340,7 @@ def load_named_tables(names: Sequence[str], schema: Schema, transaction: KvTrans
     return tables
 
 
+@pausable
 def table_names(statement: object) -> list[str]:
     """Return the distinct names of the tables in a statement."""
     return list(dict.fromkeys(_table_names(statement)))

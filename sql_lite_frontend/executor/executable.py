@@ -80,6 +80,12 @@ class Executable:
         writers = draws or any(each.writer for each in self.init_plans)
         self.reads_before_effects = not (writers or self.prepared.uses_session)
 
+    @property
+    def held_bytes(self) -> int:
+        """The estimated memory of the plan and its variants."""
+        others = [each.prepared for each in self.variants.values() if each.prepared is not self.prepared]
+        return sum([each.held_bytes for each in others], self.prepared.held_bytes)
+
     def class_of(self, params: Row, state: TransactionState) -> tuple[int, ...]:
         """Return the key in `variants` for the values of an execution."""
         prepared = self.prepared

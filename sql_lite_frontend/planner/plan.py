@@ -10,6 +10,8 @@ from dataclasses import dataclass, field, is_dataclass, replace
 from typing import Literal
 
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
+from argosy.sql.base.memory import estimate_row_bytes
+from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
@@ -826,7 +828,7 @@ def contains(node: Root, kind: type[Node]) -> bool:
 
 
 def _contents(part: object) -> Iterator[object]:
-    """Yield the nodes of a plan, or of any part of one, and its operations and parameters at all depths."""
+    """Yield the nodes of a plan, or of any part of one, and its expressions other than fields at all depths."""
     stack = [part]
     while stack:
         each = stack.pop()
@@ -835,14 +837,31 @@ def _contents(part: object) -> Iterator[object]:
         elif isinstance(each, Operation):
             yield each
             stack += each.arguments
-        elif isinstance(each, Parameter):
+        elif isinstance(each, Parameter | Constant):
             yield each
         elif not isinstance(each, _OPAQUE) and is_dataclass(each):
             yield each
             stack += [getattr(each, name) for name in each.__dataclass_fields__ if not name.endswith("fields")]
 
 
-_OPAQUE = (Field, Constant, Table, Index)
+_OPAQUE = (Field, Table, Index)
+NODE_BYTES = 1_500  # of a plan node or an aggregate, with its generated function
+OPERATION_BYTES = 400  # with its generated code
+
+
+@pausable
+def estimate_bytes(part: object) -> int:
+    """Estimate the memory of a compiled plan. Views, WITH queries and folded constants make it far exceed its text."""
+    size = 0
+    for each in _contents(part):
+        if isinstance(each, Constant | Parameter):
+            size += estimate_row_bytes((each.value,) if isinstance(each, Constant) else ())
+        elif isinstance(each, Operation):
+            size += OPERATION_BYTES
+        else:
+            fields = each.all_fields if isinstance(each, Scan) else each.fields if isinstance(each, Project) else ()
+            size += NODE_BYTES + estimate_row_bytes(()) * len(fields)
+    return size
 
 
 def is_volatile(part: object) -> bool:
@@ -908,6 +927,7 @@ class PreparedPlan:
     hidden_table: str = ""  # the name of a table whose rows row-level security hides
     names_user_type: bool = False  # whether a cast or a parameter has an enum type, a composite type or a domain
     measures: tuple[Measure, ...] = ()  # the estimates that depend on the values of the parameters
+    held_bytes: int = 0  # the result of `estimate_bytes`, for the plan of a client's statement
 
     @property
     def write(self) -> Write:

@@ -1,13 +1,11 @@
 """The SQL engine of PostgreSQL connections."""
 
 from collections.abc import Callable
-from functools import cached_property, partial
+from functools import cached_property
 
-from argosy.node.base.coroutine import Coro
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
-from argosy.sql.executor.spill.workspace import RunElsewhere as RunElsewhere
 from argosy.sql.parser.pg_query.script import PostgresStatement, parse_script
 from argosy.sql.postgres.listening import Feed
 from argosy.sql.postgres.templates import Templates
@@ -65,8 +63,7 @@ class PostgresEngine(SqlEngine):
         self._scripts.trim()
         self.schemas.latest.plans.trim()
 
-    def parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
-        """Let `run` parse a long text, so that a `parse_script` that follows at once is quick. Raises SqlError."""
+    def parse_ahead(self, text: str) -> None:
+        """Parse a long text, so that a `parse_script` that follows at once is quick. Raises SqlError."""
         if text not in self._scripts:
-            script = yield from run(partial(parse_script, text))
-            self._scripts.add(text, script, text, STATEMENT_CACHE_SIZE)
+            self._scripts.add(text, parse_script(text), text, STATEMENT_CACHE_SIZE)

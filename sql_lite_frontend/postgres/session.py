@@ -22,7 +22,7 @@ from argosy.sql.postgres.commands.databases import require_own_database
 from argosy.sql.postgres.commands.handlers import Commands
 from argosy.sql.postgres.copying import CopyIn
 from argosy.sql.postgres.cursors import Cursor
-from argosy.sql.postgres.engine import PostgresEngine, RunElsewhere
+from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.portals import NamedObjects, Portal
 from argosy.sql.postgres.state import PostgresState
@@ -35,6 +35,7 @@ from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR, LoginSettings
 from argosy.txn.protocol.errors import LockLost
 
 T = TypeVar("T")
+GRAMMAR_BYTES_PER_CHAR = 150  # the memory of the grammar's own tree, which is freed after its translation
 _SELF_CONTAINED = (Kind.QUERY, Kind.WRITE, Kind.CONTROL)  # These open no implicit transaction, and retry by themselves.
 
 
@@ -94,17 +95,18 @@ class PostgresSession:
             return [PostgresStatement(TemplateUse(text, *match), 0, text, 0, source.tag, source.databases)]
         return self._parse(text)
 
-    def parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
-        """Do the slow part of a `parse` or `prepare` that follows at once, without holding up other sessions."""
+    def parse_ahead(self, text: str) -> Coro[None]:
+        """Do the slow part of a `parse` or `prepare` that follows at once, within the budget of memory."""
         self._start_statement()
-        return self._for_client(self._parse_ahead(text, run), 0)
+        return self._for_client(self._parse_ahead(text), 0)
 
-    def _parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
+    def _parse_ahead(self, text: str) -> Coro[None]:
         """Wait until there is memory for the tree. It stays reserved until the next long text, or the next answer."""
         self._tree_memory.release()
         yield from self._engine.workspace.pool.wait_for_room()
-        self._tree_memory.add_bytes(len(text) * TREE_BYTES_PER_CHAR)
-        yield from self._engine.parse_ahead(text, run)
+        self._tree_memory.add_bytes(len(text) * (TREE_BYTES_PER_CHAR + GRAMMAR_BYTES_PER_CHAR))
+        self._engine.parse_ahead(text)
+        self._tree_memory.add_bytes(-len(text) * GRAMMAR_BYTES_PER_CHAR)
 
     def _parse(self, text: str) -> list[PostgresStatement]:
         try:

@@ -17,6 +17,7 @@ from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_bulk_plan, prepare
@@ -39,6 +40,7 @@ from argosy.txn.access.privileges import INSERT
 from argosy.txn.client.transaction import KvTransaction
 
 
+@pausable
 def _is_literal_insert(statement: Statement | None) -> TypeGuard[ast.Insert]:
     """Return whether the statement is an INSERT of rows of literals, without ON CONFLICT and RETURNING."""
     if not isinstance(statement, ast.Insert) or not statement.rows or statement.conflict or statement.returning:

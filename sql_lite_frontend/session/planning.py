@@ -15,6 +15,7 @@ from argosy.sql.base.datatypes.builtin.enums import UnresolvedTypeError, enum_of
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import HeldError, SqlError
+from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Row
 from argosy.sql.base.settings import Settings
 from argosy.sql.base.types import Type, TypeInfo
@@ -36,7 +37,7 @@ from argosy.sql.parser.statement import Statement
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import UnboundCallError
 from argosy.sql.planner.context import Tables
-from argosy.sql.planner.plan import PreparedPlan
+from argosy.sql.planner.plan import PreparedPlan, estimate_bytes
 from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.routines.functions import load_functions
 from argosy.sql.planner.stored.enums import resolve_types
@@ -48,7 +49,6 @@ from argosy.sql.storage.catalog import PlanKey, Schema, View
 PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete | ast.WithWrites
 VARIANTS_MAX = 16  # plans of one statement
 VARIANT_CHARS_MAX = 16 << 10  # their number times the length of the statement
-LONG_PLANNING_CHARS = 8 << 10  # Planning takes a few microseconds for each character.
 
 
 def plan_key(parsed: CachedStatement, params: Row, settings: Settings) -> PlanKey:
@@ -79,6 +79,9 @@ def plan_variant(
         if variants and len(variants) >= min(VARIANTS_MAX, VARIANT_CHARS_MAX // len(parsed.text)):
             del variants[next(iter(variants))]
         variants[key] = variant
+        cache_key = plan_key(parsed, params, state.session.settings)
+        if schema.plans.get(cache_key) is cached:
+            schema.cache_plan(cache_key, cached)  # The entry has grown.
 
     return (yield from schema.fill(state.transaction, _build_plan(parsed, params, schema, state), keep))
 
@@ -131,17 +134,16 @@ def _build_plan(
     parsed: CachedStatement, params: Row | None, schema: Schema, state: TransactionState
 ) -> Coro[Executable]:
     param_types = parameter_types(params or ()) if parsed.param_types is None else parsed.param_types
-    is_long = len(parsed.text) > LONG_PLANNING_CHARS
     try:
         prepared = yield from prepare_statement(
-            parsed.statement, parsed.param_spec, schema, state, param_types, is_long, parsed.for_client, params
+            parsed.statement, parsed.param_spec, schema, state, param_types, parsed.for_client, params
         )
     except SqlError as error:
         if error.state != "42883" or parsed.dialect is not Dialect.ARGOSY:
             raise
         unknown = error.with_traceback(None)
     else:
-        return (yield from state.workspace.compute(partial(_compile, prepared, parsed.dialect), is_long))
+        return _compile(prepared, parsed.dialect)
     name = unknown.message.removeprefix("function ").removesuffix(" does not exist")
     if name in (yield from load_functions(schema, state.transaction)).bare_names:
         message = f"{name} is a stored function, which only PostgreSQL's dialect can call"
@@ -149,6 +151,7 @@ def _build_plan(
     raise unknown
 
 
+@pausable
 def _compile(prepared: PreparedPlan, dialect: Dialect) -> Executable:
     if not rules_of(dialect).reports_column_origins:
         return compile_plan(prepared)
@@ -168,19 +171,16 @@ def prepare_statement(
     schema: Schema,
     state: TransactionState,
     param_types: Sequence[TypeInfo],
-    is_long: bool = False,
     for_client: bool = True,
     params: Row | None = None,
 ) -> Coro[PreparedPlan]:
-    """Load the tables of a statement and plan it for `params`, if known. `is_long` is as in `Workspace.compute`."""
+    """Load the tables of a statement and plan it for `params`, if known."""
     if not isinstance(statement, PLANNED_STATEMENTS):
         raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
-    compute = state.workspace.compute
     if not (path := (yield from state.search_path(schema))).is_public:
-        uses = yield from compute(partial(uses_in, statement), is_long)
-        found = yield from find_uses(uses, path, schema, state.transaction)
-        statement = yield from compute(partial(with_names, statement, found), is_long)
-    names = yield from compute(partial(table_names, statement), is_long)
+        found = yield from find_uses(uses_in(statement), path, schema, state.transaction)
+        statement = with_names(statement, found)
+    names = table_names(statement)
     for name in names:
         path.require_accessible(name)
     statement, tables = yield from _with_tables(statement, names, schema, state)
@@ -194,7 +194,7 @@ def prepare_statement(
     try:
         while True:  # Few statements name a user's type or function, so those are loaded on demand.
             try:
-                prepared = yield from compute(plan, is_long)
+                prepared = plan()
                 break
             except (UnresolvedTypeError, UnboundCallError) as error:
                 held = HeldError(error)
@@ -206,10 +206,10 @@ def prepare_statement(
                 raise held.take()
             del held
         if (yield from is_outdated(prepared, state)):  # Only planning shows which statistics matter.
-            prepared = yield from compute(plan, is_long)
+            prepared = plan()
     except RecursionError:
         raise SqlError("54001", "statement has too many joins in nested queries", hint="split it up") from None
-    return replace(prepared, names_user_type=True) if has_types else prepared
+    return replace(prepared, names_user_type=has_types, held_bytes=estimate_bytes((prepared.root, prepared.init_plans)))
 
 
 def _with_tables(

@@ -46,7 +46,7 @@ __all__ = ["Check", "Column", "ForeignKey", "Index", "Sequence", "Table", "View"
 
 T = TypeVar("T")
 Inputs = TypeVarTuple("Inputs")
-PlanKey = tuple[str, Hashable]  # the text by whose length the entry is counted, and all else that has gone into it
+PlanKey = tuple[str, Hashable]  # the text of the statement, and all else that has gone into its plan
 SCHEMA_CACHE_SIZE = 4
 DERIVED_MAX = 8_192  # the results of `Schema.derived` that one catalog version keeps
 

@@ -101,10 +101,9 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "threading": (
         "argosy/backup/storage/s3.py",
         "node/storage/state/cold/fetcher.py",
-        "sql_lite_frontend/functions/pg_library/long_matches.py",
+        "sql_lite_frontend/base/pausing.py",
         "argosy/testing/asyncio_loop.py",
         "sql_lite_frontend/base/stacks.py",
-        "sql_lite_frontend/parser/pg_query/library.py",
         "node/storage/log/store.py",
         "node/base/fork.py",
         "node/base/interrupts.py",
@@ -129,7 +128,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "queue": (
         "argosy/backup/storage/s3.py",
         "node/storage/state/cold/fetcher.py",
-        "sql_lite_frontend/functions/pg_library/long_matches.py",
         "sql_lite_frontend/base/stacks.py",
         "node/storage/log/store.py",
         "node/transport/resolver.py",

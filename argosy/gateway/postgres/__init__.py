@@ -6,13 +6,13 @@ The drivers, under trio:
 - `connection`: one logged-in client, with its timers and its cancellation.
 - `login`: the startup of a connection, up to the proof of its password.
 - `siblings`: shares the connections and the cancel requests with the machine's other workers.
-- `threads`: the long work that cannot pause, such as parsing and planning a large statement.
-- `preemption`: the turns of long statements, and pauses inside slow expressions.
+- `preemption`: the turns of long statements, and pauses inside planning and slow expressions.
 - `housekeeping`: returns memory to the system when the process is idle.
 
 The logic, without I/O:
 
 - `backend`: the state of a connection. It answers messages, and repeats them after a conflict.
+- `shares`: the order in which users and their connections get their turns.
 - `activity`: the sessions' states, the statistics of their statements, and the log of slow ones.
 - `databases`: the database and the stored settings that a login gets.
 - `roles`: the limits that a user's SQL role puts on its logins and its plans.

@@ -25,7 +25,7 @@ from argosy.sql.postgres.session import PostgresSession
 
 OUTPUT_BYTES: Final = 64 << 10  # More answers than this are sent, after which a conflict is reported.
 REPLAY_BYTES_MAX: Final = 4 << 20  # the messages of a transaction that are kept for a retry
-LONG_TEXT_CHARS: Final = 16 << 10  # A longer text is parsed in a thread. A mebibyte takes seconds.
+LONG_TEXT_CHARS: Final = 16 << 10  # A longer text waits for memory before it is parsed. A mebibyte takes seconds.
 STEPS_PER_TURN: Final = 32  # Other connections run after this many steps.
 
 # The steps into which a Query is divided.
@@ -46,9 +46,6 @@ class Link(Protocol):
 
     def send(self, data: bytearray) -> Coro[None]:
         """Take output at once, and then wait until the client has room for more."""
-
-    def run_in_thread(self, function: Callable[[], Any]) -> Coro[Any]:
-        """Return the result of a function, and let other connections run meanwhile."""
 
     def set_statement_timer(self, seconds: float) -> None:
         """Cancel the running statement after `seconds`. With 0, stop the timer."""
@@ -306,7 +303,8 @@ class Backend:
         text = frontend.read_string(body, self._formats.encoding)
         self._tracker.begin(text)
         if len(text) > LONG_TEXT_CHARS:
-            yield from self._session.parse_ahead(text, self._link.run_in_thread)
+            self._set_timer(self._session.state.settings.statement_timeout)
+            yield from self._session.parse_ahead(text)
         statements = self._session.parse(text)
         self._steps.appendleft((_END_OF_QUERY, b""))
         if not statements:
@@ -341,7 +339,7 @@ class Backend:
         text = decode_text(data, self._formats.encoding)
         self._tracker.begin(text)
         if len(text) > LONG_TEXT_CHARS:
-            yield from self._session.parse_ahead(text, self._link.run_in_thread)
+            yield from self._session.parse_ahead(text)
         yield from self._session.prepare(decode_text(name, self._formats.encoding), text, type_oids)
         self._output += out.PARSE_COMPLETE
 

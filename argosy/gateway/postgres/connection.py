@@ -22,7 +22,6 @@ from argosy.gateway.postgres.backend import Backend
 from argosy.gateway.postgres.framing import MESSAGE_BYTES_MAX
 from argosy.gateway.postgres.login import Client
 from argosy.gateway.postgres.preemption import Preemption
-from argosy.gateway.postgres.threads import Threads, set_signal
 from argosy.node.base.clock import Clock, wall_time
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.base.errors import SqlError
@@ -45,15 +44,13 @@ class Shared:
 
     gateway: Gateway
     logins: Logins
+    preemption: Preemption
     input_bytes: int = 0
     input_limit: float = field(init=False)
-    threads: Threads = field(init=False)
     monitor: Monitor = field(init=False)
-    preemption: Preemption = field(default_factory=Preemption)
 
     def __post_init__(self) -> None:
         self.input_limit = max(INPUT_BYTES_MAX * self.gateway.config.memory_scale, MESSAGE_BYTES_MAX)
-        self.threads = Threads(self.gateway.runner)
         self.monitor = Monitor(self.gateway.config.node, self.gateway.log, Clock().now, wall_time)
 
     def log_internal_error(self, error: Exception) -> None:
@@ -69,7 +66,8 @@ class Connection:
 
     def __init__(self, shared: Shared, channel: Channel, client: Client, session: PostgresSession, key: bytes) -> None:
         self.key, self.user = key, session.backend.user_number
-        self.log_internal_error, self.run_in_thread = shared.log_internal_error, shared.threads.run
+        self.log_internal_error = shared.log_internal_error
+        self._share = shared.preemption.turns.new_connection(client.name)
         self._shared, self._channel, self._client, self._session = shared, channel, client, session
         self.engine = session.engine
         self._tracker = Tracker(shared.monitor, session)
@@ -230,7 +228,7 @@ class Connection:
 
     def _work(self) -> Coro[None]:
         try:
-            yield from self._shared.preemption.wrap(self._backend.process(), self._tracker.observe)
+            yield from self._shared.preemption.wrap(self._backend.process(), self._tracker.observe, self._share)
             if self._session.state.settings.has_idle_timeout:
                 self._start_idle_timer()
         except Exception as error:
@@ -266,7 +264,7 @@ class Connection:
     def _wake_worker(self) -> None:
         drained, self._drained = self._drained, None
         if drained is not None:
-            self._shared.gateway.runner.spawn(set_signal(drained))
+            self._shared.gateway.runner.spawn(_set_signal(drained))
 
     # -- Timeouts ----------------------------------------------------------------------------------------------------
 
@@ -297,3 +295,9 @@ class Connection:
                 on_timeout, self._timer = self._on_timeout, trio.CancelScope()
                 self._set_timer(inf, None)
                 on_timeout()
+
+
+def _set_signal(signal: Signal) -> Coro[None]:
+    """Set a signal from a coroutine, because only then does its waiter wake at once."""
+    signal.set()
+    yield from ()

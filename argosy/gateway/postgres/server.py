@@ -21,7 +21,7 @@ from argosy.gateway.postgres.connection import CONNECTION, Connection, Shared
 from argosy.gateway.postgres.databases import Databases
 from argosy.gateway.postgres.housekeeping import return_memory
 from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
-from argosy.gateway.postgres.preemption import GreenletStack
+from argosy.gateway.postgres.preemption import GreenletStack, Preemption
 from argosy.gateway.postgres.roles import connections_allowed, forget_outdated_plans, require_connect
 from argosy.gateway.postgres.siblings import KEY_BYTES, PID_BYTES, Siblings
 from argosy.node.base.clock import Clock, wall_time
@@ -86,11 +86,12 @@ class _Server:
 
     def __init__(self, gateway: Gateway, is_public: bool) -> None:
         tls_dir = gateway.config.tls_dir
-        self._shared, self._is_public = Shared(gateway, Logins(gateway)), is_public
+        self._is_public = is_public
         self._certificate = None if tls_dir is None else ServerCertificate(tls_dir, [ALPN_PROTOCOL])
         self.siblings = Siblings(gateway.config.workers)
         self._workspace = system_workspace(self.siblings.count, gateway.config.memory_scale)
-        self._workspace.clock, self._workspace.run_in_thread = Clock().now, self._shared.threads.run
+        self._workspace.clock = Clock().now
+        self._shared = Shared(gateway, Logins(gateway), Preemption(self._workspace, Clock().now))
         self._workspace.new_stack = GreenletStack
         self._started_at = wall_time()
         self._databases = Databases(gateway.config.postgres_defaults)

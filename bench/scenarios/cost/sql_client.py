@@ -1,7 +1,6 @@
 """A PostgreSQL client that is joined to the gateway's protocol code without a socket. All values are text."""
 
-from collections.abc import Callable, Iterator
-from typing import TypeVar
+from collections.abc import Iterator
 
 from argosy.bench.results.errors import BenchFailed
 from argosy.gateway.base.log import Log
@@ -14,7 +13,6 @@ from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.txn.client.database import KvDatabase
 
-T = TypeVar("T")
 Rows = list[list[str]]
 EMPTY_LIST = bytes(2)  # of parameter types or of formats
 
@@ -28,10 +26,6 @@ class _MemoryLink:
     def send(self, data: bytearray) -> Coro[None]:
         self.output += data
         yield from ()
-
-    def run_in_thread(self, function: Callable[[], T]) -> Coro[T]:
-        yield from ()
-        return function()
 
     def set_statement_timer(self, seconds: float) -> None:
         assert not seconds, "the benchmark sets no timeout"

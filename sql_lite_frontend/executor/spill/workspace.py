@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from io import BytesIO
 from sys import maxsize
-from typing import IO, Protocol, TypeVar
+from typing import IO, TypeVar
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.limits import BATCH_WORK, OPERATOR_MEMORY_MAX, SPILL_BYTES_MAX, TOTAL_MEMORY_MAX, WORK_PER_STEP
@@ -14,15 +14,6 @@ from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
 RowMapper = Callable[[list[T], Sequence[Value]], Rows]
-
-
-class RunElsewhere(Protocol):
-    """A way to call a function outside the event loop."""
-
-    def __call__(self, function: Callable[[], T], /) -> Coro[T]:
-        """Return the result of the function."""
-        ...
-
 
 TURN_SECONDS = 0.004
 FIRST_SLICE_ROWS = 16
@@ -38,8 +29,7 @@ class Workspace:
     `disk_limit` applies to all open files together, whose size is `disk_used`.
 
     A host whose event loop serves other clients sets `clock`. Statements then pause after a length of time, however
-    expensive their rows are, and otherwise after a number of rows. Such a host also sets `run_in_thread`, for long work
-    that cannot pause.
+    expensive their rows are, and otherwise after a number of rows. Such a host may change `turn_seconds`.
     """
 
     slice_rows: int | None = None  # The simulator sets it to make the slices of a pushed-down scan smaller.
@@ -58,7 +48,7 @@ class Workspace:
         self.disk_used = 0
         self.held_limit = maxsize  # A memory budget lowers the limit for the rows of one operator that cannot spill.
         self.clock: Callable[[], float] | None = None
-        self.run_in_thread: RunElsewhere | None = None
+        self.turn_seconds = TURN_SECONDS
         self.new_stack: Callable[[], Stack] = ThreadStack  # A host whose steps all run in one thread has a faster one.
         self._work = 0
         self._pause_at = 0.0
@@ -81,7 +71,7 @@ class Workspace:
     def start_turn(self) -> None:
         """Note that a statement has just got the CPU, so that a short one never pauses."""
         if self.clock is not None:
-            self._pause_at = self.clock() + TURN_SECONDS
+            self._pause_at = self.clock() + self.turn_seconds
 
     def pace(self, rows: int, transaction: KvTransaction | None = None) -> Coro[None]:
         """Account for a batch that needed no I/O, and return to the event loop once enough work has accumulated.
@@ -96,14 +86,6 @@ class Workspace:
             self._work = 0
             yield Sleep(0.0)
             self.start_turn()
-
-    def compute(self, function: Callable[[], T], is_long: bool) -> Coro[T]:
-        """Return the result of a function. If it `is_long`, it may run in a thread, and must change nothing shared."""
-        if not is_long or self.run_in_thread is None:
-            return function()
-        result = yield from self.run_in_thread(function)
-        self.start_turn()
-        return result
 
     def in_slices(self, process: Callable[[list[T]], object], rows: list[T]) -> Coro[None]:
         """Pass all rows to `process`. With a `clock`, it gets them in slices of about one turn, with pauses between."""

@@ -1,18 +1,16 @@
 """Searches with a regular expression in a long text.
 
 The `regex` library runs signal handlers only once in 256 steps, and one step can read the whole text. A search in a
-long text therefore runs in a thread, without the GIL. The statement waits in this module, where it can be suspended.
+long text therefore runs in a thread, without the GIL.
 """
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from queue import Empty, SimpleQueue
-from threading import Thread
 from typing import TYPE_CHECKING
 
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import Threads
 from argosy.sql.functions.pg_library.greediness import ShortestMatcher
 
 if TYPE_CHECKING:
@@ -20,9 +18,10 @@ if TYPE_CHECKING:
 
 INLINE_WORK_MAX = 500_000  # the length of the text times that of the pattern
 BATCH_MATCHES_MAX = 4_096
-POLL_SECONDS = 0.005
 # A thread cannot be stopped. Attempts get growing shares of the time limit, so that a cancelled search ends soon.
 ATTEMPT_SHARES = (1 / 32, 1 / 8, 27 / 32)
+THREADS_MAX = 2  # for each of those attempts, so that a quick search does not wait for the slowest ones
+_THREADS = tuple(Threads("argosy-match", THREADS_MAX, "search a text of this length") for _ in ATTEMPT_SHARES)
 Matches = list["Match[str]"]
 
 
@@ -47,30 +46,7 @@ def find_in_threads(
 
 
 def _attempt(search: Callable[[float], Matches], timeout: float) -> Matches:
-    for share in ATTEMPT_SHARES:
+    for share, threads in zip(ATTEMPT_SHARES, _THREADS, strict=True):
         with suppress(TimeoutError):
-            return _in_thread(partial(search, share * timeout))
+            return threads.call(partial(search, share * timeout))
     raise TimeoutError
-
-
-def _in_thread(search: Callable[[], Matches]) -> Matches:
-    outcomes = SimpleQueue[Matches | Exception]()
-
-    def run() -> None:
-        try:
-            outcomes.put(search())
-        except Exception as error:
-            outcomes.put(error)
-
-    try:
-        Thread(target=run, name="argosy-match", daemon=True).start()
-    except RuntimeError:
-        raise SqlError("53200", "not enough memory to search a text of this length") from None
-    while True:
-        try:
-            outcome = outcomes.get(timeout=POLL_SECONDS)  # The timer's signal may go to the other thread.
-        except Empty:
-            continue
-        if isinstance(outcome, Exception):
-            raise outcome
-        return outcome

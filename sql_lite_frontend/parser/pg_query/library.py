@@ -6,9 +6,14 @@ parsed in a thread whose stack holds the deepest tree that its tokens could form
 process's memory even if it is not used, so it is no larger than that.
 """
 
-import threading
+import ctypes
+import json
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import Threads
 from argosy.sql.parser.pg_query.nodes import Node
 from argosy.sql.parser.pg_query.scanner import check_script, check_tokens, too_deep
 
@@ -21,53 +26,75 @@ except ImportError as error:
 SHORT_TEXT_CHARS = 2_000  # needs less than the 512 KiB of stack that a thread has on macOS
 BASE_STACK_MEBIBYTES, STACK_MEBIBYTES_MAX = 8, 512  # The base covers the nesting of brackets.
 LEVELS_PER_MEBIBYTE = 1_000
+LONG_TEXT_CHARS = 16 << 10  # The tree of a longer text is built and freed in parts.
+FREED_NODES = 1_024  # at once
+THREADS_MAX = 2  # for the long texts, and as many for the others
 
-_stack_size_lock = threading.Lock()  # The size for new threads is a setting of the process.
+_PURPOSE = "parse a statement of this length"
+_THREADS = Threads("argosy-parser", THREADS_MAX, _PURPOSE)
+_LONG_THREADS = Threads("argosy-parser", THREADS_MAX, _PURPOSE)
 
 
-def parse_tree(text: str) -> list[Node]:
-    """Return a node with `stmt`, `stmt_location` and `stmt_len` for each statement. Its offsets count bytes.
+class _ParseResult(ctypes.Structure):
+    """libpg_query's PgQueryParseResult."""
+
+    _fields_ = (("tree", ctypes.c_char_p), ("stderr", ctypes.c_void_p), ("error", ctypes.c_void_p))
+
+
+@contextmanager
+def parse_tree(text: str) -> Iterator[list[Node]]:
+    """Lend a node with `stmt`, `stmt_location` and `stmt_len` for each statement. Its offsets count bytes.
 
     Raises SqlError if the text exceeds a limit or has a syntax error.
     """
-    check_script(text)
-    if len(text) <= SHORT_TEXT_CHARS:
-        return _parse(text)
-    mebibytes = min(BASE_STACK_MEBIBYTES + check_tokens(text) // LEVELS_PER_MEBIBYTE, STACK_MEBIBYTES_MAX)
-    outcome: list[list[Node] | Exception] = []
-
-    def run() -> None:
-        try:
-            outcome.append(_parse(text))
-        except Exception as error:
-            outcome.append(error)
-
-    thread = threading.Thread(target=run, name="argosy-parser", daemon=True)
-    with _stack_size_lock:
-        previous = threading.stack_size(mebibytes << 20)
-        try:
-            thread.start()
-        except RuntimeError:
-            raise SqlError("53200", "not enough memory to parse a statement of this length") from None
-        finally:
-            threading.stack_size(previous)
-    thread.join()
-    result = outcome.pop()
-    if isinstance(result, Exception):
-        raise result
-    return result
-
-
-def _parse(text: str) -> list[Node]:
+    nodes: list[Node] = []  # children first
     try:
-        statements: list[Node] = pgparse.parse(text)
+        statements = _parse(text, nodes)
     except pgparse.PGQueryError as error:
         raise _grammar_error(str(error.message), error.position - 1) from None
     except RecursionError:
         raise too_deep() from None
     except UnicodeError:
         raise SqlError("22021", "the escapes in a string do not form valid UTF-8") from None
-    return statements
+    yield statements
+    statements.clear()
+    while nodes:  # Dropping the root alone would free a million nodes without a pause.
+        del nodes[-FREED_NODES:]
+
+
+def _parse(text: str, nodes: list[Node]) -> list[Node]:
+    check_script(text)
+    parse: Callable[[], list[Node]] = partial(pgparse.parse, text)
+    if len(text) <= SHORT_TEXT_CHARS:
+        return parse()
+    stack_bytes = min(BASE_STACK_MEBIBYTES + check_tokens(text) // LEVELS_PER_MEBIBYTE, STACK_MEBIBYTES_MAX) << 20
+    if len(text) <= LONG_TEXT_CHARS:
+        return _THREADS.call(parse, stack_bytes)
+    document = _LONG_THREADS.call(partial(_tree_as_json, text), stack_bytes)
+    if document is None:
+        return _LONG_THREADS.call(parse, stack_bytes)
+
+    def note(node: Node) -> Node:  # The decoder can be suspended only in a call of Python code.
+        nodes.append(node)
+        return node
+
+    return list(json.loads(document, object_hook=note)["stmts"])
+
+
+def _tree_as_json(text: str) -> bytes | None:
+    """Call the grammar directly, because pgparse would decode its output in one call that holds the GIL.
+
+    Returns None for a syntax error, or if this build of pgparse hides the library's functions.
+    """
+    library = ctypes.CDLL(pgparse.__file__)
+    if not hasattr(library, "pg_query_parse"):
+        return None
+    library.pg_query_parse.restype = _ParseResult
+    result = library.pg_query_parse(text.encode())
+    try:
+        return None if result.error else bytes(result.tree)
+    finally:
+        library.pg_query_free_parse_result(result)
 
 
 def _grammar_error(message: str, offset: int) -> SqlError:

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from itertools import islice, takewhile
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import pausable
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import dml, session
 from argosy.sql.parser.pg_query.library import parse_tree
@@ -42,12 +43,17 @@ class PostgresStatement:
     databases: frozenset[str] = frozenset()
 
 
+@pausable
 def parse_script(text: str) -> list[PostgresStatement]:
     """Parse any number of statements. Raises SqlError if the text exceeds a limit or has a syntax error."""
     try:
-        trees = parse_tree(text)
+        with parse_tree(text) as trees:
+            return _translate_all(trees, text)
     except SqlError as error:
         raise error.with_text(text) from None
+
+
+def _translate_all(trees: list[Node], text: str) -> list[PostgresStatement]:
     data = None if text.isascii() else text.encode()
     statements, previous, offset = [], 0, 0
     for each in trees:
@@ -101,6 +107,7 @@ def _do(node: Node) -> Program:
     return parse_stored_program("plpgsql", options.get("as", ""), "", (), "void")
 
 
+@pausable
 def parse_query(text: str) -> ast.Query:
     """Parse the text of a stored query. Raises SqlError."""
     tree = _only_statement(text)
@@ -120,8 +127,8 @@ def parse_expression(text: str) -> ast.Expression:
 
 
 def _only_statement(text: str) -> Node:
-    trees = parse_tree(text)
-    if len(trees) != 1:
-        raise SqlError("42601", "expected one statement")
-    node: Node = trees[0]["stmt"]
+    with parse_tree(text) as trees:
+        if len(trees) != 1:
+            raise SqlError("42601", "expected one statement")
+        node: Node = trees[0]["stmt"]
     return node

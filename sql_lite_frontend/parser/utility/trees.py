@@ -4,9 +4,12 @@ from collections.abc import Callable
 from dataclasses import fields, is_dataclass, replace
 from typing import TypeVar, cast
 
+from argosy.sql.base.pausing import pausable
+
 T = TypeVar("T")
 
 
+@pausable
 def rewrite(node: T, replacer: Callable[[object], object]) -> T:
     """Replace each part of an AST for which `replacer` does not return None. Unchanged parts keep their identity.
 

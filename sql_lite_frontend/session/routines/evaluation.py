@@ -63,6 +63,11 @@ class Site(NamedTuple):
     parsed: CachedStatement
     scalar: Scalar | None
 
+    @property
+    def held_bytes(self) -> int:
+        """The estimated memory of the plan that the site holds."""
+        return 0 if self.scalar is None else self.scalar.prepared.held_bytes
+
 
 def info_of(typed: Typed) -> TypeInfo:
     """Return the type that a variable of this type has in an expression."""

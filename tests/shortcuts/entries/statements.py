@@ -71,7 +71,7 @@ def _essence(prepared) -> tuple:
 def _compare_plan(hook, cached, parsed, types, schema, state):
     def plan_again():
         statement = parsed.statement
-        plan = planning.prepare_statement(statement, parsed.param_spec, schema, state, types, False, parsed.for_client)
+        plan = planning.prepare_statement(statement, parsed.param_spec, schema, state, types, parsed.for_client)
         return _essence((yield from plan))
 
     if cached is not None and isinstance(cached.prepared.tables, _NotedTables):

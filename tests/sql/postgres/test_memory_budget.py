@@ -11,7 +11,7 @@ from argosy.runtime import sql_workspace
 from argosy.sql.base import memory
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, MemoryPool
-from argosy.sql.parser.pg_query.library import parse_tree
+from argosy.sql.parser.pg_query.script import parse_script
 from tests.sql.support.postgres_client import simple_query
 
 BUDGET = 6 << 20
@@ -122,7 +122,7 @@ def test_default_budget_follows_the_limits_of_the_process(monkeypatch, tmp_path)
 def test_stack_for_parsing_grows_with_the_operators_and_not_with_the_data(monkeypatch):
     sizes, stack_size = [], threading.stack_size
     monkeypatch.setattr(threading, "stack_size", lambda size: sizes.append(size) or stack_size(size))
-    parse_tree("INSERT INTO t VALUES " + ", ".join(["(1, 'text')"] * 20_000))
+    parse_script("INSERT INTO t VALUES " + ", ".join(["(1, 'text')"] * 20_000))
     with pytest.raises(SqlError, match="nested too deeply"):  # The commas hide this chain from the limits.
-        parse_tree(" UNION ".join(["SELECT 1, 2"] * 20_000))
+        parse_script(" UNION ".join(["SELECT 1, 2"] * 20_000))
     assert sizes[0] <= 8 << 20 and sizes[2] > 40 << 20

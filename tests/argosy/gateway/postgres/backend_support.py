@@ -34,10 +34,6 @@ class Peer:
         self.writes.append(bytes(data))
         yield from ()
 
-    def run_in_thread(self, function):
-        yield from ()
-        return function()
-
     def set_statement_timer(self, seconds):
         pass
 

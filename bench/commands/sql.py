@@ -113,8 +113,8 @@ def neighbours(work: tuple[str, ...], rows: int, seconds: float, as_json: bool) 
     The kinds of work are a `chain` of WITH queries, new queries on a large `view`, 45 busy `connections`, failing
     `logins`, a `scan`, a `copy`, an `insert` with casts, and writes beyond a `size-limit`.
 
-    `p99_ratio` compares with the time alone. `longest_wait_cpu_ms` is the most CPU time that the gateway used during one
-    statement. The command fails if that exceeds 250, or if a statement or a login fails.
+    `p99_ratio` compares with the time alone. `longest_wait_cpu_ms` is the most CPU time that the gateway used during
+    one statement. The command fails if that exceeds 250, or if a statement or a login fails.
     """
     from argosy.bench.harness.postgres import unmet_requirement
 

@@ -444,10 +444,12 @@ def _compile_by_column(rows: Sequence[Sequence[Expression]]) -> Callable[[Sequen
     columns = list(zip(*rows, strict=True))
     is_bare = [set(map(type, each)) <= {Constant, Parameter} for each in columns]
     others = [each for each, bare in zip(columns, is_bare, strict=True) if not bare]
-    compute = compile_values(list(zip(*others, strict=True)))
+    other_rows = list(zip(*others, strict=True))
+    size = 1 + BATCH_ROWS // (1 + len(others))  # Python's compiler cannot pause.
+    parts = [compile_values(other_rows[start : start + size]) for start in range(0, len(other_rows), size)]
 
     def evaluate(params: Sequence[Value]) -> Rows:
-        computed = zip(*compute(params), strict=True)
+        computed = zip(*[row for compute in parts for row in compute(params)], strict=True)
         values = (
             [each.value if type(each) is Constant else params[each.position] for each in cells]
             if bare

@@ -14,7 +14,8 @@ from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows, Value
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
+from argosy.sql.expression.nodes import REPEATED_NODES_MAX, Constant, Expression, Field, Operation, Parameter, is_larger
+from argosy.sql.expression.parts import as_part, in_parts, is_wide
 from argosy.sql.expression.value_lists import InSet as InSet
 from argosy.sql.expression.value_lists import as_value_list
 
@@ -115,7 +116,11 @@ class CodeGenerator:
             return call(self.add_global(expr.function), *map(self.value, expr.arguments))
         if (lookup := self._set_lookup(expr)) is not None:
             return lookup
+        if is_wide(expr):
+            return self.value(in_parts(expr))
         match expr.name:
+            case "part":
+                return self._apart(self.value(expr.arguments[0]))
             case "case":
                 return self._case(expr)
             case "coalesce":
@@ -148,7 +153,7 @@ class CodeGenerator:
     def _let(self, value: Expression, body: Expression, slot: Expression) -> ast.expr:
         """Return code that computes `value` and then `body`, which reads that value through let_value."""
         name = self.new_temp()
-        assignment = self._assign(name, value)
+        assignment = self._assign(name, as_part(value) if is_larger(value, REPEATED_NODES_MAX) else value)
         outer, self._let_names = self._let_names, {**self._let_names, slot: name}
         code = subscript(ast.Tuple([assignment, self.value(body)], ast.Load()), 1)
         self._let_names = outer
@@ -220,7 +225,11 @@ class CodeGenerator:
         """Return code that tests whether `expr` is true. NULL is not true."""
         if not isinstance(expr, Operation) or expr.function is not None:
             return self.value(expr)
+        if is_wide(expr):
+            return self._set_lookup(expr) or self.is_true(in_parts(expr))
         match expr.name:
+            case "part":
+                return self._apart(self.is_true(expr.arguments[0]))
             case "and":
                 return _and([self.is_true(each) for each in expr.arguments])
             case "or":
@@ -253,6 +262,10 @@ class CodeGenerator:
         """Return code that tests whether `expr` is false. NULL is not false."""
         if isinstance(expr, Operation) and expr.function is None:
             match expr.name:
+                case "and" | "or" if is_wide(expr) and as_value_list(expr) is None:
+                    return self.is_false(in_parts(expr))
+                case "part":
+                    return self._apart(self.is_false(expr.arguments[0]))
                 case "and":
                     return _or([self.is_false(each) for each in expr.arguments])
                 case "or" if as_value_list(expr) is None:
@@ -267,6 +280,15 @@ class CodeGenerator:
 
     # -- functions -------------------------------------------------------------------------------------------------
 
+    def _apart(self, code: ast.expr) -> ast.expr:
+        """Compile the code of a whole expression as a function of the variables that it reads, and return its call."""
+        names = [each for each in ast.walk(code) if isinstance(each, ast.Name)]
+        read = {each.id for each in names} - {each.id for each in names if isinstance(each.ctx, ast.Store)}
+        inner = CodeGenerator({})
+        inner.namespace |= {name: self.namespace[name] for name in read if name in self.namespace}
+        variables = sorted(read - inner.namespace.keys())
+        return call(self.add_global(inner.compile_function(variables, [ast.Return(code)])), *map(load, variables))
+
     def compile_function(self, arguments: Sequence[str], body: list[ast.stmt]) -> Callable[..., Value]:
         """Compile `body` into a function with the given argument names."""
         definition = ast.FunctionDef(
@@ -277,7 +299,7 @@ class CodeGenerator:
         )
         module = ast.fix_missing_locations(ast.Module([definition], []))
         exec(compile(module, GENERATED_FILE, "exec"), self.namespace)
-        function = self.namespace["run"]
+        function = self.namespace.pop("run")  # Otherwise only the cycle collector could free a plan.
         assert callable(function), "the module defines the function"
         return function
 

@@ -20,6 +20,7 @@ from argosy.gateway.postgres.activity.monitor import Monitor
 from argosy.gateway.postgres.activity.tracker import Tracker
 from argosy.gateway.postgres.backend import Backend
 from argosy.gateway.postgres.framing import MESSAGE_BYTES_MAX
+from argosy.gateway.postgres.housekeeping import collect_before_long_message
 from argosy.gateway.postgres.login import Client
 from argosy.gateway.postgres.preemption import Preemption
 from argosy.node.base.clock import Clock, wall_time
@@ -188,6 +189,7 @@ class Connection:
         self._start_worker()
         if self._counted_bytes > READ_AHEAD_BYTES and queue.messages:
             self._stop_reading(pause=True)
+            collect_before_long_message()
 
     def _count_input(self) -> None:
         size = self._backend.input.size

@@ -13,6 +13,19 @@ from argosy.sql.base.memory import MemoryPool
 INTERVAL_SECONDS: Final = 1.0
 IDLE_CPU_SECONDS: Final = 0.02  # An interval with less CPU time is idle.
 WORK_CPU_SECONDS: Final = 0.25  # Less work than this cannot have left much garbage.
+# Both count young collections since the last older one. The trees of the longest statement cause about 55.
+EARLY_COLLECTION, LATEST_COLLECTION = 20, 85
+
+
+def collect_before_long_message() -> None:
+    """Keep the next collection of the middle generation away from a long statement.
+
+    It would visit a million nodes of the statement's trees without a pause, although none of them is garbage.
+    """
+    young, _, old = gc.get_threshold()
+    gc.set_threshold(young, LATEST_COLLECTION, old)
+    if gc.get_count()[1] >= EARLY_COLLECTION:
+        gc.collect(1)
 
 
 async def return_memory(trim_caches: Callable[[], None], pool: MemoryPool) -> None:

@@ -163,7 +163,10 @@ def main_statement(translator: Translator, node: Node) -> tuple[Planned, str]:
         return ast.Select((ast.SelectItem(ast.Star(""), ""),), ast.WorkTable(key, name), dialect=POSTGRES)
 
     translator.queries.main = MainStatement(unwrap(node)[1], add_write)
-    statement, tag = translator.apply(RULES, node)
+    try:
+        statement, tag = translator.apply(RULES, node)
+    finally:
+        translator.queries.main = None  # The translator is in a cycle, which would keep the grammar's whole tree.
     return ast.WithWrites(tuple(writes), statement) if writes else statement, tag
 
 

@@ -32,11 +32,28 @@ def rewrite(node: T, replacer: Callable[[object], object]) -> T:
     return cast(T, visit(node))  # A replacement must be valid in the place of the part that it replaces.
 
 
+@pausable
 def find_nodes(node: object, kind: type[T]) -> list[T]:
     """Return the parts of an AST that have this type."""
     found: list[T] = []
-    rewrite(node, lambda each: found.append(each) if isinstance(each, kind) else None)
+    names: dict[type, list[str] | None] = {}  # the fields of each class, the last one first
+    pending = [node]
+    while pending:
+        part = pending.pop()
+        if type(part) not in names:
+            names[type(part)] = _reversed_fields(type(part))
+        if (own := names[type(part)]) is not None:
+            if isinstance(part, kind):
+                found.append(part)
+            for name in own:
+                pending.append(getattr(part, name))
+        elif isinstance(part, tuple):
+            pending += reversed(part)
     return found
+
+
+def _reversed_fields(kind: type) -> list[str] | None:
+    return [each.name for each in reversed(fields(kind))] if is_dataclass(kind) else None
 
 
 def without_locations(node: T) -> T:

@@ -111,3 +111,11 @@ def test_bulk_statements_are_compared():
     ratios = {row["operation"]: row["time_ratio"] for row in bench("sql-bulk", "--rows", "1000") if "ratio" in row}
     assert list(ratios) == ["sql-bulk-copy", "sql-bulk-create-index", "sql-bulk-count", "sql-bulk-delete"]
     assert all(ratios.values())
+
+
+@pytest.mark.long
+def test_quiet_application_is_served_beside_every_kind_of_work():
+    result = CliRunner().invoke(main, ["neighbours", "--rows", "2000", "--seconds", "0.3", "--json"])
+    alone, *others = map(json.loads, result.stdout.splitlines()[1:])
+    assert alone["beside"] == "nothing" and len(others) == 8, result.output
+    assert all(each["rounds"] and each["statements"] and not each["failures"] for each in others)

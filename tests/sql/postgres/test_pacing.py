@@ -1,5 +1,6 @@
 """Long statements give the event loop a turn, however expensive their rows are."""
 
+import ast
 import subprocess
 import sys
 from itertools import chain, count
@@ -12,6 +13,7 @@ from argosy.sql.base.memory import MemoryPool
 from argosy.sql.executor import scan
 from argosy.sql.executor.pushed import operators as pushed_operators
 from argosy.sql.executor.spill.workspace import FIRST_SLICE_ROWS, TURN_SECONDS, Workspace
+from argosy.sql.expression import compiler
 from argosy.sql.postgres.engine import KEPT_LITERAL_CHARS
 from argosy.txn.client.spill import writes
 from tests.shortcuts.patching import set_global
@@ -54,18 +56,9 @@ def test_slices_grow_to_the_length_of_a_turn():
 
 
 @pytest.fixture
-def threaded(pg, monkeypatch):
-    """Make the workspace that of a gateway, and return the list of the functions that it runs in threads."""
-    functions = []
-
-    def run_in_thread(function):
-        functions.append(function)
-        yield Sleep(0.0)
-        return function()
-
+def clocked(pg, monkeypatch):
+    """Make the workspace that of a gateway."""
     monkeypatch.setattr(pg.engine.workspace, "clock", lambda: 0.0)
-    monkeypatch.setattr(pg.engine.workspace, "run_in_thread", run_in_thread)
-    return functions
 
 
 @pytest.mark.parametrize(
@@ -83,18 +76,41 @@ def test_conditions_of_scans_and_literals_of_inserts_pause(pg, monkeypatch, stat
     assert pg.wait(pauses(simple_query(pg.session, statement)))[1] > 50
 
 
-def test_long_statements_are_planned_and_large_collections_are_sorted_in_threads(pg, threaded):
-    median = "SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY g) FROM generate_series(1, {}) g"
-    assert (pg.value(median.format(99)), threaded) == (50, [])
-    assert (pg.value(median.format(20_001)), len(threaded)) == (10_001, 1)
-    text = f"SELECT {{}} IN {tuple(range(2_000))}"
-    for arguments in ((text.format(7),), (text.format("$1::integer"), 7)):
-        threaded.clear()
-        assert pg.value(*arguments) is True and threaded
-    assert pg.error(text.format("missing")).state == "42703"
+@pytest.mark.parametrize("last", ["7", "NULL"])
+def test_wide_operations_are_compiled_in_small_parts_with_the_same_results(pg, monkeypatch, last):
+    sizes = []
+
+    def measured_compile(tree, *arguments):
+        sizes.append(len(list(ast.walk(tree))))
+        return compile(tree, *arguments)
+
+    monkeypatch.setattr(compiler, "compile", measured_compile, raising=False)
+    rows = "FROM (VALUES (1), (70), (250), (999), (NULL)) v (n)"
+    branches = " ".join(f"WHEN n <= {each} THEN nullif({each} / ({each + 1} - n), 70)" for each in range(300))
+    assert pg(f"SELECT CASE {branches} ELSE -1 END {rows}") == [(1,), (None,), (250,), (-1,), (-1,)]
+    either = " OR ".join(f"n - {each} = 0" for each in [*range(300), last])
+    neither = " AND ".join(f"n - {each} <> 0" for each in [*range(300), last])
+    absent = (None, None) if last == "NULL" else (False, True)
+    assert pg(f"SELECT {either}, {neither} {rows}") == [(True, False)] * 3 + [absent, (None, None)]
+    assert (
+        pg(f"SELECT n {rows} WHERE {either}") == pg(f"SELECT n {rows} WHERE NOT ({neither})") == [(1,), (70,), (250,)]
+    )
+    assert pg(f"SELECT n {rows} WHERE NOT ({either})") == ([] if last == "NULL" else [(999,)])
+    assert max(sizes) < 4_000
 
 
-def test_batches_of_wide_rows_are_short(pg, threaded):
+def test_plan_of_a_short_text_counts_with_its_view_and_its_constants(pg):
+    sums = ", ".join(f"sum(n * {each}) AS s{each}" for each in range(200))
+    pg(f"CREATE VIEW report AS SELECT {sums} FROM generate_series(1, 2) n")
+    pg("SELECT 1 FROM report")
+    memory = pg.engine.schemas.latest.plans._memory
+    for text in ("SELECT * FROM report", "SELECT repeat('x', 300000)"):
+        before = memory.size
+        pg(text)
+        assert 300_000 < memory.size - before < 1_000_000
+
+
+def test_batches_of_wide_rows_are_short(pg, clocked):
     (statement,) = pg.session.parse("SELECT g, repeat('x', 500000 + g) FROM generate_series(1, 60) g")
     portal, batches = pg.session.open(statement), []
     while not portal.done:
@@ -102,7 +118,7 @@ def test_batches_of_wide_rows_are_short(pg, threaded):
     assert list(chain(*batches)) == list(range(1, 61)) and max(map(len, batches)) == FIRST_SLICE_ROWS
 
 
-def test_memory_of_aggregates_and_writes_is_limited_before_their_input_ends(pg, threaded, monkeypatch):
+def test_memory_of_aggregates_and_writes_is_limited_before_their_input_ends(pg, clocked, monkeypatch):
     monkeypatch.setattr(pg.engine.workspace, "memory_limit", 1 << 20)
     rows = "(SELECT g, repeat('x', 900000 + 1 / (200 - g)) AS x FROM generate_series(1, 200) g OFFSET 0) r"
     pg("CREATE TABLE t (k integer PRIMARY KEY, x text)")

@@ -1,18 +1,121 @@
 """Paused statements continue one at a time, and instructions and errors pass through unchanged."""
 
+import signal
+import threading
+from collections import Counter
+
+import pytest
+
 from argosy.gateway.postgres.preemption import Preemption
 from argosy.node.base.coroutine import CoroutineRunner, Gather, Sleep
+from argosy.sql.base.pausing import Threads, pausable
+from argosy.sql.executor.spill.workspace import Workspace
+
+
+class Core:
+    """A gateway's core with a clock that only the statements advance."""
+
+    def __init__(self):
+        self.now, self.steps = 1.0, []
+        self.preemption = Preemption(Workspace(), lambda: self.now)
+        self.runner = CoroutineRunner(lambda *_: None)
+
+    def wrap(self, statement, user="app"):
+        return self.preemption.wrap(statement, lambda each: each, self.preemption.turns.new_connection(user))
+
+    def start(self, user, name, seconds, instruction):
+        def statement():
+            while True:
+                self.now += seconds
+                self.steps.append(name)
+                yield instruction()
+
+        self.runner.start(self.wrap(statement(), user))
+
+    def run(self, passes):
+        self.steps.clear()
+        for _ in range(passes):
+            self.runner.step(self.now)
+        return Counter(self.steps)
+
+
+def pause():
+    return Sleep(0.0)
+
+
+def round_trip():
+    return Gather(((each for each in [Sleep(0.0)]),))
+
+
+@pytest.mark.parametrize("instruction", [pause, round_trip])
+def test_users_get_equal_time_however_many_connections_they_have(instruction):
+    core = Core()
+    core.start("small", "small", 0.001, pause)
+    for number in range(20):
+        core.start("large", number, 0.002, instruction)
+    core.run(500)
+    steps = core.run(1_200)
+    assert steps.pop("small") == pytest.approx(2 * steps.total(), rel=0.05)
+    assert len(steps) == 20 and max(steps.values()) - min(steps.values()) <= 2
+
+
+@pytest.mark.parametrize("user", ["app", "other"])
+def test_new_statement_goes_before_the_long_ones_without_starving_them(user):
+    core = Core()
+    for number in range(10):
+        core.start("app", number, 0.004, pause)
+    core.run(400)
+    core.start(user, "new", 0.004, pause)
+    assert core.run(8)["new"] >= 3
+    assert len(core.run(80)) == 11
+
+
+@pytest.mark.parametrize("is_pausable", [True, False])
+def test_only_a_pausable_function_is_suspended_and_cancelled(is_pausable):
+    core, events = Core(), []
+
+    def plan():
+        signal.raise_signal(signal.SIGALRM)
+        events.append("planned")
+
+    def statement():
+        try:
+            yield (pausable(lambda: plan()) if is_pausable else plan)() or pause()
+        finally:
+            events.append("ended")
+
+    with core.preemption.timer():
+        core.runner.start(worker := core.wrap(statement()))
+        worker.close()
+    assert events == (["ended"] if is_pausable else ["planned", "ended"])
+
+
+def test_threads_of_cancelled_statements_count_until_they_end():
+    core, threads, release = Core(), Threads("test-capped", 2, "test"), threading.Event()
+
+    def statement():
+        yield pausable(lambda: threads.call(release.wait))()
+
+    try:
+        for _ in range(5):
+            core.runner.start(worker := core.wrap(statement()))
+            worker.close()
+        assert [each.name for each in threading.enumerate()].count("test-capped") == 2
+    finally:
+        release.set()
+    assert threads.call(lambda: 7) == 7
 
 
 def test_each_step_continues_one_paused_statement_in_turn():
-    preemption, runner, turns = Preemption(), CoroutineRunner(lambda *_: None), []
+    core, turns = Core(), []
+    runner = core.runner
 
     def statement(name):
         for _ in range(3):
             yield Sleep(0.0)
             turns.append(name)
 
-    workers = {name: preemption.wrap(statement(name), lambda each: each) for name in "abcd"}
+    workers = {name: core.wrap(statement(name)) for name in "abcd"}
     for each in workers.values():
         runner.start(each)
     workers["a"].close()  # It was about to continue.
@@ -37,6 +140,6 @@ def test_errors_reach_the_statement_and_its_caller():
         except KeyError as error:
             raise ValueError(error.args[0]) from None
 
-    runner.start(Preemption().wrap(statement(), lambda each: each), lambda value, error: outcomes.append(repr(error)))
+    runner.start(Core().wrap(statement()), lambda value, error: outcomes.append(repr(error)))
     runner.step(1.0)
     assert outcomes == ["ValueError('part')"]

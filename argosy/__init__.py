@@ -177,12 +177,7 @@ __all__ = [
 # This module runs before every other one, also in a node's helper processes, which do not need the client API.
 # The public names are therefore imported on first use.
 _EXPORTS = {
-    "argosy.api.asynchronous": ("AsyncDatabase", "AsyncTransaction"),
     "argosy.api.sync": ("Database", "Transaction"),
-    "argosy.api.decorator": ("transactional",),
-    "argosy.api.mapping.asynchronous": ("AsyncObjectMapping",),
-    "argosy.api.mapping.keys": ("pack", "unpack"),
-    "argosy.api.mapping.sync": ("ObjectMapping",),
     "argosy.node.base.errors": (
         "AddressError",
         "ArgosyError",
@@ -213,6 +208,11 @@ _EXPORTS = {
 }
 # Each of these modules is imported only for its own names, so that a program that does not use it never loads it.
 _FEATURE_EXPORTS = {
+    "argosy.api.asynchronous": ("AsyncDatabase", "AsyncTransaction"),
+    "argosy.api.decorator": ("transactional",),
+    "argosy.api.mapping.asynchronous": ("AsyncObjectMapping",),
+    "argosy.api.mapping.keys": ("pack", "unpack"),
+    "argosy.api.mapping.sync": ("ObjectMapping",),
     "argosy.api.cluster_info": ("ClusterStatus", "NodeInfo", "RangeInfo"),
     "argosy.api.coordination.leases": ("AsyncLease", "Lease", "LeaseInfo"),
     "argosy.api.coordination.watch": ("AsyncWatch", "Watch"),
@@ -248,9 +248,11 @@ if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getat
         for module, names in _FEATURE_EXPORTS.items():
             if name in names:
                 return globals().setdefault(name, getattr(import_module(module), name))
+        from argosy.node.base.imports import import_tree
+
         # All other names are loaded together, so that a later `except argosy.Aborted` never has to import anything.
         for module, names in _EXPORTS.items():
-            globals().update({each: getattr(import_module(module), each) for each in names})
+            globals().update({each: getattr(import_tree(module), each) for each in names})
         return globals()[name]
 
     def __dir__() -> list[str]:

@@ -15,6 +15,7 @@ child_process.py  starting and stopping a node's child processes
 fork.py           release of inherited resources in a forked child
 interrupts.py     deferral of exceptions from signal handlers
 intern.py         deduplication of equal values
+imports.py        imports without the cyclic collector
 spans.py          sets of keys, stored as spans
 version.py        the lookup of `argosy.__version__`
 terminal.py       formatting of text for terminals

@@ -112,25 +112,42 @@ class FastStruct(msgspec.Struct, array_like=True):
 field = msgspec.field  # declares a field of a `FastStruct` with a `default_factory`
 
 
+class _Head(msgspec.Struct, array_like=True):
+    """The tag of any message."""
+
+    tag: UInt
+
+
+_decode_head = msgspec.msgpack.Decoder(_Head).decode
+
+
 class _Decoder:
-    """The decoder for all message classes. It is built on first use, and rebuilt when more classes are defined.
+    """The decoder for the message classes that have arrived so far. One for all classes takes long to build.
 
     Threads with their own nodes or connections share it, so none may see a half-finished rebuild.
     """
 
     def __init__(self) -> None:
+        self._classes: frozenset[type[Message]] = frozenset()
         self.decode: Callable[[bytes | memoryview], Any] = self.rebuild_and_decode
 
     def rebuild_and_decode(self, body: bytes | memoryview) -> Any:
-        """Decode a message with all classes defined so far. Raises `msgspec.DecodeError`."""
-        self.decode = decode = _build_decoder(len(_message_classes))
+        """Add the class of a message, and decode it. Raises `msgspec.DecodeError`."""
+        try:
+            tag = _decode_head(body).tag
+        except RecursionError as error:
+            raise msgspec.DecodeError("the message is nested too deeply") from error
+        cls = _classes_by_tag(len(_message_classes)).get(tag)
+        if cls is None:
+            raise msgspec.DecodeError(f"unknown tag {tag}")
+        self._classes = classes = self._classes | {cls}
+        self.decode = decode = _build_decoder(classes)
         return decode(body)
 
 
 @lru_cache(1)
-def _build_decoder(count: int) -> Callable[[bytes | memoryview], Any]:
-    """Build a decoder for the first `count` message classes."""
-    return msgspec.msgpack.Decoder(Union[tuple(_message_classes[:count])]).decode  # noqa: UP007 - built at run time
+def _build_decoder(classes: frozenset[type[Message]]) -> Callable[[bytes | memoryview], Any]:
+    return msgspec.msgpack.Decoder(Union[tuple(classes)]).decode  # noqa: UP007 - built at run time
 
 
 _decoder = _Decoder()
@@ -181,18 +198,11 @@ def _decode_with_new_classes(body: bytes | memoryview, is_reply: bool) -> Any:
     except msgspec.DecodeError as error:
         problem = f"cannot decode {len(body)} bytes as a message of this version: {error}"
     try:
-        return _decoder.decode(_without_later_fields(body, is_reply, problem))
+        return _decoder.rebuild_and_decode(_without_later_fields(body, is_reply, problem))
     except (msgspec.DecodeError, RecursionError) as error:  # Skipping an unknown field does not limit its nesting.
         raise Malformed(problem) from error
 
 
-class _Head(msgspec.Struct, array_like=True):
-    """The tag of any message."""
-
-    tag: UInt
-
-
-_decode_head = msgspec.msgpack.Decoder(_Head).decode
 _EMPTY_VALUES = frozenset(map(encode, (None, False, 0, "", b"", ())))
 _ABSENT = msgspec.Raw(encode(None))
 _LATER_FIELDS = tuple(f"later_field_{index}" for index in range(LATER_FIELDS_MAX))

@@ -18,7 +18,6 @@ from argosy.sql.parser.parser import strip_comments
 from argosy.sql.parser.schema import changes
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import SqlEngine
-from argosy.sql.shell import meta_commands
 from argosy.sql.shell.cancellation import Canceller, Runner
 from argosy.sql.shell.catalog_cache import CatalogCache
 from argosy.sql.shell.console.errors import ShellError, format_error
@@ -26,7 +25,6 @@ from argosy.sql.shell.console.formats import FORMATTERS, format_row_count
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.progress import lazy_progress
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
-from argosy.sql.shell.psql_copy.command import copy_rows
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.txn.protocol.errors import ArgosyError
 
@@ -135,6 +133,8 @@ class Shell:
                 if copy := COPY_KEYWORD.match(statement.text, content_start(statement.text)):
                     self._copy(statement, copy)
                 elif is_command(statement.text):
+                    from argosy.sql.shell import meta_commands  # Its importer takes long to load.
+
                     meta_commands.run_command(self, statement.text)
                 else:
                     self.last_statement = statement.text
@@ -160,6 +160,8 @@ class Shell:
         argument = statement.text[keyword.end() :]
         argument = argument.rstrip("; \t") if is_meta else strip_comments(argument)
         if self.postgres is None:
+            from argosy.sql.shell.psql_copy.command import copy_rows
+
             copy_rows(self.transfer_context(), argument.strip(), statement.data, is_meta)
             return
         from argosy.sql.shell.psql_copy.postgres import copy_in_postgres

@@ -13,8 +13,9 @@ from click.shell_completion import CompletionItem
 
 from argosy.cli.support.streams import flush, flushed_on_exit
 from argosy.node.base.errors import NodeError
-from argosy.node.drivers.gc_tuning import GEN0_THRESHOLD
 from argosy.txn.protocol.errors import OPERATION_ERRORS, OutcomeUnknown
+
+IMPORTED_OBJECTS = 300_000  # more than the modules of the SQL shell create
 
 
 class _LazyCommands(UserDict[str, Any]):
@@ -49,7 +50,7 @@ class CliGroup(click.Group):
         """Run the command line, without printing an error if the reader of the output has gone away."""
         # Imports create many objects and no garbage. Collections during them, and at the exit, would be wasted.
         thresholds = gc.get_threshold()
-        gc.set_threshold(GEN0_THRESHOLD)
+        gc.set_threshold(IMPORTED_OBJECTS)
         atexit.register(gc.freeze)
         try:
             with flushed_on_exit():

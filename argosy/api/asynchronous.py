@@ -206,18 +206,20 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         if_version: int | None = None,
         lease: "LeaseBase | int | None" = None,
         ttl: Duration | None = None,
+        keep_ttl: bool = False,
     ) -> int:
         """Set `key` to `value`, and return the key's new version.
 
         With `if_version`, raise `VersionMismatch` unless the key has that version. 0 means that it must not exist.
 
         With `lease`, the key is deleted when that lease ends; if it has already ended, `LeaseExpired` is raised. With
-        `ttl`, the key is deleted after that many seconds. Either lasts only until the key's next write.
+        `ttl`, the key is deleted after that many seconds. Either lasts only until the key's next write, unless that has
+        `keep_ttl`. The two arguments then apply only if the key is new.
         """
-        if lease is not None or ttl is not None:
+        if lease is not None or ttl is not None or keep_ttl:
             from argosy.api.coordination.leases import commit_put
 
-            return await self._runner.run(commit_put(self._core, key, value, lease, ttl, if_version))
+            return await self._runner.run(commit_put(self._core, key, value, lease, ttl, if_version, keep_ttl))
         if if_version is None:
             return await self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
         return await self._runner.run(self._core.put_if(as_bytes(key), as_bytes(value), if_version))
@@ -231,11 +233,20 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
             return await self._runner.run(self._core.delete(as_bytes(key)))
         return await self._runner.run(self._core.put_if(as_bytes(key), None, if_version))
 
-    async def add(self, key: BytesOrStr, amount: int = 1) -> int:
-        """Add `amount` to the counter at `key`, and return its new value. Concurrent adds never conflict.
+    async def add(
+        self, key: BytesOrStr, amount: int = 1, *, ttl: Duration | None = None, keep_ttl: bool = False
+    ) -> int:
+        """Add `amount` to the counter at `key`, and return its new value.
 
         A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. Raises `NotACounter` otherwise.
+
+        A plain add never conflicts, and makes the key permanent. With `ttl` or `keep_ttl`, the add is a transaction
+        that keeps an existing key's TTL. Only a new key gets `ttl`.
         """
+        if ttl is not None or keep_ttl:
+            from argosy.api.coordination.leases import commit_add
+
+            return await self._runner.run(commit_add(self._core, key, amount, ttl))
         return await self._runner.run(self._core.add(as_bytes(key), amount))
 
     async def delete_range(

@@ -20,8 +20,7 @@ if TYPE_CHECKING:
 
 # The timestamps that a restored cluster skips. A cluster needs 11 days to allocate them at 10,000 operations a second.
 TIMESTAMP_GAP: Final = 10_000_000_000
-# The retention period for a directory that is opened only to back it up or compact it. Its usual one is not stored.
-KEEP_EVERYTHING_SECONDS: Final = 1e9
+
 
 ProgressCallback = Callable[[str, int, int], None] | None
 

@@ -266,18 +266,20 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         if_version: int | None = None,
         lease: "LeaseBase | int | None" = None,
         ttl: Duration | None = None,
+        keep_ttl: bool = False,
     ) -> int:
         """Set `key` to `value`, and return the key's new version.
 
         With `if_version`, raise `VersionMismatch` unless the key has that version. 0 means that it must not exist.
 
         With `lease`, the key is deleted when that lease ends; if it has already ended, `LeaseExpired` is raised. With
-        `ttl`, the key is deleted after that many seconds. Either lasts only until the key's next write.
+        `ttl`, the key is deleted after that many seconds. Either lasts only until the key's next write, unless that has
+        `keep_ttl`. The two arguments then apply only if the key is new.
         """
-        if lease is not None or ttl is not None:
+        if lease is not None or ttl is not None or keep_ttl:
             from argosy.api.coordination.leases import commit_put
 
-            return self._runner.run(commit_put(self._core, key, value, lease, ttl, if_version))
+            return self._runner.run(commit_put(self._core, key, value, lease, ttl, if_version, keep_ttl))
         if if_version is None:
             return self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
         return self._runner.run(self._core.put_if(as_bytes(key), as_bytes(value), if_version))
@@ -291,11 +293,18 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
             return self._runner.run(self._core.delete(as_bytes(key)))
         return self._runner.run(self._core.put_if(as_bytes(key), None, if_version))
 
-    def add(self, key: BytesOrStr, amount: int = 1) -> int:
-        """Add `amount` to the counter at `key`, and return its new value. Concurrent adds never conflict.
+    def add(self, key: BytesOrStr, amount: int = 1, *, ttl: Duration | None = None, keep_ttl: bool = False) -> int:
+        """Add `amount` to the counter at `key`, and return its new value.
 
         A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. Raises `NotACounter` otherwise.
+
+        A plain add never conflicts, and makes the key permanent. With `ttl` or `keep_ttl`, the add is a transaction
+        that keeps an existing key's TTL. Only a new key gets `ttl`.
         """
+        if ttl is not None or keep_ttl:
+            from argosy.api.coordination.leases import commit_add
+
+            return self._runner.run(commit_add(self._core, key, amount, ttl))
         return self._runner.run(self._core.add(as_bytes(key), amount))
 
     def delete_range(

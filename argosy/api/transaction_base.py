@@ -49,7 +49,8 @@ class TransactionBase:
 
         Pass it as `at` to a database's `snapshot` to read the database as of that time.
         """
-        return self._txn.timestamp
+        timestamp = self._txn.timestamp
+        return min(timestamp, self._txn.database.context.read_only_ts or timestamp)
 
     @property
     def time(self) -> datetime | None:

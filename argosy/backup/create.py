@@ -48,6 +48,8 @@ class BackupOptions:
 
 def backup_job(database: KvDatabase, destination: StrPath, options: BackupOptions) -> Job[BackupInfo]:
     """Add a backup to `destination`, remove those that have expired, and return its summary."""
+    if options.keep_history and database.context.read_only_ts:
+        raise BadInput("a read-only database cannot keep its history for the next backup; leave out one of the options")
     repository = Repository(destination, options.passphrase)
     status: ClusterStatusResponse = yield call_pd(database, GetClusterStatus())
     if status.restore_marker:
@@ -70,7 +72,10 @@ def _add(database: KvDatabase, repository: Repository, staging: Staging, options
     backup_id = os.urandom(16).hex()
     hold = GcHold(database, backup_id)
     yield staging.open
+    previous: Manifest | None
     number, previous = yield partial(_find_previous, repository, database.router.cluster.hex(), options.full)
+    if previous is not None and not options.full and previous.timestamp == database.context.read_only_ts:
+        return previous  # No writer has opened the directory since.
     try:
         manifest = yield from _write(
             database, staging, hold, (backup_id, number), None if options.full else previous, options

@@ -61,7 +61,7 @@ def call_pd(database: KvDatabase, message: Any) -> Coro[Any]:
 def closed_timestamp(database: KvDatabase) -> Coro[int]:
     """Return a read timestamp that covers every acknowledged write, and that is no transaction's start_ts (rule C1)."""
     timestamp = yield from fresh_timestamp(database.router, database.timeout)
-    return timestamp - 1
+    return database.context.read_only_ts or timestamp - 1
 
 
 class GcHold:
@@ -79,6 +79,8 @@ class GcHold:
 
     def take(self, timestamp: int, seconds: int = HOLD_SECONDS) -> Coro[bool]:
         """Keep the history from `timestamp` on for at least `seconds`. Returns whether that was acknowledged."""
+        if self._database.context.read_only_ts:  # Nothing collects its garbage.
+            return False
         self._hold, self._renew_at = Hold(timestamp, seconds), self._database.context.clock() + RENEW_SECONDS
         try:
             yield from self._database.put(self._key, self._hold.encode())
@@ -93,6 +95,8 @@ class GcHold:
 
     def release(self) -> Coro[None]:
         """Delete the hold, or else leave it to expire."""
+        if self._database.context.read_only_ts:
+            return
         self._database.timeout = RELEASE_TIMEOUT_SECONDS
         with suppress(Aborted, OutcomeUnknown, Unavailable):
             yield from self._database.delete(self._key)

@@ -23,6 +23,7 @@ from argosy.cli.support.options import (
     StrictFloatRange,
     duration,
     json_option,
+    read_only_option,
     target_options,
 )
 from argosy.cli.support.progress import stage_progress
@@ -110,6 +111,7 @@ def backup_command() -> None:
 )
 @passphrase_option
 @json_option
+@read_only_option
 @target_options(OPEN_DATA_HELP)
 def create_command(
     target: Target,

@@ -21,6 +21,7 @@ from argosy.cli.support.options import (
     Command,
     StrictFloatRange,
     json_option,
+    read_only_option,
     target_options,
 )
 from argosy.cli.support.target import Target
@@ -104,6 +105,7 @@ def listing_options(command: Command) -> Command:
 @click.option("--show-version", is_flag=True, help="Print the key's version on a line before the value.")
 @listing_options
 @format_options
+@read_only_option
 @target_options(OPEN_DATA_HELP)
 def get_command(
     target: Target, key: str, prefix: bool, show_version: bool, text: bool, as_json: bool, **listing: Any
@@ -142,6 +144,7 @@ def get_command(
 @click.option(
     "--ttl", type=TTL_TYPE, metavar="SECONDS", help="Delete the key after this time, unless it is written again."
 )
+@click.option("--keep-ttl", is_flag=True, default=None, help="Keep the TTL of an existing key.")
 @if_version_option
 @click.option("--show-version", is_flag=True, help="Print the key's new version instead of OK.")
 @format_options
@@ -179,9 +182,12 @@ def put_command(
 @click.command("add", cls=KeyCommand)
 @click.argument("key")
 @click.argument("amount", type=click.IntRange(COUNTER_MIN, COUNTER_MAX), default=1)
+@click.option(
+    "--ttl", type=TTL_TYPE, metavar="SECONDS", help="Give a new counter this TTL. An existing one keeps its own."
+)
 @format_options
 @target_options(CREATE_DATA_HELP)
-def add_command(target: Target, key: str, amount: int, text: bool, as_json: bool) -> None:
+def add_command(target: Target, key: str, amount: int, ttl: float | None, text: bool, as_json: bool) -> None:
     """Add AMOUNT, by default 1, to the counter at KEY, and print its new value.
 
     A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. To subtract, write
@@ -189,7 +195,7 @@ def add_command(target: Target, key: str, amount: int, text: bool, as_json: bool
     """
     key_bytes = _parse_key(key, "KEY", text)
     with target.open_database(create=True) as db:
-        total = db.add(key_bytes, amount)
+        total = db.add(key_bytes, amount, ttl=ttl)
     _print_lines([notation.format_json(key=key_bytes, value=total) if as_json else str(total)])
 
 
@@ -234,6 +240,7 @@ def delete_command(
 )
 @listing_options
 @format_options
+@read_only_option
 @target_options(OPEN_DATA_HELP)
 def scan_command(
     target: Target, start: str | None, end: str | None, prefix: str | None, text: bool, **listing: Any
@@ -258,6 +265,7 @@ def scan_command(
 @click.argument("name", default="")
 @click.argument("codec", type=click.Choice(CODECS), required=False)
 @json_option
+@read_only_option
 @target_options(OPEN_DATA_HELP)
 def mappings_command(target: Target, name: str, codec: str | None, as_json: bool) -> None:
     """List the mappings of the Python API with their sizes, or the items of the mapping NAME.

@@ -16,7 +16,7 @@ from click.core import ParameterSource
 
 from argosy.api.sync import Database
 from argosy.cli.support.mappings import list_mappings
-from argosy.cli.support.options import CREATE_DATA_HELP, OrderedOptionsCommand, target_options
+from argosy.cli.support.options import CREATE_DATA_HELP, OrderedOptionsCommand, read_only_option, target_options
 from argosy.cli.support.target import Target
 from argosy.node.base.clock import Clock
 from argosy.node.base.terminal import escape_control_chars
@@ -32,6 +32,7 @@ EXIT_INTERRUPTED = 130  # The conventional exit status after SIGINT.
 
 @click.command("sql", cls=OrderedOptionsCommand)
 @click.argument("directory", type=click.Path(file_okay=False), required=False)
+@read_only_option
 @target_options(CREATE_DATA_HELP)
 @click.option("-c", "--command", multiple=True, help="Run these statements, separated by semicolons. Can be repeated.")
 @click.option(

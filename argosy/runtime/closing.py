@@ -18,6 +18,6 @@ def open_database(core: KvDatabase, driver: BlockingDriver) -> Iterator[Database
     try:
         yield Database(core, driver)
     finally:
-        if core.context.on_close is not None:
+        if core.context.on_close:
             with suppress(NodeError, RuntimeError):
-                driver.run(core.context.on_close())
+                driver.run(core.context.close())

@@ -8,16 +8,19 @@ import os
 import random
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
+import argosy.runtime.wiring  # noqa: F401  (there is no writer process with whose start this could overlap)
 from argosy.api.sync import Database
-from argosy.node.base.config import NodeSettings
 from argosy.node.base.coroutine import Coro
 from argosy.node.drivers.blocking import BlockingDriver
 from argosy.ranges.base.locality import locality_of
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Background, Router
 from argosy.runtime.closing import open_database
-from argosy.runtime.local_node import LocalNode, NodeOptions
+from argosy.runtime.housekeeping import finish_commits, local_catalog
+from argosy.runtime.local_node import EMBEDDED_SETTINGS, LocalNode, NodeOptions
+from argosy.runtime.read_only import without_writes
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 
@@ -38,18 +41,25 @@ def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT
 
     def start_in_background(task: Coro[None]) -> None:
         if node.event_loop.stop_reason is None:
-            node.store.start_task(task)
+            node.store.start_task(without_writes(task) if node.read_only else task)
             node.event_loop.transport.wake()
 
     router.nearest_node = nearest_node
     router.background = Background(router.now, start_in_background)
-    return KvDatabase(router, timeout=timeout, nearest=nearest)
+    core = KvDatabase(router, timeout=timeout, nearest=nearest)
+    core.context.on_close.append(partial(finish_commits, node.store))
+    if node.read_only:
+        leader_state = local_catalog(node.store).leader_state
+        assert leader_state is not None, "a read-only node must lead the placement driver"
+        core.context.read_only_ts = leader_state.window.inherited_ts
+        node.event_loop.wrap_call = without_writes
+    return core
 
 
 @contextmanager
 def open_blocking(options: NodeOptions, nearest: bool, timeout: float) -> Iterator[Database]:
     """Start an embedded node and yield its `Database`. The node stops at the end of the block."""
-    node = LocalNode(options, NodeSettings())
+    node = LocalNode(options, EMBEDDED_SETTINGS)
     driver = BlockingDriver(node.event_loop)
     try:
         driver.start()

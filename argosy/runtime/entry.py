@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, get_args
 
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.errors import DirectoryError
+from argosy.node.base.imports import import_tree
 from argosy.node.base.interrupts import defer_signals, restore_signals, uninterruptible
 from argosy.node.transport.address import parse_address_list
 from argosy.ranges.base.locality import NO_LOCALITY, Locality, parse_locality
@@ -114,6 +115,7 @@ def open(
     max_hold_seconds: Duration = 86_400.0,
     reads: ReadMode = "leader",
     locality: str | None = None,
+    read_only: bool = False,
 ) -> DatabaseHandle:
     """Open the data directory `path`, creating it if needed. `":memory:"` gives a throw-away database.
 
@@ -129,22 +131,28 @@ def open(
     - `retention_seconds` is how long old versions are kept. Active work keeps them for up to `max_hold_seconds`.
     - `reads` is the same as for `connect`. The nearest replica is the one on this node, or else the closest to it.
     - `advertise`, `tls_dir` and `insecure` match the options of `argosy start`, and `locality` its labels.
+    - `read_only=True` changes nothing in the directory, which no writer may have open. Writes raise `PermissionDenied`.
 
     Raises `DirectoryError` if the directory is in use or belongs to something else, or if `path` is a network address.
     """
+    import_tree("argosy.runtime.embedded")
     from argosy.runtime.local_node import NodeOptions
 
-    _check_path(path, shared=shared, listen=listen is not None, join=join is not None)
+    _check_path(path, read_only, shared=shared, listen=listen is not None, join=join is not None)
     join_seconds = _check_join_seconds(join_seconds)
     retention = retention_for(to_seconds(retention_seconds), to_seconds(max_hold_seconds))
     nearest, timeout = is_nearest(reads), check_timeout(timeout)
     # The paths are absolute because a first use, a takeover or a forked child may come after a chdir.
     directory, tls_dir = (path if path == MEMORY_PATH else Path(path).absolute()), _absolute(tls_dir)
     node = listen, advertise, join, _check_locality(locality).labels(), tls_dir, bool(insecure), retention, join_seconds
-    options = NodeOptions(directory, *node, shared=bool(shared))
+    options = NodeOptions(directory, *node, attachable=not read_only, shared=bool(shared), read_only=bool(read_only))
+    return _directory_handle(options, nearest, timeout)
+
+
+def _directory_handle(options: "NodeOptions", nearest: bool, timeout: float) -> DatabaseHandle:
     if (opener := simulated_opener.get()) is not None:
-        return opener(str(directory), nearest, timeout)
-    if shared:
+        return opener(str(options.data_dir), nearest, timeout)
+    if options.shared:
         from argosy.runtime.shared.standby import connect_shared
 
         return _client_handle(lambda: connect_shared(options, nearest, timeout), shared=True)
@@ -231,14 +239,18 @@ def _client_handle(make_connection: "Callable[[], ClusterConnection]", shared: b
     return make_handle(lambda: connect_blocking(make_connection), open_async, reconnects=True)
 
 
-def _check_path(path: str | PathLike[str], **public_options: bool) -> None:
-    """Reject a path that names no directory, and the options that would expose a ":memory:" database."""
+def _check_path(path: str | PathLike[str], read_only: bool, **public_options: bool) -> None:
+    """Reject a path that names no directory, and the options that would expose a private database."""
     if path == "" or is_address(path):
         raise DirectoryError(
             f"{path!r} is not a directory path; use argosy.connect(...) for a network address, or start the "
             "path with './'"
         )
+    if read_only and path == MEMORY_PATH:
+        raise ValueError('a ":memory:" database is empty, and cannot be used with read_only; pass a directory')
     for name, is_given in public_options.items():
+        if is_given and read_only:
+            raise ValueError(f"read_only cannot be used with {name}; any number of processes can read without it")
         if is_given and path == MEMORY_PATH:
             raise ValueError(f'a ":memory:" database is private and cannot be used with {name}; pass a directory')
 

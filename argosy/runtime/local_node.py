@@ -1,7 +1,8 @@
 """Startup and shutdown of a node in this process, for both `argosy.open` and `argosy start`.
 
 Startup proceeds in this order: bind the port, lock the data directory, bind its Unix socket, open the state store,
-establish the node's identity (bootstrap, join or restart), open the Raft log store, and build the store.
+establish the node's identity (bootstrap, join or restart), open the Raft log store, and build the store. An
+embedded node without peers then catches up on its housekeeping.
 """
 
 import os
@@ -13,11 +14,12 @@ from functools import partial
 from os import PathLike
 from pathlib import Path
 
+from argosy.node.base.child_process import has_interpreter
 from argosy.node.base.clock import Clock, boot_name, wall_time
 from argosy.node.base.config import INPUT_BYTES_MAX, NodeSettings
-from argosy.node.base.errors import AddressError, CorruptionError, DirectoryError, NodeError
+from argosy.node.base.errors import AddressError, CorruptionError, DirectoryError, DiskError, NodeError
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
-from argosy.node.protocol.events import Hello, PeerRole
+from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
@@ -26,10 +28,13 @@ from argosy.node.storage.disk.data_dir import (
     DataDir,
     StoredIdentity,
     open_data_dir,
+    open_stopped_data_dir,
     store_directories,
 )
 from argosy.node.storage.integrity.repair import open_state_store
 from argosy.node.storage.log.store import LogStore
+from argosy.node.storage.state.local_writers import InlineWriter, NoWriter
+from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.transport.address import format_address, is_wildcard, parse_address, parse_address_list
 from argosy.node.transport.handshake import foreign_node_message
 from argosy.node.transport.input_budget import InputBudget
@@ -40,14 +45,15 @@ from argosy.ranges.placement.protocol.decommission import duplicate_node_message
 from argosy.ranges.placement.protocol.messages import JoinCluster, JoinResponse
 from argosy.ranges.placement.protocol.requests import require_labels
 from argosy.ranges.placement.recovery.quarantine import affected_groups
-from argosy.runtime import remote
 from argosy.runtime.addresses import NodeAddresses, SavedAddresses
-from argosy.txn.protocol.config import DEFAULT_RETENTION, Retention
+from argosy.txn.protocol.config import DEFAULT_RETENTION, KEEP_EVERYTHING_SECONDS, Retention
 
 INCOMING_DIAL_WAIT_SECONDS = 1.0  # Other nodes redial a closed port within this period (node/transport/redial.py).
 OLD_ADDRESS_PROBE_SECONDS = 2.0  # timeout for a reply from this node's previous address
 UNINITIALIZED_HELLO = Hello(PeerRole.NODE, b"", 0, 0, "", ())  # The handshake of a node that has no identity yet.
 EMBEDDED_ADDRESS = "127.0.0.1:0"  # the placeholder address of a node that does not listen
+EMBEDDED_SETTINGS = NodeSettings(is_embedded=True)
+BLOATED_LOG_BYTES = 32 << 20  # An embedded node rewrites a larger log file when it opens.
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +72,7 @@ class NodeOptions:
     attachable: bool = True  # whether the node listens on the directory's Unix socket
     shared: bool = False  # whether that socket is required, and is a file in the directory
     cores: int = 1  # the number of stores that run on the directory, including this one
+    read_only: bool = False
 
 
 def validate_options(options: NodeOptions) -> None:
@@ -97,6 +104,12 @@ def require_cores(options: NodeOptions) -> None:
             f"{options.data_dir} holds {stores} stores, each with a part of the data; run it with `argosy start "
             f"--cores {stores}`. To use fewer cores, decommission a store and then delete its directory"
         )
+
+
+def _writer_class(options: NodeOptions, settings: NodeSettings) -> type[WriterClient]:
+    if options.read_only:
+        return NoWriter
+    return InlineWriter if settings.is_embedded and options.listen is None and has_interpreter() else WriterClient
 
 
 def _version_gate(stored: StoredIdentity, directory: DataDir) -> VersionGate:
@@ -133,6 +146,7 @@ class LocalNode:
         self._locked = locked
         self._hello: Callable[[], Hello] = lambda: UNINITIALIZED_HELLO
         self._started = False
+        self.read_only = options.read_only
         try:
             try:
                 self._open(options, settings, on_event, inspect_first)
@@ -153,7 +167,11 @@ class LocalNode:
         self, options: NodeOptions, settings: NodeSettings, on_event: Callable[..., None], inspect_first: bool
     ) -> None:
         validate_options(options)
-        contexts = remote.load_tls(options.tls_dir, is_node=True)
+        contexts = None
+        if options.tls_dir is not None:
+            from argosy.runtime.remote import load_tls
+
+            contexts = load_tls(options.tls_dir, is_node=True)
         clock, resolver = Clock(), DnsResolver()
         self._closers.append(resolver.close)
         transport = Transport(lambda: self._hello(), contexts, resolver, on_event)
@@ -169,21 +187,65 @@ class LocalNode:
             inspect_first,
             _import_wiring,
             settings.memory_scale,
+            _writer_class(options, settings),
         )
         self.path = directory.path
         self.is_new = directory.identity is None or not directory.identity.cluster
-        # After a crash, skip the flush, as a power cut would.
-        self._closers.append(
-            lambda: state_store.close(flush=self._started and self.event_loop.stop_reason in (None, CLOSED_MESSAGE))
-        )
+        self._closers.append(lambda: state_store.close(flush=self._may_flush))
         if options.listen is not None:  # A server is there to stay, whereas an embedded database may close soon.
             state_store.advance_first_pass()
         directory.finish_upgrade()
         stored = self._load_identity(directory, options)
         self.has_joined = self.is_new and bool(stored.join_token)
-        log_store = LogStore(directory.log_path, self.event_loop.notify)
+        if settings.is_embedded and options.listen is None and not options.read_only:
+            self._shrink_log(directory)
+        log_store = LogStore(directory.log_path, self.event_loop.notify, read_only=options.read_only)
         self._closers.append(log_store.close)
         self._start_store(directory, stored, log_store, options, settings)
+        if settings.is_embedded and not self._other_voters() and {node for node, _ in stored.routes} <= {stored.node}:
+            self._catch_up()
+        self._closers.append(transport.disconnect_all)  # This runs first; the flush can be slow.
+
+    @property
+    def _may_flush(self) -> bool:
+        """Whether the node stops in order. After a crash it skips the flush, as a power cut would."""
+        return self._started and not self.read_only and self.event_loop.stop_reason in (None, CLOSED_MESSAGE)
+
+    def _shrink_log(self, directory: DataDir) -> None:
+        """Rewrite a log that a bulk load or the short runs of an earlier release have left large."""
+        file = directory.log_path / "data.mdb"
+        if file.exists() and file.stat().st_size > BLOATED_LOG_BYTES:
+            from argosy.node.storage.compaction import try_compact_log
+
+            try_compact_log(directory.log_path, self._state_store.replica_states())
+
+    def _catch_up(self) -> None:
+        """Do the housekeeping, and cut the logs both now and at the close, since a run may be killed."""
+        catch_up = self.store.hooks.catch_up
+        assert catch_up is not None, "the wiring must supply the housekeeping"
+        replicas = self.store.replicas.by_group.values()
+        was_killed = any(each.raft.log.last_index > each.flushed_index for each in replicas)
+        self.event_loop.run_alone(catch_up(self.read_only))
+        if self.read_only:
+            return
+        if was_killed:
+            self._cut_logs()
+        self._closers.append(lambda: self._cut_logs() if self._may_flush else None)
+
+    def _cut_logs(self) -> None:
+        """Make the applied rows durable, so that the log's next checkpoint discards their entries."""
+        try:
+            events = self._state_store.wait_flushed()
+        except DiskError:
+            if self._state_store.space.write_error:  # The disk is full, and the log keeps the entries.
+                return
+            raise
+        for event in events:
+            if isinstance(event, StateFlushed):
+                self.store.on_state_flushed(event)
+            else:
+                self.event_loop.notify(event)
+        self.store.replicas.compact_logs()
 
     def _start_store(
         self, directory: DataDir, stored: StoredIdentity, log_store: LogStore, options: NodeOptions,
@@ -209,7 +271,7 @@ class LocalNode:
             self.event_loop.clock.now(),
             wall_time,
             SavedAddresses(stored.routes or ((stored.node, stored.address),), stored.peers, save_addresses),
-            options.retention,
+            Retention(KEEP_EVERYTHING_SECONDS) if options.read_only else options.retention,
             busy_seconds=lambda: self.event_loop.busy_seconds,
             versions=_version_gate(stored, directory),
         )
@@ -219,11 +281,11 @@ class LocalNode:
             state_store.enable_fetching()
         if options.tls_dir is not None:  # The first client may come while the placement driver is down.
             self.store.access.load_authority()
-        self._check_voters(options, directory)
+        if options.listen is None and self._other_voters():
+            raise _needs_address(directory)
         self._hello = self.store.hello
         self._closers.append(lambda: self._record_conflict(directory))
         self.event_loop.attach(self.store, log_store, state_store)
-        self._closers.append(self.event_loop.transport.disconnect_all)  # This runs first; the flush can be slow.
 
     def _limit_input(self, scale: float) -> None:
         """Bound the memory of the snapshots and the requests that are still arriving."""
@@ -236,12 +298,11 @@ class LocalNode:
         store.snapshots.new_chunk_list = self._state_store.new_chunk_list
         self.event_loop.transport.input_budget = InputBudget(int(INPUT_BYTES_MAX * scale), is_busy)
 
-    def _check_voters(self, options: NodeOptions, directory: DataDir) -> None:
-        """Require an address if a replica has a voter on another node. The stored routes show that a little later."""
+    def _other_voters(self) -> set[int]:
+        """Return the other nodes that have a voter of a local group. The stored routes show them a little later."""
         configurations = [replica.raft.configuration for replica in self.store.replicas.by_group.values()]
         nodes = {voter.node for each in configurations for voter in each.voters + each.outgoing}
-        if options.listen is None and nodes - {self.identity.node}:
-            raise _needs_address(directory)
+        return nodes - {self.identity.node}
 
     def _listen(self, options: NodeOptions) -> None:
         transport = self.event_loop.transport
@@ -251,7 +312,8 @@ class LocalNode:
 
     def _open_directory(self, options: NodeOptions) -> DataDir:
         locked, self._locked = self._locked, None
-        directory = open_data_dir(Path(options.data_dir).absolute(), locked)  # The program may call chdir later.
+        path = Path(options.data_dir).absolute()  # The program may call chdir later.
+        directory = open_data_dir(path, open_stopped_data_dir(path, read_only=True) if options.read_only else locked)
         if locked is None:  # A lock from the caller is released last, so that the next owner finds the port free.
             self._closers.append(directory.close)
         directory.check_no_lost_writes()
@@ -344,6 +406,8 @@ class LocalNode:
         """
         if all(node == stored.node for node, _ in stored.routes):
             return  # A single-node cluster has no peers that could confuse the two.
+        from argosy.runtime import remote
+
         hello = remote.probe_node(stored.address, options.tls_dir, OLD_ADDRESS_PROBE_SECONDS)
         if hello is not None and (hello.cluster, hello.node) == (stored.cluster, stored.node):
             raise DirectoryError(duplicate_node_message(stored.node, stored.address))

@@ -44,6 +44,7 @@ from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import ClusterKnowledge, RangeState, RangeStateMachine
 from argosy.ranges.state.statistics import EMPTY_SUMMARY
 from argosy.runtime.addresses import SavedAddresses
+from argosy.runtime.housekeeping import Housekeeping
 from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.txn.access.follower import RulesFollower
@@ -150,6 +151,7 @@ def build_store(
     hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     _start_tasks(store, sources, outage, partial(addresses.update, identity.node, router.range_cache), silent_seconds)
+    hooks.catch_up = Housekeeping(store, router, lease_keeper, tracker, collector).catch_up
     return store
 
 

@@ -104,11 +104,11 @@ class ClientOpener:
             try:
                 yield AsyncDatabase(core, runner)
             except GeneratorExit:  # A generator that is being finalized must not await.
-                core.context.on_close = None
+                core.context.on_close.clear()
                 raise
             finally:
-                if core.context.on_close is not None and not ready_cluster.has_failed:
-                    await runner.run(core.context.on_close())
+                if core.context.on_close and not ready_cluster.has_failed:
+                    await runner.run(core.context.close())
 
 
 def _refuse_sync_api() -> NoReturn:

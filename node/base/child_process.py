@@ -60,6 +60,11 @@ def start_child(module: str, arguments: Sequence[str], descriptors: Sequence[int
         raise OSError(error.errno, f"{sys.executable} cannot be run: {error.strerror}. {INTERPRETER_ADVICE}") from error
 
 
+def has_interpreter() -> bool:
+    """Return whether `start_child` is very likely to work, so that it need not be tried early."""
+    return Path(sys.executable or "").name.startswith("python") and os.access(sys.executable, os.X_OK)
+
+
 def stop_child(child: subprocess.Popen[bytes]) -> None:
     """Give a child a moment to exit with its own status, then kill it together with any processes that it started."""
     try:

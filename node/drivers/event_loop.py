@@ -12,6 +12,7 @@ effects. The driver decides when to wait and which thread runs the iteration.
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from threading import Event
 from typing import Any, Protocol
 
 from argosy.node.base.clock import ClockPort
@@ -26,6 +27,7 @@ POLLS_MAX = 8  # The limit of polls before a step. Polling stops earlier when a 
 # The interval for registering the writer's pipes again, since a restarted writer may reuse their descriptor numbers.
 REWATCH_SECONDS = 0.5
 PUMP_SECONDS = 0.025  # A busy loop pumps the state store this often even if it has no work, for its periodic checks.
+ALONE_PAUSE_SECONDS = 0.0005
 CLOSED_MESSAGE = "the database was closed"  # The `stop_reason` of a normal shutdown.
 
 
@@ -82,6 +84,7 @@ class EventLoop:
         self.clock = clock
         self.stop_reason: str | None = None
         self.write_inline = False
+        self.wrap_call: Callable[[Coro[object]], Coro[object]] | None = None  # It sees every coroutine of `spawn`.
         self.disk_seconds = self.busy_seconds = 0.0
         self._has_staged = False  # The log store holds a record that the loop must write.
         self._store: LocalStorePort | None = None
@@ -119,6 +122,8 @@ class EventLoop:
         assert store is not None, "event loop is not attached"
         if self.stop_reason is not None:
             raise NodeError(self.stop_reason)
+        if self.wrap_call is not None:
+            coroutine = self.wrap_call(coroutine)
         try:
             return store.spawn(self.clock.now(), coroutine, done)
         except BaseException as error:
@@ -186,6 +191,21 @@ class EventLoop:
     def run_without_poll(self) -> bool:
         """Run one iteration without polling the sockets, for a local request that does not need them."""
         return self._guarded_step(list)
+
+    def run_alone(self, coroutine: Coro[None]) -> None:
+        """Run a coroutine to its end while no driver runs. No socket is served meanwhile."""
+        errors: list[BaseException | None] = []
+        self.write_inline = True
+        self.spawn(coroutine, lambda _, error: errors.append(error))
+        while not errors or self._has_staged:
+            if self._has_staged:
+                self._write_staged()
+            if not self.run_without_poll():
+                Event().wait(ALONE_PAUSE_SECONDS)
+                self._on_pipe_ready()
+        self.write_inline = False
+        if errors[0] is not None:
+            raise errors[0]
 
     def _guarded_step(self, poll: Callable[[], list[Any]]) -> bool:
         if self.stop_reason is not None:

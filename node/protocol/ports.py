@@ -221,3 +221,4 @@ class StoreHooks:
     routes: AddressBook
     create_authority: Callable[[], Authority] | None = None
     versions: VersionGate = field(default_factory=VersionGate)
+    catch_up: Callable[[bool], Coro[None]] | None = None  # The work of an embedded node before its first caller.

@@ -89,7 +89,7 @@ class UnservableRequest(Dispatchable):
     permission: ClassVar[Permission] = "user"
     since: ClassVar[int] = VERSION_MAX + 1
 
-    def __init__(self, refusal: Unsupported | Refused) -> None:
+    def __init__(self, refusal: Message) -> None:
         self.refusal = refusal
 
 
@@ -149,7 +149,7 @@ class VersionGate:
             return None
         return Unsupported(f"{part} needs cluster version {self.sizes_version}; {FINALIZE_ADVICE}")
 
-    def refusal(self, message: Dispatchable) -> Unsupported | Refused | Busy | None:
+    def refusal(self, message: Dispatchable) -> Message | None:
         """Return the reply to a request that the cluster version does not allow, or None.
 
         The sender is told to retry if the cluster may have reached the version without this node knowing it yet.

@@ -380,7 +380,8 @@ class Store(StoreContext):
         self.replicas.on_log_synced(event.sequence)
         self.dispatcher.on_log_synced()
 
-    def _on_state_flushed(self, event: StateFlushed) -> None:
+    def on_state_flushed(self, event: StateFlushed) -> None:
+        """Compact the logs whose entries the state store now holds."""
         for group_id, index in event.applied_indexes:
             self.replicas.on_state_flushed(group_id, index)
 
@@ -520,7 +521,7 @@ _HANDLERS: dict[type, Callable[[Store, Any], None]] = {
     PartialFrame: Store._on_partial_frame,
     SendBacklog: Store._on_send_backlog,
     LogSynced: Store._on_log_synced,
-    StateFlushed: Store._on_state_flushed,
+    StateFlushed: Store.on_state_flushed,
     SnapshotExported: Store._on_snapshot_exported,
     DigestComputed: Store._on_digest,
     SnapshotRestored: Store._on_restored,

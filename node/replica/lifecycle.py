@@ -365,6 +365,11 @@ class ReplicaManager:
             if len(lagging) > 1:
                 self._compact_log(self.by_group[next(iter(lagging))])
 
+    def compact_logs(self) -> None:
+        """Compact all logs. A start finds entries whose rows became durable after the log's last checkpoint."""
+        for replica in self.by_group.values():
+            self._compact_log(replica)
+
     def on_quiesced(self, replica: Replica) -> None:
         """Compact the log of a group that has quiesced. A follower may have caught up long after the last flush."""
         leader_state = replica.raft.leader_state

@@ -5,6 +5,7 @@ is built and synced in a subdirectory, and replaces its original by a rename. Af
 thus holds a valid combination of old and new files.
 """
 
+import logging
 import os
 import shutil
 from collections.abc import Callable, Iterator, Mapping
@@ -77,6 +78,7 @@ def compact_files(path: Path, progress: Progress) -> None:
 @contextmanager
 def _work_directory(store: Path) -> Iterator[Path]:
     path = store / WORK_DIRECTORY
+    shutil.rmtree(path, ignore_errors=True)
     path.mkdir(mode=0o700)
     try:
         yield path
@@ -127,6 +129,14 @@ def _copy_tree(source: Any, target: Any, name: bytes) -> Iterator[int]:
             assert added == len(batch), "the rows of an intact tree must ascend"
             copied += added
             yield copied
+
+
+def try_compact_log(path: Path, replica_states: Mapping[int, tuple[int, bytes]]) -> None:
+    """Compact the log store of a starting node. A failure, as on a full disk, leaves it as valid as before."""
+    try:
+        _compact_log(path, replica_states)
+    except (lmdb.Error, OSError, DiskError) as error:
+        logging.getLogger("argosy").warning("cannot shrink %s: %s", path, error)
 
 
 def _compact_log(path: Path, replica_states: Mapping[int, tuple[int, bytes]]) -> None:

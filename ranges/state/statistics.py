@@ -115,6 +115,11 @@ class RangeStatistics:
         """Whether a survey is likely to improve the figures."""
         return self._is_estimate or self._base.is_estimate
 
+    @property
+    def has_new_intents(self) -> bool:
+        """Whether an intent that this object has seen written is unresolved."""
+        return bool(self._intents)
+
     def pack(self) -> bytes:
         """Return the stored form of the summary. Every applied batch stores it, so this builds no `RangeSummary`."""
         base = self._base

@@ -36,7 +36,9 @@ class ConnectionContext:
     - `clock` returns the present time on the router's clock. `Router.now` may instead be the time of the last step.
     - `wall_clock` returns the seconds since the Unix epoch, for the due times of queue items.
     - `keep_running` makes the driver run background coroutines between the application's calls, from then on.
-    - `on_close`, if set, is work that the runtime runs before it closes the connection. It must end soon.
+    - `on_close` is work that the runtime runs before it closes the connection, last first. It must end soon.
+    - `read_only_ts` covers all data of a read-only directory, and is otherwise 0. No later timestamp may leave the
+      process, because the next writer uses it again.
     - `leases` is the connection's `LeaseClient`, once it has one (`txn/leases/client.py`).
     - `watches` is likewise its `WatchHub` (`txn/watch/hub.py`).
     - `recipes` is likewise its `RecipeClient` (`txn/recipes/client.py`).
@@ -48,12 +50,18 @@ class ConnectionContext:
         self.clock = clock
         self.wall_clock: Callable[[], float] = wall_time
         self.keep_running: Callable[[], None] = _do_nothing
-        self.on_close: Callable[[], Coro[None]] | None = None
+        self.on_close: list[Callable[[], Coro[None]]] = []
+        self.read_only_ts = 0
         self.leases: object = None
         self.watches: object = None
         self.recipes: object = None
         self.is_simulated = False
         self.cluster_version, self.version_known_at = 0, -inf
+
+    def close(self) -> Coro[None]:
+        """Run the work of `on_close`."""
+        while self.on_close:
+            yield from self.on_close.pop()()
 
 
 class CommitHook:

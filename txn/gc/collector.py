@@ -24,6 +24,12 @@ REMOVED_ROWS_MAX: Final = 500  # by one command
 PAUSE_SECONDS: Final = 0.004  # about as long as a page or a command takes
 BUSY_PAUSES: Final = 8  # the pauses after each of them while the node has other work
 BUSY_ATTEMPTS: Final = 8
+# An open waits for the ranges of which this share is dead. It stops once it has removed both so many rows and this
+# share of their dead bytes, and begins no range after the time.
+CATCH_UP_DEAD_SHARE: Final = 0.25
+CATCH_UP_ROWS: Final = 50_000
+CATCH_UP_REMOVED_SHARE: Final = 0.125
+CATCH_UP_SECONDS: Final = 1.0
 
 
 @dataclass(slots=True)
@@ -53,6 +59,7 @@ class NodeCollector:
         self._busy_seconds = busy_seconds
         self._interval_seconds = interval_seconds
         self.safe_point = 0
+        self.is_held = False  # `run` does nothing, and `catch_up` works without pauses.
         self._has_risen = Signal()
         self._backlog: dict[int, _Backlog] = {}
         self._estimates: dict[int, RangeSummary] = {}  # as of the last check, by group
@@ -82,7 +89,7 @@ class NodeCollector:
         while True:
             yield from Wait(self._has_risen, CHECK_SECONDS)
             self._has_risen.clear()
-            if self._store().hooks.versions.version < SUMMARIES_VERSION:
+            if self.is_held or self._store().hooks.versions.version < SUMMARIES_VERSION:
                 continue
             due = self._due_ranges()
             if is_first_round and (large := [each for each in due if each.size > SMALL_RANGE_BYTES]):
@@ -96,6 +103,28 @@ class NodeCollector:
                 yield from self._collect(machine)
                 if self._has_risen.is_set:
                     break
+
+    def catch_up(self) -> Coro[None]:
+        """Collect a share of what is due, for a node that may exit before `run` gets to it (rule GC6)."""
+        assert self.is_held, "two surveys of a range would cancel each other"
+        store = self._store()
+        due = list(filter(self._is_worth_waiting_for, self._due_ranges()))
+        dead_bytes = sum([min(each.size, each.mvcc.statistics.summary().dead_bytes) for each in due])
+        size_goal = sum([each.size for each in due]) - CATCH_UP_REMOVED_SHARE * dead_bytes
+        rows_goal = self.removed_rows + CATCH_UP_ROWS
+        deadline = store.now + CATCH_UP_SECONDS
+
+        def has_done_share() -> bool:
+            return self.removed_rows >= rows_goal and sum([each.size for each in due]) <= size_goal
+
+        for machine in due:
+            if store.now < deadline and not has_done_share():
+                yield from self._collect(machine, should_stop=has_done_share)
+
+    def _is_worth_waiting_for(self, machine: RangeStateMachine) -> bool:
+        """Return whether a range has much garbage, or a bound on its intents for which every pass must scan it."""
+        summary = machine.mvcc.statistics.summary()
+        return summary.dead_bytes >= CATCH_UP_DEAD_SHARE * summary.size or summary.oldest_intent <= self.safe_point
 
     def _due_ranges(self) -> list[RangeStateMachine]:
         """Update the backlog, and return the ranges that are worth a scan, with the largest dead share first."""
@@ -137,7 +166,9 @@ class NodeCollector:
         self._estimates = {each.group_id: each.mvcc.statistics.summary() for each in machines}
         return [each for each in machines if earlier.get(each.group_id) == self._estimates[each.group_id]]
 
-    def _collect(self, machine: RangeStateMachine, first: bytes = b"") -> Coro[None]:
+    def _collect(
+        self, machine: RangeStateMachine, first: bytes = b"", should_stop: Callable[[], bool] = bool
+    ) -> Coro[None]:
         """Survey a range and remove its garbage. After any failure, the next check starts again.
 
         A scan from the encoded key `first` only removes garbage, and leaves the summary as it is.
@@ -151,6 +182,8 @@ class NodeCollector:
         waiting = self._backlog.get(machine.group_id) or _Backlog()
         survey = Survey(machine, begun.newest_write, first)
         while not survey.is_done:
+            if should_stop():
+                return
             yield from self._pause(waiting)
             if self._store().state.is_cold:
                 yield from self._store().page_waits.until_cached(survey.next_footprint())
@@ -183,6 +216,8 @@ class NodeCollector:
         store = self._store()
         is_behind = waiting.due_since is not None and store.now - waiting.due_since > self._interval_seconds
         yield Sleep(0.0)  # The clock stands still during a step, so end the step before timing the pause.
+        if self.is_held:
+            return
         for _ in range(1 if is_behind or store.dispatcher.disk.active else BUSY_PAUSES):
             busy_before = self._busy_seconds()
             yield Sleep(PAUSE_SECONDS)

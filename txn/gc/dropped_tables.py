@@ -78,6 +78,13 @@ class DroppedTableCleaner:
             yield from self._continue_deletes(unfinished)
         self._running = False
 
+    def finish(self) -> Coro[None]:
+        """Wait for the running call, and continue the deletes that it has left to an earlier run's sessions."""
+        while self._running:
+            yield Sleep(PAGE_PAUSE_SECONDS)
+        if self._seen:
+            yield from self.resume()
+
     def _clear_expired(self, safe_point: int) -> Coro[set[DropMarker]]:
         """Clear the storage that was dropped up to `safe_point`. Returns the markers whose keys need tombstones."""
         database = self._database

@@ -12,7 +12,7 @@ from functools import partial
 from typing import NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
-from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn
 from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
@@ -105,6 +105,7 @@ class SafePointTracker:
         self._cluster = cluster
         self._database = KvDatabase(router, SYSTEM_SPACE)
         self._holds = HoldMonitor(self._database, wall_clock)
+        self.has_passed = Signal()  # set after the first pass
         self.dropped_tables = DroppedTableCleaner(self._database.with_keyspace(SQL_SPACE))
 
     def run(self, is_leader: Callable[[], bool]) -> Coro[None]:
@@ -112,6 +113,7 @@ class SafePointTracker:
         while is_leader():
             with suppress(*OPERATION_ERRORS):  # The samples are unavailable. The next pass tries again.
                 yield from self._run_pass()
+            self.has_passed.set()
             yield Sleep(self._retention.gc_interval_seconds)
 
     def _run_pass(self) -> Coro[None]:

@@ -12,4 +12,5 @@ relying on them as every read does. `docs/internals/ttl-leases.md` states the ru
 - `client`: `LeaseClient`, a connection's entry point.
 - `renewal`: `KvLease`, and the keep-alives in the background.
 - `attachments`: the writes of keys with a lease or a TTL.
+- `keeping`: the writes that keep those of a key.
 """

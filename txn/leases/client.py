@@ -81,7 +81,7 @@ class LeaseClient:
         self._shared: KvLease | None = None
         self._shared_granted: Signal | None = None  # It exists while the shared lease is being granted.
         self._shared_failure: Exception = Unavailable("the shared lease was not granted")
-        self._first_id = 0  # Access control gives a user with limited roles its own range of ids.
+        self.first_id = 0  # Access control gives a user with limited roles its own range of ids.
         self._attachments_until_prune: dict[int, int] = {}
         self._windows: dict[float, tuple[int, int]] = {}  # the end of a window -> its lease id and number of keys
 
@@ -98,14 +98,14 @@ class LeaseClient:
         deadline, attempts = router.now() + self._database.timeout, SendResult()
         while True:
             created_ts = yield from fresh_timestamp(router, deadline - router.now())
-            lease_id, sent_at = chosen_id or self._first_id + (created_ts >> LOGICAL_BITS), router.now()
+            lease_id, sent_at = chosen_id or self.first_id + (created_ts >> LOGICAL_BITS), router.now()
             message = GrantLease(self._txn_ids.next(), created_ts, lease_id, ceil(seconds * 1000))
             try:
                 reply = yield from self._send_grant(message, deadline, attempts)
             except LeaseIdDenied as denial:
                 if chosen_id or router.now() >= deadline:
                     raise PermissionDenied(str(denial), denial.user) from None
-                self._first_id = denial.first_lease_id
+                self.first_id = denial.first_lease_id
                 continue
             if isinstance(reply, LeaseGranted):
                 break
@@ -156,7 +156,8 @@ class LeaseClient:
     def _grant_shared(self, granted: Signal) -> Coro[None]:
         try:
             self._shared = yield from self.grant(SHARED_TTL_SECONDS)
-            self._database.context.on_close = self.close
+            if self.close not in self._database.context.on_close:
+                self._database.context.on_close.append(self.close)
         except Exception as error:  # The callers that wait for the lease raise it.
             self._shared_failure = error
         self._shared_granted = None

@@ -47,6 +47,8 @@ TTL_SECONDS_MIN = 1  # of a lease, or of a key (txn/leases/)
 TTL_SECONDS_MAX = 10 * 365 * 86_400
 
 RETENTION_SECONDS = 3_600.0
+# The retention period for a directory that is opened only to read or compact it. Its usual one is not stored.
+KEEP_EVERYTHING_SECONDS = 1e9
 MAX_HOLD_SECONDS = 86_400.0
 GC_INTERVAL_SECONDS = 600.0  # An upper bound. A short retention period uses a sixth of its length.
 GC_BATCH_ROWS = 2_000  # rows that one CollectGarbage command may remove

@@ -15,6 +15,7 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.attachments import commit_expiring, put_expiring
 from argosy.txn.leases.client import LeaseInfo as LeaseInfo
 from argosy.txn.leases.client import lease_client as lease_client
+from argosy.txn.leases.keeping import Lifetime, add_keeping, put_keeping
 from argosy.txn.leases.records import check_lease_id, check_ttl
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.protocol.errors import BadInput, BadType, Unavailable
@@ -161,13 +162,12 @@ def lease_id_of(lease: LeaseBase | int) -> int:
     return lease.id if isinstance(lease, (LeaseBase, LeaseInfo)) else check_lease_id(lease)
 
 
-def _lifetime(lease: LeaseBase | int | None, ttl: Duration | None) -> tuple[int, float]:
-    """Return (lease id, 0) or (0, TTL) for the arguments of a `put`, of which at least one is given."""
+def _lifetime(lease: LeaseBase | int | None, ttl: Duration | None) -> Lifetime:
     if lease is None:
-        return 0, check_ttl(ttl)
+        return Lifetime(ttl=0.0 if ttl is None else check_ttl(ttl))
     if ttl is not None:
         raise BadInput("a put takes either `lease` or `ttl`, not both")
-    return lease_id_of(lease), 0.0
+    return Lifetime(lease_id_of(lease))
 
 
 def buffer_put(
@@ -184,6 +184,14 @@ def commit_put(
     lease: LeaseBase | int | None,
     ttl: Duration | None,
     if_version: int | None,
+    keep_ttl: bool,
 ) -> Coro[int]:
-    """Return the coroutine of a database's put with a lease or a TTL."""
+    """Return the coroutine of a database's put that sets or keeps a lease or a TTL."""
+    if keep_ttl:
+        return put_keeping(database, as_bytes(key), as_bytes(value), _lifetime(lease, ttl), if_version)
     return commit_expiring(database, as_bytes(key), as_bytes(value), *_lifetime(lease, ttl), if_version)
+
+
+def commit_add(database: KvDatabase, key: BytesOrStr, amount: int, ttl: Duration | None) -> Coro[int]:
+    """Return the coroutine of an add that keeps the counter's TTL, or gives a new counter this one."""
+    return add_keeping(database, as_bytes(key), amount, _lifetime(None, ttl))

@@ -92,11 +92,18 @@ def target_options(data_help: str) -> Callable[[Callable[..., None]], Callable[.
                 raise click.UsageError(
                     "--data cannot be combined with --connect or --tls-dir; use either a data directory or a cluster"
                 )
-            command(target=Target(address, tls_dir, data), **options)
+            read_only = options.pop("read_only", False)
+            command(target=Target(address, tls_dir, data, read_only), **options)
 
         return with_target
 
     return decorate
+
+
+def read_only_option(command: Command) -> Command:
+    """Add --read-only to a command with `target_options`, which takes its value."""
+    text = "Change nothing in the data directory, which may be on a read-only mount. No node may be running on it."
+    return click.option("--read-only", is_flag=True, help=text)(command)
 
 
 def json_option(command: Command) -> Command:

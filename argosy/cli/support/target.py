@@ -8,7 +8,6 @@ from functools import partial
 from pathlib import Path
 
 import argosy
-from argosy.api.backup_methods import KEEP_EVERYTHING_SECONDS
 from argosy.api.sync import Database
 from argosy.node.base.errors import AddressError, DirectoryError
 from argosy.node.base.terminal import escape_control_chars
@@ -17,7 +16,7 @@ from argosy.node.storage.disk.data_dir import has_peers
 from argosy.runtime import remote
 from argosy.runtime.attach import attach_connection, is_running
 from argosy.runtime.entry import MEMORY_PATH
-from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, RETENTION_SECONDS
+from argosy.txn.protocol.config import KEEP_EVERYTHING_SECONDS, OPERATION_TIMEOUT_SECONDS, RETENTION_SECONDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +26,7 @@ class Target:
     address: str
     tls_dir: str | None
     data: str | None
+    read_only: bool = False
 
     @property
     def name(self) -> str:
@@ -40,6 +40,8 @@ class Target:
         Without `collect`, a node that this opens removes no old versions, which the directory's usual retention period
         may still cover. A command that runs for long must collect, because other processes can write through its node.
         """
+        if self.data is None and self.read_only:
+            raise DirectoryError("--read-only needs a data directory; in a cluster, use a role that may only read")
         if self.data is None:
             # Unlike `argosy.connect`, a command does not wait for a node to start.
             connect = partial(remote.ClusterConnection, self.address, self.tls_dir, timeout=OPERATION_TIMEOUT_SECONDS)
@@ -47,11 +49,12 @@ class Target:
                 yield database
             return
         directory = _node_directory(self.data)
-        if not create:
+        if self.read_only or not create:
             _require_database(directory)
         retention = RETENTION_SECONDS if collect else KEEP_EVERYTHING_SECONDS
         # A private database cannot be shared. Any other is, so that commands can also attach to each other.
-        with argosy.open(directory, shared=directory != MEMORY_PATH, retention_seconds=retention) as database:
+        shared = directory != MEMORY_PATH and not self.read_only
+        with argosy.open(directory, shared=shared, read_only=self.read_only, retention_seconds=retention) as database:
             yield database
 
     @contextmanager

@@ -28,5 +28,5 @@ class UserSession:
 
     async def aclose(self) -> None:
         """Revoke the session's shared lease, which releases its locks."""
-        if (on_close := self.database.context.on_close) is not None:
-            await self.run(on_close())
+        if self.database.context.on_close:
+            await self.run(self.database.context.close())

@@ -12,13 +12,12 @@ from types import TracebackType
 from typing import Generic, TypeVar
 
 from argosy.api.asynchronous import AsyncDatabase
-from argosy.node.base.config import NodeSettings
 from argosy.node.base.errors import NodeError
 from argosy.runtime.aio.host import Host
 from argosy.runtime.aio.runner import TaskRunner
 from argosy.runtime.embedded import make_core
 from argosy.runtime.join import JoinPending, JoinRetries
-from argosy.runtime.local_node import LocalNode, NodeOptions
+from argosy.runtime.local_node import EMBEDDED_SETTINGS, LocalNode, NodeOptions
 from argosy.runtime.remote import ClusterConnection
 from argosy.txn.client.database import KvDatabase
 
@@ -73,7 +72,7 @@ async def open_node(
 async def _start_node(options: NodeOptions, host: Host) -> LocalNode:
     """Start a node in a worker thread. A thread cannot be cancelled, so each start makes only one attempt to join."""
     retries = JoinRetries(options.join_seconds)
-    start = partial(LocalNode, replace(options, join_seconds=0.0), NodeSettings())
+    start = partial(LocalNode, replace(options, join_seconds=0.0), EMBEDDED_SETTINGS)
     while True:
         try:
             return await host.acquire_in_thread(start, LocalNode.close)
@@ -116,12 +115,12 @@ async def _open_database(core: KvDatabase, runner: TaskRunner) -> AsyncIterator[
     try:
         yield AsyncDatabase(core, runner)
     except GeneratorExit:  # A generator that is being finalized must not await.
-        core.context.on_close = None
+        core.context.on_close.clear()
         raise
     finally:
-        if core.context.on_close is not None and runner.unreported_failure is None:
+        if core.context.on_close and runner.unreported_failure is None:
             with suppress(NodeError, RuntimeError):
-                await runner.run(core.context.on_close())
+                await runner.run(core.context.close())
 
 
 @asynccontextmanager

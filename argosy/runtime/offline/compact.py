@@ -12,7 +12,6 @@ from os import PathLike
 from pathlib import Path
 from typing import Final
 
-from argosy.api.backup_methods import KEEP_EVERYTHING_SECONDS
 from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
 from argosy.node.storage.compaction import compact_files, directory_bytes
@@ -30,7 +29,7 @@ from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.gc.holds import HoldMonitor
 from argosy.txn.gc.safe_point import read_samples
 from argosy.txn.gc.worker import GcWorker
-from argosy.txn.protocol.config import RETENTION_SECONDS, Retention
+from argosy.txn.protocol.config import KEEP_EVERYTHING_SECONDS, RETENTION_SECONDS, Retention
 from argosy.txn.protocol.errors import BadInput, Unavailable
 
 TIMEOUT_SECONDS: Final = 60.0

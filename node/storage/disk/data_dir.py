@@ -70,11 +70,13 @@ class StoredIdentity:
 class DataDir:
     """An open, locked data directory. `close` releases it for other processes.
 
-    `identity` is None in a new directory, until the first identity is written.
+    `identity` is None in a new directory, until the first identity is written. In a `read_only` directory, it changes
+    only in memory.
     """
 
-    def __init__(self, path: Path, lock_fd: int) -> None:
+    def __init__(self, path: Path, lock_fd: int, read_only: bool = False) -> None:
         self.path = path
+        self._read_only = read_only
         self.identity: StoredIdentity | None = None
         # An older version stays in the identity file until the upgrade has succeeded.
         self.format_version = FORMAT_VERSION
@@ -138,6 +140,8 @@ class DataDir:
         The lock file's block is tried first, because the replaced identity file gives one block back.
         """
         sources = [self._truncate_lock_file, Ballast(self.state_path).release, Ballast(self.log_path).release]
+        if self._read_only:
+            return
         while True:
             try:
                 write_atomic(self.path, "identity", _encode_identity(identity, self.format_version))
@@ -339,20 +343,20 @@ def open_data_dir(path: str | Path, locked: DataDir | None = None) -> DataDir:
     return directory
 
 
-def open_stopped_data_dir(path: str | Path) -> DataDir:
+def open_stopped_data_dir(path: str | Path, read_only: bool = False) -> DataDir:
     """Lock and open the data directory of a stopped node, without creating files or changing its incarnation.
 
     Raises `DirectoryError` if the directory is in use, has a corrupt identity, or does not belong to a node that has
-    joined a cluster.
+    joined a cluster. Several processes can open it `read_only` at once.
     """
     root = Path(path)
     try:
-        lock_fd = os.open(root / "lock", os.O_RDWR | os.O_CLOEXEC)
+        lock_fd = os.open(root / "lock", (os.O_RDONLY if read_only else os.O_RDWR) | os.O_CLOEXEC)
     except OSError as error:
         raise DirectoryError(f"{root} is not an Argosy data directory: {error}") from error
-    directory = DataDir(root, lock_fd)
+    directory = DataDir(root, lock_fd, read_only)
     try:
-        _acquire_lock(root, lock_fd)
+        _acquire_lock(root, lock_fd, read_only)
         directory.format_version, directory.identity = _read_identity(root)
         if directory.identity is None or not directory.identity.cluster:
             raise DirectoryError(f"{root} does not belong to a node that has joined a cluster")
@@ -362,10 +366,8 @@ def open_stopped_data_dir(path: str | Path) -> DataDir:
     return directory
 
 
-def _acquire_lock(path: Path, lock_fd: int) -> None:
-    try:
-        fcntl.flock(lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError as error:
+def _acquire_lock(path: Path, lock_fd: int, read_only: bool = False) -> None:
+    if not _try_flock(lock_fd, fcntl.LOCK_SH if read_only else fcntl.LOCK_EX):
         owner = os.pread(lock_fd, 20, 0).decode("ascii", "replace").strip()
         is_this_process = owner == str(os.getpid())
         hint = (
@@ -375,9 +377,22 @@ def _acquire_lock(path: Path, lock_fd: int) -> None:
             else "stop that process, or use argosy.open(..., shared=True) to share the directory with it"
         )
         in_use = DirectoryInUse(f"{path} is in use by process {owner or 'unknown'}: {hint}")
+        if _try_flock(lock_fd, fcntl.LOCK_SH):  # Readers do not write their process ids.
+            fcntl.flock(lock_fd, fcntl.LOCK_UN)
+            in_use = DirectoryInUse(f"{path} is in use by a program that has opened it read-only; close it there first")
+            is_this_process = True  # It may be, so unreachable handles are worth closing.
         in_use._is_this_process = is_this_process
-        raise in_use from error
-    _write_pid(lock_fd)
+        raise in_use
+    if not read_only:
+        _write_pid(lock_fd)
+
+
+def _try_flock(lock_fd: int, operation: int) -> bool:
+    try:
+        fcntl.flock(lock_fd, operation | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
 
 
 def _write_pid(lock_fd: int) -> None:

@@ -224,6 +224,11 @@ class FragmentationEstimator:
         return self._unusable
 
 
+def unwritten_disk(path: Path) -> DiskSpaceMonitor:
+    """Return the monitor of a read-only store, which has no ballast and is never full."""
+    return DiskSpaceMonitor(path, measure=lambda: (UNLIMITED_BYTES, UNLIMITED_BYTES))
+
+
 def snapshot_room(delete_headroom: int, uncommitted: int) -> int:
     """Return the bytes of the largest snapshot that a disk accepts."""
     return max(SMALL_SNAPSHOT_BYTES, (delete_headroom - uncommitted) // 2)
@@ -286,9 +291,9 @@ def command_rejection_reason(state: object, group_id: int, message: "CommandRequ
 class DiskFullGuard:
     """A descriptor of an LMDB file, opened before the first write so that it sees every write-back error."""
 
-    def __init__(self, file: Path) -> None:
+    def __init__(self, file: Path, read_only: bool = False) -> None:
         """Open the file. Raises `OSError`."""
-        self._fd = os.open(file, os.O_RDWR | os.O_CLOEXEC)
+        self._fd = os.open(file, (os.O_RDONLY if read_only else os.O_RDWR) | os.O_CLOEXEC)
 
     def is_retryable(self, error: Exception) -> bool:
         """Return whether a transaction failed on a full disk without damaging anything, so that it can be retried."""

@@ -44,6 +44,7 @@ from argosy.node.storage.state.format import (
 )
 from argosy.node.storage.state.long_keys import LongKeyCursor
 from argosy.node.storage.state.store import CORRUPT_FILE_PATTERN, StateStore
+from argosy.node.storage.state.writer_client import WriterClient
 
 BYTES_PER_COMMIT = 32 << 20
 PROGRESS_LOG_ROWS_MIN = 200_000  # An inspection of more rows takes over a second, so it is logged.
@@ -69,15 +70,17 @@ def open_state_store(
     inspect_first: bool = False,
     meanwhile: Callable[[], None] | None = None,
     memory_scale: float = 1.0,
+    writer_class: type[WriterClient] = WriterClient,
 ) -> StateStore:
     """Open a state store, after an upgrade or a repair if it needs one. Raises `DiskError`."""
-    if not (inspect_first or is_suspect(path)):
+    if writer_class.is_read_only or not (inspect_first or is_suspect(path)):
         try:
-            return StateStore(path, notify, meanwhile=meanwhile, memory_scale=memory_scale)
-        except UpgradeNeeded:
-            pass
+            return StateStore(path, notify, writer_class, meanwhile, memory_scale)
+        except UpgradeNeeded as error:
+            if writer_class.is_read_only:
+                raise DiskError(f"{error}; open it, or a copy of it, for writing once") from error
     repair_or_upgrade(path, find_affected)
-    return StateStore(path, notify, memory_scale=memory_scale)
+    return StateStore(path, notify, writer_class, memory_scale=memory_scale)
 
 
 def repair_or_upgrade(path: Path, find_affected: FindAffected) -> None:

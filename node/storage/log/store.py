@@ -37,6 +37,7 @@ from argosy.node.storage.disk.space import (
     DiskSpaceMonitor,
     LmdbUsage,
     disk_full_message,
+    unwritten_disk,
 )
 from argosy.node.storage.log.batch import LogBatch, encode_group_records
 from argosy.node.storage.log.index import GARBAGE_BYTES_MIN, LogIndex, RecordWrite, RunCopy
@@ -82,14 +83,17 @@ class LogStore:
         map_bytes: int = 0,
         garbage_bytes_min: int = GARBAGE_BYTES_MIN,
         wal_bytes: int = WAL_BYTES,
+        read_only: bool = False,
     ) -> None:
         """Create or open the log store in the directory `path`. Raises `DiskError`.
 
         `notify` is called from the background thread. `garbage_bytes_min` is the amount of garbage that is always
-        tolerated before live data is copied out of old records. `wal_bytes` is the size of a new WAL.
+        tolerated before live data is copied out of old records. `wal_bytes` is the size of a new WAL. A `read_only`
+        store changes no file, and reports each record as durable without writing it.
         """
         self._path = Path(path)
         self._notify = notify
+        self._read_only = read_only
         self._index = LogIndex(garbage_bytes_min)
         self._last_number = 0  # The number of the last submitted record.
         # Maps the store's sequences, which restart with every start, to record numbers.
@@ -106,12 +110,18 @@ class LogStore:
         self._closing = threading.Event()
         # Gets the seconds of each write and sync of the WAL, in the thread that wrote it, once the node is monitored.
         self.on_sync: Callable[[float], None] | None = None
-        self.space = DiskSpaceMonitor(self._path, owner=self, is_log=True)
+        self.space = unwritten_disk(self._path) if read_only else DiskSpaceMonitor(self._path, owner=self, is_log=True)
+        self._open(map_bytes, wal_bytes)
+
+    def _open(self, map_bytes: int, wal_bytes: int) -> None:
+        read_only = self._read_only
         try:
-            make_directory(self._path)
-            convert_format(self._path, (None,))
+            if not read_only:
+                make_directory(self._path)
+                convert_format(self._path, (None,))
             expected_id = check_environment(self._path, check_leaves=True)
-            self._environment = open_environment(self._path, map_bytes or map_size(self._path, LOG_MAP_DIVISOR))
+            map_bytes = map_bytes or map_size(self._path, LOG_MAP_DIVISOR)
+            self._environment = open_environment(self._path, map_bytes, readonly=read_only, lock=not read_only)
         except (lmdb.Error, OSError) as error:
             raise DiskError(f"the Raft log {self._path} cannot be opened: {describe_error(error)}") from error
         flags = self._environment.flags()
@@ -127,10 +137,11 @@ class LogStore:
     def _open_wal(self, expected_id: bytes, wal_bytes: int) -> tuple[DiskFullGuard, WriteAheadLog]:
         try:
             environment_id = ensure_environment_id(self._path, expected_id, self._environment)
-            wal = WriteAheadLog(self._path, environment_id, wal_bytes, must_exist=bool(expected_id))
-            if not expected_id:
+            must_exist = bool(expected_id) or self._read_only
+            wal = WriteAheadLog(self._path, environment_id, wal_bytes, must_exist, self._read_only)
+            if not must_exist:
                 write_environment_id(self._path, environment_id)
-            return DiskFullGuard(self._path / "data.mdb"), wal
+            return DiskFullGuard(self._path / "data.mdb", self._read_only), wal
         except (lmdb.Error, OSError) as error:
             self._environment.close()
             raise DiskError(f"the Raft log {self._path} cannot be created: {error}") from error
@@ -158,7 +169,8 @@ class LogStore:
             raise DiskError(f"the Raft log {self._path} cannot be read: {error}; {RECOVERY_ADVICE}") from error
         except DiskError as error:
             raise DiskError(f"the Raft log {self._path} cannot be read: {error}") from error
-        self._wal.resync()
+        if not self._read_only:
+            self._wal.resync()
         return logs
 
     def submit(self, record: LogRecord) -> None:
@@ -275,7 +287,7 @@ class LogStore:
             if not keep_running:
                 break
             writes.clear()  # They may be large, and the next ones may be a long time away.
-        if self._last_number:  # A checkpoint is possible only after `recover`.
+        if self._last_number and not self._read_only:  # A checkpoint is possible only after `recover`.
             # After a failure, the records stay in the WAL, where they are just as durable.
             with suppress(lmdb.Error, OSError, DiskError):
                 self._checkpoint([])
@@ -318,6 +330,8 @@ class LogStore:
         return writes, True
 
     def _append_to_wal(self, writes: Sequence[PendingWrite]) -> bool:
+        if self._read_only:
+            return True
         on_sync = self.on_sync
         started_at = 0.0 if on_sync is None else self.space.now()
         appended = self._wal.append(writes[0].number, [write.value for write in writes])

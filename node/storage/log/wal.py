@@ -50,7 +50,7 @@ class WriteAheadLog:
        (see `grow`), so `resync` writes both again. Otherwise a later power cut could lose an acknowledged write.
     """
 
-    def __init__(self, directory: Path, store_id: bytes, size: int, must_exist: bool) -> None:
+    def __init__(self, directory: Path, store_id: bytes, size: int, must_exist: bool, read_only: bool = False) -> None:
         """Open the WAL of the log store `store_id`. Unless it `must_exist`, create it with `size` bytes for batches.
 
         Raises `DiskError` if the file is missing, corrupt or from another log store. May also raise `OSError`.
@@ -66,7 +66,7 @@ class WriteAheadLog:
             raise DiskError(
                 f"the write-ahead log {self._path} is missing, but it existed when the node last ran; {RECOVERY_ADVICE}"
             )
-        self._fd = os.open(self._path, os.O_RDWR | os.O_CLOEXEC)
+        self._fd = os.open(self._path, (os.O_RDONLY if read_only else os.O_RDWR) | os.O_CLOEXEC)
         header = os.pread(self._fd, _FILE_HEADER.size, 0).ljust(_FILE_HEADER.size)
         self.size: int = _FILE_HEADER.unpack(header)[1]
         if header != self._file_header(self.size) or self.size > os.fstat(self._fd).st_size:

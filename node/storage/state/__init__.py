@@ -10,6 +10,7 @@ kind and version).
 - `cold/`: reads of rows that are not verified yet, or not in memory.
 - `writer_client`: the pipe to the writer process, which resends frames after a crash.
 - `writer_process`: the child process that commits to LMDB.
+- `local_writers`: the writers without that process, for short runs and read-only directories.
 - `snapshot_export`: copies a span into chunks for a Raft snapshot.
 - `export_client`: the socket to the child process that does so for large spans.
 - `chunk_file`: the chunks of a snapshot in a temporary file.

@@ -102,11 +102,11 @@ class StateTrees:
       an empty suffix.
     """
 
-    def __init__(self, path: str | Path, readonly: bool, map_bytes: int = 0) -> None:
+    def __init__(self, path: str | Path, readonly: bool, map_bytes: int = 0, lock: bool = True) -> None:
         self.path = path
         map_bytes = map_bytes or map_size(path, STATE_MAP_DIVISOR)
         try:
-            self.environment = open_environment(path, map_bytes, max_dbs=len(TREES), readonly=readonly)
+            self.environment = open_environment(path, map_bytes, max_dbs=len(TREES), readonly=readonly, lock=lock)
         except lmdb.Error as error:
             raise DiskError(f"the state store {path} cannot be opened: {describe_error(error)}") from error
         self.environment.reader_check()

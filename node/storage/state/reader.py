@@ -98,6 +98,7 @@ class StateReader(MemtableStack):
         self._large_rows: set[bytes] = set()
         self._seek_cache: dict[bytes, bytes] = {}  # The key at which each checked seek of this transaction landed.
         self._head_cache: dict[bytes, bytes] = {}  # The results of `_disk_heads` in this transaction.
+        self.is_read_only = False
         self.is_corrupt = False
 
     def _begin_read(self) -> Any:
@@ -142,7 +143,8 @@ class StateReader(MemtableStack):
         corruption = error if isinstance(error, CorruptionError) else corruption_error(self._path, error)
         self.is_corrupt, self._failure = True, str(corruption)
         self._end_read()
-        mark_suspect(self._path)
+        if not self.is_read_only:
+            mark_suspect(self._path)
         return corruption
 
     def _verify_segments(self, first: bytes, last: bytes, count: int) -> tuple[bytes, int]:

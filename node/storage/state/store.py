@@ -32,7 +32,7 @@ from argosy.node.storage.disk.lmdb_btree import KEYS_END, Extent
 from argosy.node.storage.disk.lmdb_environment import measure_usage
 from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS
 from argosy.node.storage.disk.page_cache import CachedFile, NotCached, disable_read_ahead
-from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage
+from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage, unwritten_disk
 from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.chunk_file import ChunkFile, new_chunk_list
 from argosy.node.storage.state.cold.clean_stop import leave_note, take_note
@@ -42,7 +42,7 @@ from argosy.node.storage.state.cold.quick_verify import IntactSpan
 from argosy.node.storage.state.cold.read_ahead import HUGE_ROW_BYTES, ReadAhead, major_faults
 from argosy.node.storage.state.cold.residency import leaf_end, touch_key, touch_window
 from argosy.node.storage.state.export_client import ExportClient
-from argosy.node.storage.state.format import StateTrees, corruption_error
+from argosy.node.storage.state.format import corruption_error
 from argosy.node.storage.state.memtable import NO_LOOKUP, ROW_MEMORY_BYTES
 from argosy.node.storage.state.reader import CORRUPTION_ERRORS, StateReader
 from argosy.node.storage.state.snapshot_export import EMPTY_EXPORT, SnapshotExport, export_inline
@@ -100,7 +100,9 @@ class StateStore(StateReader):
         super().__init__()
         self._notify, self._path = notify, Path(path)
         self._memory_scale, self._commit_rows = memory_scale, rows_per_commit(memory_scale)
-        self.space = DiskSpaceMonitor(self._path, owner=self)
+        self.space = (
+            unwritten_disk(self._path) if writer_class.is_read_only else DiskSpaceMonitor(self._path, owner=self)
+        )
         self._retry_at = float("inf")
         self._commit_requested = False
         self._keys: list[bytes] = []
@@ -127,12 +129,15 @@ class StateStore(StateReader):
         self._start_writer(writer_class, meanwhile)
 
     def _start_writer(self, writer_class: type[WriterClient], meanwhile: Callable[[], None] | None) -> None:
-        self._inherited_at = take_note(self._path)  # The writer may change the file as soon as it runs.
+        self.is_read_only = writer_class.is_read_only
+        # The writer may change the file as soon as it runs.
+        self._inherited_at = None if self.is_read_only else take_note(self._path)
         self._scrubbed_until = b""
         if self._inherited_at is not None:
             self._note_intact(IntactSpan(b"", KEYS_END, huge_rows=[]))
         try:
-            make_directory(self._path)
+            if not self.is_read_only:
+                make_directory(self._path)
             self._writer = writer_class(self._path, self._memory_scale)
         except OSError as error:
             raise DiskError(f"the state store {self._path} cannot be opened: {error}") from error
@@ -147,13 +152,13 @@ class StateStore(StateReader):
             raise
 
     def _open_for_reading(self) -> None:
-        self._trees = StateTrees(self._path, readonly=True, map_bytes=self._writer.map_bytes)
+        self._trees = self._writer.open_trees()
         self._initial_replica_states = self._trees.read_replica_states()
         self._data_fd = os.open(self._path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
         self._read_ahead = ReadAhead(self._data_fd)
         self._file = CachedFile(self._data_fd)
         disable_read_ahead(self._data_fd)
-        if self._is_large():
+        if self._is_large() and not self.is_read_only:
             self._first_pass_starts_left = FIRST_PASS_STARTS_MAX
 
     def _is_large(self) -> bool:
@@ -207,7 +212,7 @@ class StateStore(StateReader):
         return self._load
 
     def _update_load(self) -> None:
-        rows = self.row_count()
+        rows = 0 if self.is_read_only else self.row_count()  # No flush could lower the load.
         # The unacknowledged frames hold a second copy of the keys and values.
         size = 2 * (self._writer.unacked_bytes - self._writer.mapped_bytes) + ROW_MEMORY_BYTES * rows
         self._load = max(rows / MEMTABLE_ROWS_MAX, size / MEMTABLE_BYTES_MAX) / self._memory_scale
@@ -237,7 +242,8 @@ class StateStore(StateReader):
         if self._failure:
             return ()
         running = (self._exports[0].fileno(),) if self._exports else ()
-        return (self._writer.filenos()[0], *running)
+        responses = self._writer.filenos()[0]
+        return (responses, *running) if responses >= 0 else running
 
     def wants_write(self) -> bool:
         """Return whether data waits for space in the pipe. If so, call `pump` when `write_fileno` is writable."""
@@ -619,7 +625,7 @@ class StateStore(StateReader):
 
     def discard_corrupt_files(self) -> None:
         """Delete the files that a repair has set aside."""
-        for file in self._path.glob(CORRUPT_FILE_PATTERN):
+        for file in () if self.is_read_only else self._path.glob(CORRUPT_FILE_PATTERN):
             with suppress(OSError):
                 file.unlink()
 

@@ -15,6 +15,7 @@ from argosy.node.base.clock import Clock
 from argosy.node.base.errors import DiskError
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, map_size
 from argosy.node.storage.disk.suspect_marker import mark_suspect
+from argosy.node.storage.state.format import StateTrees
 from argosy.node.storage.state.writer_process import PipeFrameDecoder, WriterCommand, WriterResponse, encode_pipe_frame
 
 PIPE_BYTES = 1 << 20  # The requested pipe size. The system may grant less.
@@ -24,6 +25,8 @@ BUFFERS_PER_WRITE = 64
 START_TIMEOUT_SECONDS = 20.0
 # The limit on consecutive restarts. A commit, a full disk, or a restart with no frames to resend resets the count.
 RESTARTS_MAX = 3
+
+WriterFrame = tuple[Any, ...]  # A `WriterResponse` and its fields.
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -37,12 +40,11 @@ class WriterClient:
        that no earlier writer is still running.
     """
 
+    is_read_only = False
+
     def __init__(self, path: Path, memory_scale: float = 1.0) -> None:
         self._path, self._memory_scale = path, memory_scale
-        lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        self._lock = os.fdopen(private_descriptor(lock), "rb", buffering=0)
-        # This waits only for the writer of a killed node, which exits at the end of its pipe after at most one commit.
-        fcntl.flock(self._lock, fcntl.LOCK_EX)
+        self._take_lock(path)
         self._unacked: deque[tuple[int, bytes | memoryview]] = deque()
         self._outgoing: deque[bytes | memoryview] = deque()
         self._hello_received = False
@@ -54,10 +56,23 @@ class WriterClient:
         # The node must map as much as the writer does, or it could not read what the writer appends.
         self.map_bytes = map_size(path, STATE_MAP_DIVISOR)
         try:
-            self._start()
+            self._open()
         except BaseException:
             self._lock.close()
             raise
+
+    def _take_lock(self, path: Path) -> None:
+        lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        self._lock = os.fdopen(private_descriptor(lock), "rb", buffering=0)
+        # This waits only for the writer of a killed node, which exits at the end of its pipe after at most one commit.
+        fcntl.flock(self._lock, fcntl.LOCK_EX)
+
+    def _open(self) -> None:
+        self._start()
+
+    def open_trees(self) -> StateTrees:
+        """Open the trees for the node's reads, after the writer's HELLO."""
+        return StateTrees(self._path, readonly=True, map_bytes=self.map_bytes)
 
     def _start(self) -> None:
         self._hello_received = False
@@ -119,12 +134,12 @@ class WriterClient:
         if self._hello_received:
             self._outgoing.append(encode_pipe_frame((WriterCommand.RETRY,)))
 
-    def poll(self, wait: bool = False) -> list[tuple[Any, ...]]:
+    def poll(self, wait: bool = False) -> list[WriterFrame]:
         """Write queued frames and return the writer's responses. With `wait`, block until there is a response.
 
         A dead writer is restarted. Raises `DiskError` if it does not start or keeps dying.
         """
-        responses: list[tuple[Any, ...]] = []
+        responses: list[WriterFrame] = []
         if not self._started:
             self._await_start(wait)
         self._set_blocking(wait)
@@ -169,7 +184,7 @@ class WriterClient:
             os.set_blocking(self._write_fd, blocking)
             os.set_blocking(self._read_fd, blocking)
 
-    def _on_response(self, response: tuple[Any, ...]) -> None:
+    def _on_response(self, response: WriterFrame) -> None:
         if response[0] == WriterResponse.HELLO:
             self._acknowledge(response[1])
             if not self._unacked:

@@ -151,6 +151,15 @@ def _write_sorted(writer: DigestingRowWriter, rows: dict[bytes, bytes | None]) -
     writer.write_columns(keys, list(rows.values() if keys == list(rows) else map(rows.__getitem__, keys)))
 
 
+def check_state_file(path: Path) -> bytes:
+    """Check a state store before LMDB opens it, and return its recorded id. Raises `DiskError`."""
+    expected_id = check_environment(path, check_leaves=False)
+    if expected_id:
+        with open(path / "data.mdb", "rb") as file, StateVerifier(path, file.fileno()) as verifier:
+            verifier.metadata_records()
+    return expected_id
+
+
 class StateCommitter:
     """The executor of the writer's commands, which buffers rows and commits them to LMDB.
 
@@ -162,12 +171,9 @@ class StateCommitter:
 
     def __init__(self, path: str | Path, map_bytes: int = 0, memory_scale: float = 1.0) -> None:
         self._memory_scale = memory_scale
-        expected_id = check_environment(Path(path), check_leaves=False)
-        if expected_id:
-            with open(Path(path) / "data.mdb", "rb") as file, StateVerifier(path, file.fileno()) as verifier:
-                verifier.metadata_records()
-        self._trees = StateTrees(path, readonly=False, map_bytes=map_bytes)
-        self._environment = self._trees.environment
+        expected_id = check_state_file(Path(path))
+        self.trees = StateTrees(path, readonly=False, map_bytes=map_bytes)
+        self._environment = self.trees.environment
         flags = self._environment.flags()
         assert flags["sync"] and flags["metasync"] and not flags["writemap"], "LMDB must sync every commit"
         self._rows: dict[bytes, bytes | None] = {}
@@ -178,17 +184,21 @@ class StateCommitter:
         self._blocked_commit: Callable[[], list[tuple[Any, ...]]] | None = None
         self._backlog: deque[tuple[Any, ...]] = deque()
         self._guard = DiskFullGuard(Path(path) / "data.mdb")
-        self.sequence = self._trees.sequence
+        self.sequence = self.trees.sequence
         try:
-            if self._trees.is_new:
+            if self.trees.is_new:
                 with self._environment.begin(write=True) as transaction:
-                    transaction.put(FORMAT_KEY, STATE_FORMAT, db=self._trees.metadata)
-                    transaction.put(*encode_digest(b"", EMPTY_DIGEST), db=self._trees.digests)
-            environment_id = ensure_environment_id(Path(path), expected_id, self._environment, self._trees.metadata)
+                    transaction.put(FORMAT_KEY, STATE_FORMAT, db=self.trees.metadata)
+                    transaction.put(*encode_digest(b"", EMPTY_DIGEST), db=self.trees.digests)
+            environment_id = ensure_environment_id(Path(path), expected_id, self._environment, self.trees.metadata)
             if not expected_id:
                 write_environment_id(Path(path), environment_id)
         except (lmdb.Error, OSError) as error:
+            self.close()
             raise DiskError(f"the state store {path} cannot be created: {error}") from error
+        except BaseException:
+            self.close()
+            raise
 
     @property
     def has_uncommitted(self) -> bool:
@@ -198,6 +208,10 @@ class StateCommitter:
     def close(self) -> None:
         """Close the environment, and discard the buffered rows."""
         self._environment.close()
+        self.detach()
+
+    def detach(self) -> None:
+        """Stop committing, and leave the environment open for its readers."""
         self._guard.close()
 
     def handle(self, command: tuple[Any, ...]) -> list[tuple[Any, ...]]:
@@ -268,7 +282,7 @@ class StateCommitter:
         return self._finish_commit(sequence)
 
     def _put_rows(self, transaction: Any) -> None:
-        _write_sorted(DigestingRowWriter(self._trees, transaction), self._rows)
+        _write_sorted(DigestingRowWriter(self.trees, transaction), self._rows)
 
     def _put_metadata(
         self,
@@ -277,7 +291,7 @@ class StateCommitter:
         indexes: dict[int, int],
         replica_states: dict[int, bytes],
     ) -> None:
-        table = self._trees.metadata
+        table = self.trees.metadata
         for group_id, index in indexes.items():
             key = applied_index_key(group_id)
             transaction.put(key, encode_row(key, 0, _encode_uint64(index)), db=table)
@@ -294,7 +308,7 @@ class StateCommitter:
     def _on_restore(self, *fields: Any) -> list[tuple[Any, ...]]:
         assert not self._restoring, "another restore is in progress"
         assert not self.has_uncommitted, "the node must flush its memtable before a restore"
-        self._restoring = [fields, new_chunk_list(Path(self._trees.path), self._memory_scale)]
+        self._restoring = [fields, new_chunk_list(Path(self.trees.path), self._memory_scale)]
         return self._commit(self._restore) if fields[-1] == 0 else []
 
     def _on_chunk(self, chunk: bytes) -> list[tuple[Any, ...]]:
@@ -306,7 +320,7 @@ class StateCommitter:
         (sequence, group_id, index, replica_state, first, last, tombstones, _), chunks = self._restoring
         with self._environment.begin(write=True) as transaction:
             # All pages of the range stay in memory until the commit.
-            writer = DigestingRowWriter(self._trees, transaction, fill_pages=True)
+            writer = DigestingRowWriter(self.trees, transaction, fill_pages=True)
             writer.clear(first, last)
             for chunk in chunks:
                 lengths, keys, values = decode_chunk(chunk, first, last)
@@ -328,10 +342,10 @@ class StateCommitter:
         map_bytes = self._environment.info()["map_size"]
         self._environment.close()
         try:
-            self._trees = StateTrees(self._trees.path, readonly=False, map_bytes=map_bytes)
+            self.trees = StateTrees(self.trees.path, readonly=False, map_bytes=map_bytes)
         except (lmdb.Error, OSError) as error:  # The commit has succeeded, and so must not be retried.
-            raise DiskError(f"the state store {self._trees.path} cannot be opened again: {error}") from error
-        self._environment = self._trees.environment
+            raise DiskError(f"the state store {self.trees.path} cannot be opened again: {error}") from error
+        self._environment = self.trees.environment
 
     def _on_destroy(self, *fields: Any) -> list[tuple[Any, ...]]:
         assert not self.has_uncommitted, "the node must flush its memtable before it destroys a group"
@@ -342,7 +356,7 @@ class StateCommitter:
     ) -> list[tuple[Any, ...]]:
         with self._environment.begin(write=True) as transaction:
             if span is not None:
-                DigestingRowWriter(self._trees, transaction).clear(*span)
+                DigestingRowWriter(self.trees, transaction).clear(*span)
             self._put_metadata(transaction, sequence, {group_id: 0}, {group_id: tombstone})
         return self._finish_commit(sequence)
 
@@ -350,10 +364,10 @@ class StateCommitter:
         assert not self.has_uncommitted, "the node must flush its memtable before it requests a digest"
         try:
             with self._environment.begin() as transaction:
-                digest = DigestingRowWriter(self._trees, transaction).span_digest(first, last)
+                digest = DigestingRowWriter(self.trees, transaction).span_digest(first, last)
                 return [(WriterResponse.DIGEST, group_id, index, tuple(digest))]
         except lmdb.Error as error:
-            raise corruption_error(self._trees.path, error) from error
+            raise corruption_error(self.trees.path, error) from error
 
     _HANDLERS: dict[int, Callable[..., list[tuple[Any, ...]]]] = {  # noqa: RUF012  # The table is never modified.
         WriterCommand.ROWS: _on_rows,

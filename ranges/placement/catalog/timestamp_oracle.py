@@ -82,9 +82,10 @@ class TimestampWindow:
     bound that the log held when this leader took over, which is above the windows of all earlier leaders (rule O1).
     """
 
-    __slots__ = ("next", "upper_bound")
+    __slots__ = ("inherited_ts", "next", "upper_bound")
 
     def __init__(self, upper_bound: int) -> None:
+        self.inherited_ts = (upper_bound << LOGICAL_BITS) - 1  # It covers all that earlier leaders have allocated.
         self.next = upper_bound
         self.upper_bound = upper_bound
 

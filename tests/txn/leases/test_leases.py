@@ -11,7 +11,7 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.merge import AdminMerge
-from argosy.txn.leases import cleanup
+from argosy.txn.leases import cleanup, keeping
 from argosy.txn.leases import client as client_module
 from argosy.txn.leases.attachments import commit_expiring
 from argosy.txn.leases.checkpoints import stored_checkpoint
@@ -264,6 +264,37 @@ def test_a_conditional_put_takes_a_ttl(cluster, db):
     db.put("a", "3", ttl=2, if_version=0)
 
 
+def test_only_the_first_add_sets_the_ttl(cluster, db, run):
+    assert db.add("calls", ttl=10) == 1
+    cluster.run_for(4)
+    adds = [keeping.add_keeping(db._core, b"calls", 1, keeping.Lifetime(ttl=10)) for _ in range(5)]
+    assert sorted(run(iter(Gather(tuple(adds))))) == [2, 3, 4, 5, 6]
+    assert db.add("calls", -2, keep_ttl=True) == 4
+    cluster.run_for(7)
+    assert db.add("calls", ttl=10) == 1
+    db.put("calls", "many")
+    with pytest.raises(argosy.NotACounter):
+        db.add("calls", ttl=10)
+
+
+def test_a_put_keeps_the_lease_of_the_last_write(cluster, db, run, client, monkeypatch):
+    monkeypatch.setattr(keeping, "FIRST_PAGE_LEASES", 1)
+    leases = [db.lease(600).id for _ in range(5)] + [run(client.grant(600, lease_id=1 << 60)).id]
+    for lease_id in reversed(leases):
+        version = db.put("a", "1", lease=lease_id)
+        assert db.put("a", "2", keep_ttl=True, ttl=1, if_version=version) == db.get_versioned("a")[1]
+        assert [each for each in leases if run(client.keys(each))] == [lease_id]
+    with pytest.raises(argosy.VersionMismatch):
+        db.put("a", "3", keep_ttl=True, if_version=version)
+    db.put("a", "permanent")
+    db.put("a", "still", keep_ttl=True, ttl=1)
+    db.put("new", "1", keep_ttl=True, ttl=1)
+    for lease_id in leases:
+        db.revoke_lease(lease_id)
+    cluster.run_for(3)
+    assert list(db.scan()) == [(b"a", b"still")]
+
+
 def test_a_chosen_id_can_be_used_again_after_its_lease(db, run, client):
     lease_id = (1 << 64) - 1
     run(client.grant(5, False, lease_id))
@@ -304,7 +335,7 @@ def test_the_shared_lease_is_granted_once_and_replaced_after_its_end(cluster, db
     assert len(db.leases()) == 1
     db.revoke_lease(first.id)
     assert run(client.shared()).id != first.id
-    run(db._core.context.on_close())
+    run(db._core.context.close())
     assert db.leases() == []
 
 

@@ -63,13 +63,7 @@ class AutocommitWriter:
         reply = yield from self.write(lambda txn_id, ts: Add(txn_id, ts, key, amount), timeout)
         if type(reply) is not ConditionFailed:
             return int(reply.total)
-        current = parse_counter(reply.value)
-        if current is None:
-            raise NotACounter(
-                f"cannot add to key {key[1:]!r}: its value, which starts with {reply.value!r}, is not a signed 64-bit "
-                "integer in decimal; nothing was written"
-            )
-        raise NotACounter(f"cannot add {amount} to key {key[1:]!r}: {current + amount} does not fit in 64 bits")
+        raise counter_error(key[1:], reply.value, amount)
 
     def write(self, make_message: Callable[[bytes, int], Any], timeout: float) -> Coro[Any]:
         """Send a conditional command, and look up its outcome if that is unknown. Returns the final reply."""
@@ -197,3 +191,14 @@ def _as_integer(value: Any, name: str) -> int:
     if type(value) is bool or not hasattr(value, "__index__"):
         raise BadType(f"{name} must be an integer, not {type(value).__name__}")
     return int(index(value))
+
+
+def counter_error(key: bytes, value: bytes | None, amount: int) -> NotACounter:
+    """Return the error for an add that a key refuses. `value` is the start of its value."""
+    current = parse_counter(value)
+    if current is None:
+        return NotACounter(
+            f"cannot add to key {key!r}: its value, which starts with {value!r}, is not a signed 64-bit integer in "
+            "decimal; nothing was written"
+        )
+    return NotACounter(f"cannot add {amount} to key {key!r}: {current + amount} does not fit in 64 bits")

@@ -44,7 +44,7 @@ def test_rows_are_invisible_until_the_commit(committer: StateCommitter) -> None:
     assert committer.handle((WriterCommand.COMMIT, 3)) == [(WriterResponse.COMMITTED, 3)]
     assert not committer.has_uncommitted
     assert stored_rows(committer) == {b"bt": b"\1y", b"ct": b"\1"}
-    assert committer._trees.read_replica_states() == {1: (6, b"m"), 2: (1, b"n")}
+    assert committer.trees.read_replica_states() == {1: (6, b"m"), 2: (1, b"n")}
 
 
 def test_rows_are_not_committed_without_their_replica_state(committer: StateCommitter) -> None:
@@ -52,7 +52,7 @@ def test_rows_are_not_committed_without_their_replica_state(committer: StateComm
     with pytest.raises(TypeError):
         committer.handle((WriterCommand.COMMIT, 2))
     assert stored_rows(committer) == {}
-    assert committer._trees.read_replica_states() == {}
+    assert committer.trees.read_replica_states() == {}
 
 
 def test_deleted_rows_are_removed(committer: StateCommitter) -> None:
@@ -71,7 +71,7 @@ def test_row_limit_triggers_a_commit_at_a_frame_boundary(
     assert committer.handle(rows_command(2, {b"bt": b"2", b"ct": b"3"}, {1: (2, None)})) == [
         (WriterResponse.COMMITTED, 2)
     ]
-    assert committer._trees.read_replica_states() == {1: (2, b"")}
+    assert committer.trees.read_replica_states() == {1: (2, b"")}
 
 
 def test_last_committed_sequence_survives_a_restart(path: Path) -> None:
@@ -106,7 +106,7 @@ def test_restore_is_a_single_commit(committer: StateCommitter) -> None:
     assert list(stored_rows(committer).items()) == [
         (b"at", b"\1old"), (b"bt", b"\1new"), (b"dxx", b"\2"), (b"et", b"\1old"), (b"ft", b"\1old"),
     ]  # fmt: skip
-    assert committer._trees.read_replica_states() == {1: (9, b"new"), 2: (0, b"tombstone"), 3: (1, b"o")}
+    assert committer.trees.read_replica_states() == {1: (9, b"new"), 2: (0, b"tombstone"), 3: (1, b"o")}
 
 
 def test_large_restore_within_a_budget_fills_its_pages_and_frees_them(path: Path) -> None:
@@ -125,7 +125,7 @@ def test_large_restore_within_a_budget_fills_its_pages_and_frees_them(path: Path
     committer.handle((WriterCommand.COMMIT, 5))
     assert stored_rows(committer) == {key: b"\0" + key for key in keys} | {b"xt": b"\1later", b"yt": b"\1next"}
     with committer._environment.begin() as transaction:
-        tree = transaction.stat(committer._trees.rows)
+        tree = transaction.stat(committer.trees.rows)
     row_bytes = 56  # The key, the stored value, and LMDB's header.
     assert len(keys) * row_bytes / (tree["leaf_pages"] * tree["psize"]) > 0.75
     committer.close()
@@ -139,7 +139,7 @@ def test_restore_with_an_invalid_chunk_changes_nothing(committer: StateCommitter
     with pytest.raises(Malformed, match="outside"):
         committer.handle((WriterCommand.CHUNK, encode_chunk(b"\1", (b"et",), (b"beyond",))))
     assert stored_rows(committer) == {b"bt": b"\1old"}
-    assert committer._trees.read_replica_states() == {1: (1, b"m")}
+    assert committer.trees.read_replica_states() == {1: (1, b"m")}
 
 
 def test_restore_clears_a_span_past_the_last_row(committer: StateCommitter) -> None:
@@ -187,7 +187,7 @@ def test_full_map_fails_cleanly_and_keeps_earlier_commits(path: Path) -> None:
             committed = step
     committer.close()
     reopened = StateCommitter(path)
-    assert reopened._trees.read_replica_states() == {1: (committed, b"m")}
+    assert reopened.trees.read_replica_states() == {1: (committed, b"m")}
     assert len(stored_rows(reopened)) == 20 * committed
     assert committed > 1
     reopened.close()

@@ -22,5 +22,5 @@ def rows_command(
 
 
 def stored_rows(committer: StateCommitter) -> dict[bytes, bytes]:
-    with committer._environment.begin(db=committer._trees.rows) as transaction:
+    with committer._environment.begin(db=committer.trees.rows) as transaction:
         return {key: stored[:1] + decode_row(key, stored, "here") for key, stored in transaction.cursor()}

@@ -1,0 +1,113 @@
+"""The work that an embedded node does when it opens and closes, because it may exit before any timer fires.
+
+docs/internals/short-runs.md lists the timers, and what takes their place.
+"""
+
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn, Wait
+from argosy.node.raftstore.store import Store
+from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
+from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.ranges.routing.router import Router
+from argosy.txn.gc.collector import NodeCollector, led_ranges
+from argosy.txn.gc.safe_point import SafePointTracker
+from argosy.txn.leases.reaper import LeaseKeeper
+
+POLL_SECONDS: Final = 0.0005
+ELECTION_SECONDS_MAX: Final = 10.0  # without any progress in replaying the logs
+UPGRADE_SECONDS_MAX: Final = 5.0
+COLLECTION_SECONDS_MAX: Final = 5.0  # A pass may have to wait for the intents of a run that was killed.
+SPLIT_SECONDS_MAX: Final = 2.0
+CLOSE_SECONDS_MAX: Final = 0.5
+
+_log = logging.getLogger("argosy")
+
+
+@dataclass(frozen=True, slots=True)
+class Housekeeping:
+    """The housekeeping of a node without peers. Work that outlasts its time continues in the background."""
+
+    store: Store
+    router: Router
+    leases: LeaseKeeper
+    tracker: SafePointTracker
+    collector: NodeCollector
+
+    def catch_up(self, read_only: bool) -> Coro[None]:
+        """Do a share of what has come due since the last run. Start this before the node's first step."""
+        self.collector.is_held = True
+        if (yield from self._await_leaders()):
+            yield from _until(self.store, self._is_upgraded, UPGRADE_SECONDS_MAX)
+            if not (yield from self.leases.settle()):
+                _log.warning("some expired keys could not be deleted, and are still readable; check the disk's space")
+            if not read_only:
+                yield from self._collect()
+                yield from self._split_largest()
+        self.collector.is_held = read_only
+
+    def _await_leaders(self) -> Coro[bool]:
+        """Wait until the logs are replayed, and each group serves. Returns False if the log takes no writes."""
+        store, replicas = self.store, self.store.replicas.by_group.values()
+        progress, deadline = -1, 0.0
+        while not all(each.leader_term for each in replicas):
+            applied = sum([each.raft.applied for each in replicas])
+            if applied != progress:
+                progress, deadline = applied, store.now + ELECTION_SECONDS_MAX
+            if store.now > deadline or any(each.write_error for each in store.replicas.disk_monitors):
+                return False
+            yield Sleep(POLL_SECONDS)
+        return True
+
+    def _is_upgraded(self) -> bool:
+        versions = self.store.hooks.versions
+        return versions.version >= versions.supported.highest or local_catalog(self.store).versions.held
+
+    def _collect(self) -> Coro[None]:
+        finished = Signal()
+        yield Spawn(self._advance_and_clear(finished))
+        yield from Wait(finished, COLLECTION_SECONDS_MAX)
+        self.collector.on_safe_point(local_catalog(self.store).gc_bounds.safe_point)
+        yield from self.collector.catch_up()
+
+    def _advance_and_clear(self, finished: Signal) -> Coro[None]:
+        yield from Wait(self.tracker.has_passed)
+        yield from self.tracker.dropped_tables.finish()
+        finished.set()
+
+    def _split_largest(self) -> Coro[None]:
+        """Split one range whose live rows exceed the size limit, which bounds the time of a survey."""
+        live_bytes = {each: each.mvcc.statistics.summary().live_bytes for each in led_ranges(self.store)}
+        machine = max(live_bytes, key=live_bytes.__getitem__, default=None)
+        if machine is None or not 0 < local_catalog(self.store).settings.split_bytes < live_bytes[machine]:
+            return
+        is_done, key = machine.find_size_split_key()
+        while not is_done:
+            yield Sleep(0.0)
+            is_done, key = machine.find_size_split_key()
+        if key is not None:
+            yield from self.router.call_pd(AdminSplit(key), SPLIT_SECONDS_MAX)
+
+
+def local_catalog(store: Store) -> ClusterCatalog:
+    """Return the state machine of the placement driver, of which the node must be a member."""
+    catalog = store.replicas.by_group[PD_GROUP_ID].machine
+    assert isinstance(catalog, ClusterCatalog), "a node without peers must hold the catalog"
+    return catalog
+
+
+def finish_commits(store: Store) -> Coro[None]:
+    """Wait briefly for the intents of the last commits. The next run would have to scan their ranges to find them."""
+    yield from _until(
+        store, lambda: not any(each.mvcc.statistics.has_new_intents for each in led_ranges(store)), CLOSE_SECONDS_MAX
+    )
+
+
+def _until(store: Store, condition: Callable[[], bool], seconds: float) -> Coro[None]:
+    deadline = store.now + seconds
+    while not condition() and store.now < deadline:
+        yield Sleep(POLL_SECONDS)

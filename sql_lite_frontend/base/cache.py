@@ -1,6 +1,7 @@
 """A bounded cache for objects that are derived from the text of a statement."""
 
 from collections import OrderedDict
+from collections.abc import Callable
 from typing import Any
 
 from argosy.sql.base.limits import CACHES_BYTES_MAX, TREE_BYTES_PER_CHAR
@@ -8,6 +9,7 @@ from argosy.sql.base.memory import MemoryPool, Reservation
 
 ENTRY_BYTES = 1 << 10
 IDLE_ENTRY_BYTES_MAX = 8 << 20
+MEMOIZED_CHARS_MAX = 1 << 20
 SCALE_MIN = 0.125
 _ALL_CACHES = MemoryPool(CACHES_BYTES_MAX, CACHES_BYTES_MAX)
 
@@ -15,6 +17,21 @@ _ALL_CACHES = MemoryPool(CACHES_BYTES_MAX, CACHES_BYTES_MAX)
 def scale_caches(scale: float) -> None:
     """Give the caches of this process a fraction of their default budget."""
     _ALL_CACHES.limit = _ALL_CACHES.spilling_limit = int(CACHES_BYTES_MAX * max(scale, SCALE_MIN))
+
+
+class TextBudget:
+    """A bound on the texts whose trees an `lru_cache` holds, which itself counts only its entries."""
+
+    def __init__(self, clear: Callable[[], None]) -> None:
+        self._clear = clear
+        self._chars = 0
+
+    def add(self, text: str) -> None:
+        """Count the text of a miss, and empty the cache if it may hold too much."""
+        self._chars += len(text)
+        if self._chars > MEMOIZED_CHARS_MAX:
+            self._chars = len(text)
+            self._clear()
 
 
 class StatementCache(OrderedDict[Any, Any]):

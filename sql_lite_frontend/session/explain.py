@@ -7,6 +7,7 @@ from itertools import zip_longest
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.sql.base.errors import shown
+from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Row
 from argosy.sql.base.system.qualified import SearchPath
 from argosy.sql.base.types import Type, TypeInfo
@@ -77,6 +78,7 @@ def _estimator(prepared: PreparedPlan, params: Row | None, state: TransactionSta
     return estimator
 
 
+@pausable
 def _estimates(prepared: PreparedPlan, estimator: Estimator) -> Annotator:
     """Describe the estimated rows of each node that can change their number."""
     parts = _nodes(prepared)

@@ -68,7 +68,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "sqlalchemy": ("argosy/sqlalchemy/*",),
     "alembic": ("argosy/sqlalchemy/migrations.py",),
     "airportsdata": ("bench/*",),
-    "psycopg": ("bench/harness/*",),
+    "psycopg": ("bench/harness/*", "bench/scenarios/neighbours/*"),
     "typing_extensions": ("argosy/api/mapping/rows.py",),  # only for type checkers
     "mypy_extensions": ("node/*", "ranges/*", "txn/*", "argosy/gateway/*"),
     "setuptools": ("argosy/building/*",),
@@ -90,6 +90,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "select": (
+        "bench/scenarios/neighbours/*",
         "node/transport/readiness.py",
         "node/storage/state/writer_client.py",
         "bench/harness/wire/load_generator.py",

@@ -17,6 +17,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import copy_context
+from functools import partial
 from types import FrameType
 from typing import Final, NamedTuple, cast
 
@@ -38,7 +39,9 @@ _UNSAFE: Final = (
     "argosy.gateway.", "argosy.node.", "argosy.ranges.", "argosy.txn.", "threading.", "trio.", "weakref.",
 )  # fmt: skip
 _FUNCTIONS: Final = ("argosy.sql.functions.", "argosy.sql.base.datatypes.text_search.")
-_PURE_PACKAGES: Final = ("argosy.sql.base.", "argosy.sql.expression.", "re.", "regex.", "json.", "snowballstemmer.")
+_PURE_PACKAGES: Final = (
+    "argosy.sql.base.", "argosy.sql.expression.", "heapq.", "json.", "re.", "regex.", "snowballstemmer.",
+)  # fmt: skip
 _FINISHED: Final = object()
 _Step = tuple[Coro[None], object, BaseException | None]  # a coroutine, and the value or the error to resume it with
 
@@ -115,8 +118,7 @@ class GreenletStack(Stack):
     """The stack of a statement that calls stored functions."""
 
     def _start(self, function: Callable[[], Outcome]) -> Outcome:
-        self._greenlet = _StatementGreenlet(function)
-        self._greenlet.gr_context = copy_context()
+        self._greenlet = _StatementGreenlet(partial(copy_context().run, function))  # It needs `try_pause` too.
         return cast(Outcome, self._greenlet.switch())
 
     def _resume(self, outcome: Outcome) -> Outcome:

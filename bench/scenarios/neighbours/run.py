@@ -1,6 +1,6 @@
 """The quiet application's statements, alone and beside each kind of work."""
 
-import secrets
+import os
 import select
 import subprocess
 import sys
@@ -83,7 +83,7 @@ def run(kinds: Sequence[str], rows: int, seconds: float, progress: ProgressFn) -
 
 def _create_applications(cluster: PostgresCluster) -> tuple[str, str]:
     """Create the users and their databases, turn on access control, and return the quiet URL and the busy one."""
-    password = secrets.token_hex()
+    password = os.urandom(16).hex()
     with connect(cluster.urls[0]) as admin:
         admin.execute(f"CREATE USER boss SUPERUSER PASSWORD '{password}'")
         for user in ("quiet", "busy", *work.OLD_ACCOUNTS):

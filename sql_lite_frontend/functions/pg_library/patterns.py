@@ -10,6 +10,7 @@ from functools import lru_cache, partial
 from itertools import islice
 from typing import Any
 
+from argosy.sql.base.cache import TextBudget
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 from argosy.sql.functions.limits import check_length
@@ -102,6 +103,7 @@ def _with_short_literals(tokens: list[str], is_verbose: bool) -> str:
 def _compile(pattern: str, letters: str, longest: bool) -> Any:
     import regex
 
+    _TEXTS.add(pattern)
     if unknown := set(letters) - set(_FLAG_LETTERS):
         raise SqlError("22023", f'invalid regular expression option: "{min(unknown)}"')
     prefix = _PREFIX.match(pattern)
@@ -123,6 +125,9 @@ def _compile(pattern: str, letters: str, longest: bool) -> Any:
         return regex.compile(sources[0], flags, cache_pattern=False)
     except (regex.error, OverflowError, RecursionError) as error:
         raise _invalid(error) from None
+
+
+_TEXTS: TextBudget = TextBudget(_compile.cache_clear)
 
 
 def _too_slow() -> SqlError:

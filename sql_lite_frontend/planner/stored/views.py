@@ -6,6 +6,7 @@ from dataclasses import replace
 from functools import lru_cache
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.cache import TextBudget
 from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.limits import QUERY_DEPTH_MAX
@@ -30,11 +31,15 @@ VIEWS_PER_STATEMENT_MAX = 256  # counting each use, also by other views
 @lru_cache(PARSE_CACHE_SIZE)
 def parse_view_query(text: str) -> ast.Query:
     """Return the AST of a view's query, which is in either dialect."""
+    _TEXTS.add(text)
     if (source := postgres_source(text)) is not None:
         return parse_postgres_query(source)
     query = parse(text).statement
     assert isinstance(query, ast.Query), "the text was a query when it was stored"
     return query
+
+
+_TEXTS: TextBudget = TextBudget(parse_view_query.cache_clear)
 
 
 def relation_literal(node: object) -> tuple[str, int] | None:

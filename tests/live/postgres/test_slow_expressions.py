@@ -1,4 +1,4 @@
-"""A statement that is busy inside one expression lets other connections run, and can be cancelled."""
+"""A statement that is busy in one expression, or with its plan, lets other connections run, and can be cancelled."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -38,3 +38,16 @@ def test_suspended_statements_give_their_own_results(server):
 
     with ThreadPoolExecutor(3) as pool:
         assert list(pool.map(run, (2, 3, 4))) == [42, 30, 24]
+
+
+@pytest.mark.parametrize("ending", ["syntax error )", "FROM missing"])
+def test_timeout_fires_before_a_long_statement_has_been_parsed(server, ending):
+    with server.connect(options="-c statement_timeout=1") as slow, pytest.raises(psycopg.errors.QueryCanceled):
+        slow.execute(f"SELECT ARRAY[{'1::int, ' * 100_000} 1] {ending}")
+
+
+def test_timeout_fires_while_a_short_statement_is_planned(server):
+    doubled = ", ".join(f"s{n + 1} AS NOT MATERIALIZED (TABLE s{n} UNION ALL TABLE s{n})" for n in range(6))
+    first = f"s0 AS NOT MATERIALIZED (SELECT ARRAY[{'g + 1, ' * 200} g] FROM generate_series(1, 2) g)"
+    with server.connect(options="-c statement_timeout=1") as slow, pytest.raises(psycopg.errors.QueryCanceled):
+        slow.execute(f"WITH {first}, {doubled} SELECT missing FROM s6")

@@ -6,10 +6,11 @@ from typing import Any
 import pytest
 
 from argosy.node.base.codec import encode
-from argosy.node.base.config import DEFERRED_QUERIES_MAX, KEYS_SCANNED_PER_STEP
+from argosy.node.base.config import DEFERRED_QUERIES_MAX, KEYS_SCANNED_PER_STEP, LARGE_COMMAND_BYTES
 from argosy.node.base.coroutine import INLINE_REPLIES_MAX, LOCAL_NODE, Coro, CoroutineRunner, Send, Sleep, Spawn
 from argosy.node.protocol.events import Connected, Frame, FrameKind, Hello, LogSynced, PeerRole
 from argosy.node.protocol.messages import OVERLOADED, Done, GetProgress
+from argosy.node.protocol.state_machine import Answer, Request
 from argosy.node.raftstore.local_reads import LocalReader
 from argosy.node.raftstore.store import COROUTINE_ROUNDS_MAX
 from argosy.txn.requests.read import ScanRequest
@@ -187,6 +188,29 @@ def test_concurrent_long_queries_are_spread_over_steps() -> None:
         assert node.store.wake_at == node.now
         ((_, _, replies),) = node.step(Frame(7, FrameKind.REQUESTS, rows[-2:][:1])).sends
         assert replies[0] == (request_id, done), "deferred queries run in arrival order"
+
+
+def test_scan_of_another_sender_overtakes_a_full_queue() -> None:
+    node = SingleNode()
+    node.elect()
+    node.machine.scan_size = KEYS_SCANNED_PER_STEP
+    rows = tuple((request_id, GROUP, 4, encode(LONG_SCAN)) for request_id in range(DEFERRED_QUERIES_MAX + 1))
+    node.step(Frame(7, FrameKind.REQUESTS, rows), Frame(8, FrameKind.REQUESTS, rows[:1]))
+    assert [node.step().sends[0][0] for _ in range(3)] == [7, 8, 7]
+
+
+def test_senders_of_bulk_writes_take_turns(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = SingleNode()
+    node.elect()
+    senders = []
+    monkeypatch.setattr(node.machine, "admit", lambda request, now: senders.append(request.conn_id) or Answer(Done()))
+    monkeypatch.setattr(type(COMMAND), "row_count", KEYS_SCANNED_PER_STEP)
+    sizes = [(7, LARGE_COMMAND_BYTES)] * 4 + [(8, LARGE_COMMAND_BYTES), (9, 10)]
+    node.store.handle_requests([Request(conn, 1, GROUP, 4, bytes(size), COMMAND, node.now) for conn, size in sizes])
+    assert senders == [7, 9]
+    for _ in range(3):
+        node.step()
+    assert senders == [7, 9, 7, 8, 7]
 
 
 def test_coroutine_runs_one_long_query_per_step() -> None:

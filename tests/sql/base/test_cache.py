@@ -6,6 +6,7 @@ from argosy.sql.base import cache as cache_module
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import CACHES_BYTES_MAX, TREE_BYTES_PER_CHAR
 from argosy.sql.base.memory import MemoryPool
+from argosy.sql.parser.pg_query.routines.blocks import parse_program
 
 BUDGET_CHARS = CACHES_BYTES_MAX // TREE_BYTES_PER_CHAR
 
@@ -49,3 +50,9 @@ def test_oldest_entry_is_evicted():
     for text in "abc":
         cache.add(text, None, text, 2)
     assert list(cache) == ["b", "c"]
+
+
+def test_long_bodies_of_blocks_do_not_add_up():
+    for number in range(20):
+        parse_program("plpgsql", f"BEGIN /* {number:<200000} */ END", "", (), "void")
+    assert 1 <= parse_program.cache_info().currsize <= 5

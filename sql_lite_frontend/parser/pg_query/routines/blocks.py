@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import lru_cache
 
+from argosy.sql.base.cache import TextBudget
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.conditions import CONDITIONS
 from argosy.sql.parser.pg_query.nodes import unsupported
@@ -25,6 +26,7 @@ def parse_program(language: str, text: str, name: str, parameters: Sequence[str]
 
     `result` says what it returns: `trigger`, `set`, `value`, `void`, or with OUT parameters `out` or `out set`.
     """
+    _TEXTS.add(text)
     reader = Reader(text)
     for number, each in enumerate(parameters, 1):
         reader.declare(name, each, reader.declare(name, f"${number}"))
@@ -38,6 +40,9 @@ def parse_program(language: str, text: str, name: str, parameters: Sequence[str]
         error.offset = None
         raise
     return Program(block, reader.slots, found, conflict, frozenset(reader.calls), reader.needs_order)
+
+
+_TEXTS: TextBudget = TextBudget(parse_program.cache_clear)
 
 
 def _sql_body(reader: Reader, result: str) -> pl.Block:

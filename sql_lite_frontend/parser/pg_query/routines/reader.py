@@ -12,7 +12,7 @@ from argosy.sql.parser.utility.block_ast import Dynamic, Names, Sql, Target
 from argosy.sql.parser.utility.postgres_ast import Refused
 from argosy.sql.parser.utility.trees import find_nodes
 
-BODY_CHARS_MAX = 256 << 10  # A call parses the body on the event loop.
+BODY_CHARS_MAX = 256 << 10
 VARIABLES_MAX = 1_024
 
 

@@ -96,7 +96,7 @@ class Workspace:
         while start < len(rows):
             began = clock()
             process(rows[start : start + size])
-            start, size = start + size, _next_slice(size, clock() - began)
+            start, size = start + size, _next_slice(size, clock() - began, self.turn_seconds)
             yield from self.pace(0)
 
     def map_rows(self, function: RowMapper[T], rows: list[T], params: Sequence[Value]) -> Coro[Rows]:
@@ -113,7 +113,7 @@ class Workspace:
         while start < len(rows) and room > 0:
             began = clock()
             part = function(rows[start : start + size], params)
-            start, size = start + size, _next_slice(size, clock() - began)
+            start, size = start + size, _next_slice(size, clock() - began, self.turn_seconds)
             if part:
                 row_bytes = estimate_row_bytes(part[-1])
                 output += part
@@ -123,6 +123,6 @@ class Workspace:
         return output, rows[start:]
 
 
-def _next_slice(size: int, seconds: float) -> int:
+def _next_slice(size: int, seconds: float, turn_seconds: float) -> int:
     """Return the number of rows for one turn, given the time that the last `size` rows took."""
-    return max(1, int(size * TURN_SECONDS / max(seconds, TURN_SECONDS / SLICE_GROWTH_MAX)))
+    return max(1, int(size * turn_seconds / max(seconds, turn_seconds / SLICE_GROWTH_MAX)))

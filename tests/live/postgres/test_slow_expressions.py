@@ -48,6 +48,6 @@ def test_timeout_fires_before_a_long_statement_has_been_parsed(server, ending):
 
 def test_timeout_fires_while_a_short_statement_is_planned(server):
     doubled = ", ".join(f"s{n + 1} AS NOT MATERIALIZED (TABLE s{n} UNION ALL TABLE s{n})" for n in range(6))
-    first = f"s0 AS NOT MATERIALIZED (SELECT ARRAY[{'g + 1, ' * 200} g] FROM generate_series(1, 2) g)"
+    first = f"s0 AS NOT MATERIALIZED (SELECT ARRAY[{'g + 1, ' * 100} g] FROM generate_series(1, 2) g)"
     with server.connect(options="-c statement_timeout=1") as slow, pytest.raises(psycopg.errors.QueryCanceled):
         slow.execute(f"WITH {first}, {doubled} SELECT missing FROM s6")

@@ -69,9 +69,15 @@ def _find_time(repository: Repository, at: datetime) -> tuple[int, int, float]:
 def timestamp_at(periods: Iterable[Period], time: float) -> tuple[int, float]:
     """Return the newest timestamp that is known not to be later than `time`, and by how many seconds it may be earlier.
 
-    At least one period must start at or before `time`.
+    A period must start at or before `time`. If the clock showed that time twice, the first counts (rule O7).
     """
-    timestamp, end = max((timestamp, end) for start, end, timestamp in periods if start <= time)
+    found = []
+    for timestamp, start, end in sorted((timestamp, start, end) for start, end, timestamp in periods):
+        if start <= time:
+            found.append((timestamp, end))
+        if found and end > time:
+            break
+    timestamp, end = max(found)
     return timestamp, max(0.0, time - end)
 
 

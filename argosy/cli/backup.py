@@ -1,7 +1,7 @@
 """The commands `argosy backup`, `argosy restore` and `argosy compact`."""
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -222,6 +222,9 @@ def _parse_time(context: click.Context, option: click.Parameter, text: str | Non
 
 @click.command("restore")
 @click.argument("source", type=DIRECTORY_TYPE, required=False)
+@click.option(
+    "--list", "lists", is_flag=True, help="List recent drops, truncations and rewrites, and how to restore each."
+)
 @click.option("--table", metavar="NAME", help="Restore only this SQL table.")
 @click.option("--database", metavar="NAME", help="Restore only this SQL database, or find --table in it.")
 @click.option("--prefix", metavar="KEY", help="Restore only the keys with this prefix.")
@@ -245,7 +248,7 @@ def _parse_time(context: click.Context, option: click.Parameter, text: str | Non
 @passphrase_option
 @json_option
 @target_options("Create this data directory, or restore into the empty node that is running on it.")
-def restore_command(target: Target, source: str | None, as_json: bool, **options: Any) -> None:
+def restore_command(target: Target, source: str | None, lists: bool, as_json: bool, **options: Any) -> None:
     """Restore a backup from SOURCE into an empty cluster or a new data directory.
 
     The backup is verified before anything is written, and a target that holds data is refused. After an interruption,
@@ -255,9 +258,13 @@ def restore_command(target: Target, source: str | None, as_json: bool, **options
     the cluster's own history. An interruption leaves nothing visible.
 
     \b
+      argosy restore --list
       argosy restore --table orders --to orders_before --time '10 minutes ago'
       argosy restore /backups/main --database shop --to shop_before
     """
+    if lists:
+        _list_removals(target, source, options, as_json)
+        return
     if options["at"] is not None and options["backup"] is not None:
         raise click.UsageError("--time and --backup cannot be combined; each selects what to restore")
     names = _CopyNames(*(options.pop(each) for each in _CopyNames._fields))
@@ -284,6 +291,14 @@ def restore_command(target: Target, source: str | None, as_json: bool, **options
     )
     if isinstance(options["at"], datetime):
         print(f"that is the data of {format_time(options['at'])}, or of at most {info.precision:.1f} s earlier")
+
+
+def _list_removals(target: Target, source: str | None, options: Mapping[str, str | None], as_json: bool) -> None:
+    from argosy.cli.support.removals import print_removals
+
+    if source is not None or any(options[each] is not None for each in ("prefix", "to", "backup", "at")):
+        raise click.UsageError("--list shows the cluster's own history, and selects only by --database and --table")
+    print_removals(target, options["database"], options["table"], as_json)
 
 
 class _CopyNames(NamedTuple):

@@ -48,6 +48,7 @@ from argosy.runtime.housekeeping import Housekeeping
 from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.txn.access.follower import RulesFollower
+from argosy.txn.access.size_monitor import enforce_sizes, monitor_sizes
 from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
@@ -136,11 +137,12 @@ def build_store(
     versions = versions or VersionGate()
     outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
     make_range = _range_factory(router, resolver, locks, versions, outage)
+    leader_task = _leader_task(controller, tracker, router)
 
     def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
         if group_id != PD_GROUP_ID:
             return make_range(group_id, view, replica_state)
-        catalog = ClusterCatalog(view, replica_state, _leader_task(controller, tracker), identity.node, wall_clock)
+        catalog = ClusterCatalog(view, replica_state, leader_task, identity.node, wall_clock)
         return _configure_catalog(catalog, lambda: store, router, retention, silent_seconds, cold_seconds, relay_limits)
 
     services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}
@@ -221,6 +223,7 @@ def _start_tasks(
 
     def on_response(response: NodeHeartbeatResponse) -> None:
         collector.on_safe_point(response.safe_point)
+        enforce_sizes(store.dispatcher.disk, response.full_databases)
         sources.router.timestamp_relay = response.timestamp_relay
 
     heartbeat_sender = HeartbeatSender(
@@ -281,11 +284,12 @@ def _learn_member_addresses(range_cache: RangeCache, catalog: ClusterCatalog) ->
     range_cache.add_unknown_addresses((row.node, row.address) for row in members)
 
 
-def _leader_task(controller: OperatorController, safe_point_tracker: SafePointTracker) -> RunController:
+def _leader_task(controller: OperatorController, safe_point_tracker: SafePointTracker, router: Router) -> RunController:
     """Return the task of the placement driver's leader, which advances the safe point and runs the controller."""
 
     def run_as_leader(catalog: ClusterCatalog, term: int) -> Coro[None]:
         yield Spawn(safe_point_tracker.run(lambda: catalog.is_leader_in(term)))
+        yield Spawn(monitor_sizes(router, catalog, term))
         yield from controller.run(catalog, term)
 
     return run_as_leader

@@ -12,13 +12,15 @@ its budget to its peers, and the leader checks every command against the budget 
 A leader does not wait for a follower that is full or was down. Such a follower takes its entries in portions.
 
 A command takes part by setting `row_count`. It sets `only_deletes` or `allowed_when_disk_full` to be of the second or
-third kind. While all disks have ample space, `DiskAdmission.active` is False and commands bypass this module.
+third kind. While all disks have ample space and no database exceeds its size limit, `DiskAdmission.active` is False and
+commands bypass this module.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple, cast
 
+from argosy.node.base.codec import Dispatchable
 from argosy.node.base.config import DISK_SPACE_POLL_SECONDS
 from argosy.node.base.coroutine import Coro, Send, Sleep
 from argosy.node.protocol.disk_messages import DiskFull, DiskReport
@@ -128,7 +130,13 @@ class DiskAdmission:
         self._charged_groups: set[int] = set()
         self._queue: list[Request] = []  # Commands that wait for a commit or for a fresh budget.
         self._busy_until = 0.0
+        self._size_check: Callable[[Dispatchable], str] | None = None
         self.active = False
+
+    def set_size_check(self, check: Callable[[Dispatchable], str] | None) -> None:
+        """Refuse the commands for which `check` returns a reason, whatever room the disks have."""
+        self._size_check = check
+        self.active = bool(self._budgets or check)
 
     def run(self, monitors: Sequence[DiskSpaceMonitor]) -> Coro[None]:
         """Measure the disks, maintain their ballast, and report to the peers, for as long as the node runs."""
@@ -175,7 +183,7 @@ class DiskAdmission:
             self._budgets[node] = budget
         else:
             self._budgets.pop(node, None)
-        self.active = bool(self._budgets)
+        self.active = bool(self._budgets or self._size_check)
         for monitor in self._monitors:
             monitor.full_nodes = {each.node for each in self._budgets.values() if each.reason}
             monitor.snapshot_room = self._snapshot_room
@@ -231,6 +239,15 @@ class DiskAdmission:
         store = self._store
         replica, demand = store.replicas.by_group.get(request.group_id), estimate_demand(request)
         if replica is None or demand is None or (replica.is_follower and replica.raft.leader):
+            return False
+        if (
+            self._size_check
+            and not (demand.essential or replica.is_follower)
+            and (reason := self._size_check(request.message))
+        ):
+            store.reply(request, DiskFull(reason))
+            return True
+        if not self._budgets:
             return False
         reply = self._decide(replica, demand)
         if replica.is_follower:

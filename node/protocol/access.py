@@ -86,6 +86,10 @@ class Authority(Protocol):
         """Return the checks for a sender, or None if there are none. Unless `is_refreshed`, they may be UNDECIDED."""
         ...
 
+    def audit_schema_change(self, user: str, message: Message, caller: Caller | None) -> Caller | None:
+        """Return `caller`, or one that also logs the request if that changes a SQL catalog."""
+        ...
+
     def check_lockout(self, user: str, message: Any) -> Denied | None:
         """Refuse an admin request that would lock its own sender out. This applies even while access control is off."""
         ...

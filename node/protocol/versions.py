@@ -30,6 +30,7 @@ SHARDED_KEYS_VERSION: Final = 13  # the one that has hash-sharded primary keys a
 TABLE_FEATURES_VERSION: Final = 13
 DEADLINES_VERSION: Final = 14  # the one that stores the deadlines of TTL leases
 PLANES_VERSION: Final = 14  # the one whose placement driver grows, and whose nodes answer while that is down
+SHARING_VERSION: Final = 14  # the one that has size limits, maximum timeouts and built-in roles
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments

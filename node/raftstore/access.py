@@ -121,6 +121,8 @@ class AccessControl:
             if denied is None and authority is not None and not sender.is_sql_gateway:
                 denied = authority.check_lockout(user, message)
             caller = AuditedCaller(self.audit, user, message)
+        elif sender.key_id and authority is not None:  # A gateway logs the statements of its users itself.
+            caller = authority.audit_schema_change(user, message, caller)
         if denied is None:
             request.caller = caller
         return denied

@@ -1,4 +1,4 @@
-"""The audit log: admin actions and refusals, with the name of their user."""
+"""The audit log: admin actions, logins, schema changes and refusals, with the name of their user."""
 
 import logging
 from collections import Counter
@@ -12,11 +12,18 @@ from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader, 
 # Log parsers depend on these names.
 ADMIN_ACTION: Final = "admin action"
 PERMISSION_DENIED: Final = "permission denied"
+LOGIN: Final = "login"
+SCHEMA_CHANGE: Final = "schema change"
 OMITTED: Final = "audit lines omitted"
 
 PERIOD_SECONDS: Final = 10.0
-# The lines in one period, for each user and for all together. Refusals cannot use up the lines of admin actions.
-LINES_MAX: Final = {ADMIN_ACTION: (200, 1_000), PERMISSION_DENIED: (10, 100)}
+# The lines in one period, for each user and for all together. No event can use up the lines of another.
+LINES_MAX: Final = {
+    ADMIN_ACTION: (200, 1_000),
+    PERMISSION_DENIED: (10, 100),
+    LOGIN: (200, 1_000),
+    SCHEMA_CHANGE: (5_000, 50_000),
+}
 TEXT_CHARACTERS_MAX: Final = 1_000
 
 
@@ -38,15 +45,18 @@ class AuditLog:
         self._written: Counter[tuple[str, str]] = Counter()  # the same by event and user
         self._omitted: Counter[tuple[str, str]] = Counter()
 
-    def refused(self, user: str, reason: str) -> None:
+    def record(self, event: str, user: str, **facts: str) -> None:
+        """Record an event. Its facts may hold any text of a user."""
+        if self._has_room(event, user):
+            self.write(event, user=user, **{name: _as_line(each) for name, each in facts.items()})
+
+    def refused(self, user: str, reason: str, **facts: str) -> None:
         """Record a refused request."""
-        if self._has_room(PERMISSION_DENIED, user):
-            self.write(PERMISSION_DENIED, user=user, why=_as_line(reason))
+        self.record(PERMISSION_DENIED, user, why=reason, **facts)
 
     def acted(self, user: str, action: str, result: str) -> None:
         """Record an admin request and its result."""
-        if self._has_room(ADMIN_ACTION, user):
-            self.write(ADMIN_ACTION, user=user, action=_as_line(action), result=_as_line(result))
+        self.record(ADMIN_ACTION, user, action=action, result=result)
 
     def _has_room(self, event: str, user: str) -> bool:
         if not self._totals:

@@ -38,6 +38,7 @@ class CatalogPart(IntEnum):
     FENCE_HEARTBEAT = 20  # the heartbeat of an older release's fence
     POSTGRES_DEFAULTS = 21  # present and empty if the cluster has `--postgres-defaults`
     DATABASE_SETTINGS = 22  # the settings of ALTER DATABASE ... SET
+    SIZE_LIMIT = 23  # the size limit of the database, and whether it is exceeded
     DATABASE_NAMES = 30  # name: the name and the id of a created database
     DROPPED_DATABASE_NAMES = 31  # name: present and empty
     CATALOGS = 32  # database id, 0, part, …: the catalog of a created database
@@ -95,3 +96,16 @@ def database_prefix(database_id: int) -> bytes:
 def catalog_key(database_id: int, *numbers: int) -> bytes:
     """Return the key or prefix `0, numbers…` of a database's catalog."""
     return database_prefix(database_id) + encode_ids(CATALOG_TABLE_ID, *numbers)
+
+
+def split_catalog_key(key: bytes) -> tuple[int, bytes]:
+    """Return the database of a catalog key, and the rest of the key after its `database_prefix`."""
+    rest = key.removeprefix(part_key(CatalogPart.CATALOGS))
+    if rest == key:
+        return DEFAULT_DATABASE_ID, key
+    return int.from_bytes(rest[1 : id_end(rest)]), rest[id_end(rest) :]
+
+
+def name_in_key(encoded: bytes) -> str:
+    """Return a name for display. In a key, it has a tag of one byte and a terminator of two."""
+    return encoded[1:-2].decode(errors="replace")

@@ -14,6 +14,9 @@ from typing import NamedTuple
 from argosy.sql.base.errors import SqlError
 
 VALUE_CHARS_MAX = 1_000
+TIMEOUTS = ("statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout", "idle_session_timeout")
+TIMEOUT_LIMITS = {each: f"argosy.max_{each}" for each in TIMEOUTS}  # An admin's settings, which cap the timeouts.
+SIZE_LIMIT = "argosy.size_limit"
 DURATION_UNITS = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "s": 1_000, "ms": 1, "us": 0.001}  # in milliseconds
 DURATION = re.compile(r"\s*([0-9]{1,12}(?:\.[0-9]{0,12})?)\s*+(us|ms|s|min|h|d)?\s*")
 BOOLEANS = {

@@ -58,6 +58,7 @@ class PendingWork:
     dropped_storage: tuple[bytes, ...] = ()  # the prefixes of tables and indexes
     backfill: Any = None
     role_edits: tuple[Callable[[AccessRules], AccessRules], ...] = ()  # The placement driver stores them afterwards.
+    audited: tuple[str, ...] = ()  # the statements for the audit log
     new_storage: frozenset[int] = frozenset()
     conversions: Mapping[tuple[int, int], int] = field(default_factory=dict)
 
@@ -282,6 +283,12 @@ class TransactionState:
         """Set fields of `pending`."""
         self.undo.save(Effect.WRITES, self, "pending")
         self.pending = replace(self.pending, **work)
+
+    def audit(self, text: str) -> None:
+        """Have a change of the schema or of rights logged at the commit, if the session has an audit log."""
+        backend = self.session.backend
+        if backend is not None and backend.audit is not None:
+            self.schedule(audited=(*self.pending.audited, backend.audit.without_secrets(text)))
 
     # -- Settings ----------------------------------------------------------------------------------------------------
 

@@ -292,7 +292,8 @@ FUNCTIONS = (
     _json("json_group_object", "json", "sqlite", "{}"),
     Aggregate("array_agg", "", partial(ArrayCollector, False), postgres="anyelement -> anyarray"),
 )  # fmt: skip
-AGGREGATES = by_name(FUNCTIONS, Dialect.ARGOSY)  # The parsers of both dialects know these names.
+AGGREGATES = by_name(FUNCTIONS, Dialect.ARGOSY)
+POSTGRES_AGGREGATES = by_name(FUNCTIONS, Dialect.POSTGRES)
 # Plans also name PostgreSQL's `array_agg` of arrays, and its sum of bigint values.
 PLANNED_AGGREGATES = by_name(FUNCTIONS) | {
     "array_stack": Aggregate("", "", partial(ArrayCollector, True)),

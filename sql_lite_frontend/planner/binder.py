@@ -233,7 +233,11 @@ class Binder:
                 del self._shared[key]
 
     def _bind_call(self, node: ast.Call) -> Expression:
-        if node.name in AGGREGATES and (len(node.arguments) == 1 or node.name not in ("min", "max")):
+        if (
+            node.name in AGGREGATES
+            and node.name in rules_of(node.dialect).aggregates
+            and (len(node.arguments) == 1 or node.name not in ("min", "max"))
+        ):
             raise SqlError(
                 "42803",
                 f"aggregate function {node.name} is only allowed in SELECT, HAVING and ORDER BY, and cannot be nested",

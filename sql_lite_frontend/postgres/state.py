@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError, shown
 from argosy.sql.base.rows import Value
+from argosy.sql.base.settings import SIZE_LIMIT
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.session_state import SessionState
@@ -65,6 +66,7 @@ class PostgresState(SessionState):
     ) -> None:
         """Apply the settings of the database, and then the options of the startup packet. Raises SqlError."""
         settings = DEFAULTS | {"session_authorization": user, "is_superuser": "on" if rights.is_admin else "off"}
+        settings[SIZE_LIMIT] = str(login.size_limit)
         if login.postgres_defaults:
             settings["default_transaction_isolation"] = "read committed"
         super().__init__(engine.counters, Locker(engine.database, login.postgres_defaults, process_id))

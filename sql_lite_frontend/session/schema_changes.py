@@ -51,6 +51,7 @@ from argosy.sql.statements.types.dependents import keeping_row_type, note_row_ty
 from argosy.sql.statements.types.enums import alter_enum, create_enum, drop_enums
 from argosy.sql.statements.types.extensions import create_extension, drop_extensions
 from argosy.sql.storage.key_encoding import row_type_use_key, table_prefix
+from argosy.sql.storage.login_settings import require_room
 
 _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
     routines.CreateFunction: create_function,
@@ -144,6 +145,8 @@ def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bo
     """Create a table, whose storage is unpublished until the commit. Returns whether it is new."""
     schema, transaction, name = context.schema, context.transaction, statement.table.name
     old = yield from schema.table(transaction, name)
+    if old is None:
+        yield from require_room(transaction.database)
     for key in statement.foreign_keys if old is None and not context.rules.accepts_sqlite_scripts else ():
         if key.parent.name != name:  # Only SQLite's scripts reference a table that they create later.
             yield from context.table(key.parent)

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
 from argosy.node.base.coroutine import Coro, Send
+from argosy.ranges.routing.router import REJECTIONS
 from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.errors import SqlError
@@ -210,7 +211,8 @@ class Session(Transactions):
                 if work.check is not None:
                     work.check(result)
                 return result
-            if type(reply) is not ReadResponse:
+            # The ordinary path reports a rejection, as a SQL error and under the present grants.
+            if type(reply) is not ReadResponse and type(reply) not in REJECTIONS:
                 self._engine.database.record_failure(point[3], reply)
         return (yield from self.run(work))
 

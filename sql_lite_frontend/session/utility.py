@@ -34,6 +34,7 @@ from argosy.sql.statements.schema.spelling import respelled_text
 from argosy.sql.statements.schema.writers import lock_changed_tables
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.catalog_writes import allow_on_full_disk
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
 from argosy.txn.access.privileges import DELETE, INSERT, MAINTAIN, SELECT, TRUNCATE, UPDATE
 
@@ -66,8 +67,11 @@ def execute_utility(
             yield from _lock_tables(statement, schema, state)
             return Result(())
     if isinstance(parsed.statement, privileges.RoleChange | privileges.PrivilegeChange | privileges.WithOwner):
-        return (yield from _change_privileges(parsed, engine, state))
-    return (yield from _execute_schema_change(parsed, params, engine, state))
+        result = yield from _change_privileges(parsed, engine, state)
+    else:
+        result = yield from _execute_schema_change(parsed, params, engine, state)
+    state.audit(parsed.text)
+    return result
 
 
 def _change_privileges(parsed: CachedStatement, engine: EngineResources, state: TransactionState) -> Coro[Result]:
@@ -84,10 +88,14 @@ def _change_privileges(parsed: CachedStatement, engine: EngineResources, state: 
             yield from grants.alter_default_privileges(context, statement)
         case privileges.SetDatabaseOwner():
             yield from owners.set_database_owner(context, statement)
+        case privileges.RenameDatabase():
+            yield from owners.rename_owned_database(context, statement)
         case privileges.ReleaseOwned():
             yield from owners.release_owned(context, statement)
         case _:
             yield from roles.change_roles(context, statement)
+    if context.transaction.has_writes:
+        allow_on_full_disk(context.transaction)
     return Result(())
 
 

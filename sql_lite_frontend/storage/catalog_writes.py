@@ -34,6 +34,11 @@ ID_BYTES = 8
 Rng = Callable[[], float]
 
 
+def allow_on_full_disk(transaction: KvTransaction) -> None:
+    """Delete a key that never exists, because a full disk accepts a catalog change only along with a delete."""
+    transaction.delete(lease_key(b""))
+
+
 def allocate_id(transaction: KvTransaction) -> Coro[int]:
     """Return an id for a table, its storage, a view or a sequence.
 
@@ -50,7 +55,7 @@ def _next_id(transaction: KvTransaction) -> Coro[int]:
     stored = yield from transaction.get(NEXT_ID_KEY)
     new_id = FIRST_TABLE_ID if stored is None else int.from_bytes(stored, "big")
     transaction.put(NEXT_ID_KEY, (new_id + 1).to_bytes(ID_BYTES, "big"))
-    transaction.delete(lease_key(b""))  # A full disk accepts a catalog change only along with a delete.
+    allow_on_full_disk(transaction)
     return new_id
 
 
@@ -60,7 +65,7 @@ def skip_ids(transaction: KvTransaction, next_id: int) -> Coro[None]:
     def advance(own: KvTransaction) -> Coro[None]:
         if int.from_bytes((yield from own.get(NEXT_ID_KEY)) or b"") < next_id:
             own.put(NEXT_ID_KEY, next_id.to_bytes(ID_BYTES, "big"))
-            own.delete(lease_key(b""))  # DROP INDEX must work on a full disk.
+            allow_on_full_disk(own)  # DROP INDEX must work on a full disk.
 
     return transaction.database.run(advance)
 

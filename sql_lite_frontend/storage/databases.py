@@ -67,7 +67,7 @@ def resolve_database(database: KvDatabase, name: str) -> Coro[int | None]:
         return DEFAULT_DATABASE_ID
     stored, dropped = yield from database.get_many((name_key(name), _dropped_name_key(name)))
     if dropped is not None:
-        raise missing_database(name).for_postgres(detail="It was dropped.")
+        raise missing_database(name).for_postgres(detail="It was dropped or renamed.")
     return None if stored is None else int(decode_plain(stored)[1])
 
 
@@ -87,8 +87,7 @@ def create_database(
 ) -> Coro[None]:
     """Create a database that is empty, or a copy of the created database `template`. Raises SqlError."""
     existing = yield from created_databases(transaction)
-    if name in existing or name in RESERVED_NAMES:
-        raise SqlError("42P04", f'database "{name}" already exists')
+    _require_unused(name, existing)
     if len(existing) >= DATABASES_MAX:
         raise SqlError("54000", f"a cluster can have at most {DATABASES_MAX} databases", hint="drop an unused one")
     if template in DEFAULT_NAMES:
@@ -102,6 +101,28 @@ def create_database(
     if has_c_ctype is not None:
         transaction.write_many({prefix + keys.C_CTYPE_KEY: b"" if has_c_ctype else None})
     transaction.put(prefix + keys.VERSION_KEY, keys.new_version(rng))
+    _put_name(name, database_id, transaction)
+
+
+def rename_database(name: str, new_name: str, transaction: KvTransaction) -> Coro[int]:
+    """Rename a created database and return its id. The old name then counts as dropped. Raises SqlError."""
+    if name in RESERVED_NAMES:
+        raise SqlError("42809", f'cannot rename "{name}", which is a name of the default database')
+    existing = yield from created_databases(transaction)
+    if name not in existing:
+        raise missing_database(name)
+    _require_unused(new_name, existing)
+    transaction.write_many({name_key(name): None, _dropped_name_key(name): b""})
+    _put_name(new_name, existing[name], transaction)
+    return existing[name]
+
+
+def _require_unused(name: str, existing: Mapping[str, int]) -> None:
+    if name in existing or name in RESERVED_NAMES:
+        raise SqlError("42P04", f'database "{name}" already exists')
+
+
+def _put_name(name: str, database_id: int, transaction: KvTransaction) -> None:
     transaction.put(name_key(name), encode_plain((name, database_id)))
     transaction.delete(_dropped_name_key(name))
 
@@ -137,7 +158,7 @@ def _copy_catalog(source: bytes, target: bytes, transaction: SqlTransaction, rng
             if position := (yield from snapshot.get(keys.sequence_counter_key(sequence.counter_id))):
                 transaction.put(keys.sequence_counter_key(counter_id), position)
             value = encode_descriptor(replace(sequence, counter_id=counter_id))
-        if key != keys.DATABASE_SETTINGS_KEY:
+        if key not in (keys.DATABASE_SETTINGS_KEY, keys.SIZE_LIMIT_KEY):
             transaction.put(target + key, value)
 
 

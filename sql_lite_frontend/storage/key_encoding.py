@@ -139,6 +139,7 @@ VERSION_BYTES = 8  # A longer catalog version is a fence (sql_lite_frontend/stor
 CHANGE_LOG_KEY = VERSION_KEY + NULL
 FENCE_HEARTBEAT_KEY = part_key(CatalogPart.FENCE_HEARTBEAT)
 POSTGRES_DEFAULTS_KEY = part_key(CatalogPart.POSTGRES_DEFAULTS)
+SIZE_LIMIT_KEY = part_key(CatalogPart.SIZE_LIMIT)
 DATABASE_SETTINGS_KEY = part_key(CatalogPart.DATABASE_SETTINGS)
 NOTIFICATIONS_PREFIX = part_key(CatalogPart.NOTIFICATIONS)
 NOTIFICATIONS_END = NOTIFICATIONS_PREFIX + b"\xff" * 20  # These keys go on with 16 random bytes and a position.

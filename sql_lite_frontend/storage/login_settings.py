@@ -6,9 +6,12 @@ from typing import NamedTuple
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import POSTGRES_DEFAULTS_ON, SQL_SPACE
+from argosy.ranges.base.sql_layout import database_prefix
 from argosy.sql.base.errors import SqlError
 from argosy.sql.storage.databases import catalog_prefix
-from argosy.sql.storage.key_encoding import DATABASE_SETTINGS_KEY, POSTGRES_DEFAULTS_KEY
+from argosy.sql.storage.key_encoding import DATABASE_SETTINGS_KEY, POSTGRES_DEFAULTS_KEY, SIZE_LIMIT_KEY
+from argosy.txn.access.size_limits import SizeLimit, decode_limit
+from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 
 DATABASE_SETTINGS_MAX = 50
@@ -19,6 +22,7 @@ class LoginSettings(NamedTuple):
 
     postgres_defaults: bool
     database_settings: tuple[tuple[str, str], ...] = ()
+    size_limit: int = 0
 
 
 RELEASED_BEHAVIOR = LoginSettings(False)
@@ -26,9 +30,11 @@ RELEASED_BEHAVIOR = LoginSettings(False)
 
 def read_login_settings(transaction: KvTransaction) -> Coro[LoginSettings]:
     """Return the settings for the database of the transaction's keyspace."""
-    switch, settings = yield from transaction.get_many((POSTGRES_DEFAULTS_KEY, DATABASE_SETTINGS_KEY))
+    switch, settings, limit = yield from transaction.get_many(
+        (POSTGRES_DEFAULTS_KEY, DATABASE_SETTINGS_KEY, SIZE_LIMIT_KEY)
+    )
     pairs = () if settings is None else tuple(map(tuple, decode_plain(settings)))
-    return LoginSettings(switch == POSTGRES_DEFAULTS_ON, pairs)
+    return LoginSettings(switch == POSTGRES_DEFAULTS_ON, pairs, decode_limit(limit).size)
 
 
 def change_database_setting(
@@ -44,3 +50,18 @@ def change_database_setting(
     if len(settings) > DATABASE_SETTINGS_MAX:
         raise SqlError("54000", f"a database can have at most {DATABASE_SETTINGS_MAX} settings")
     view.write_many({key: encode_plain(tuple(settings)) if settings else None})
+
+
+def change_size_limit(transaction: KvTransaction, database_id: int, size: int) -> None:
+    """Set the size limit of a database, or remove it for 0. Raises 22023."""
+    if size < 0:
+        raise SqlError("22023", "a size limit cannot be negative", hint="use a size such as '10GB', or 0 for no limit")
+    stored = encode_plain(tuple(SizeLimit(size))) if size else None
+    transaction.in_keyspace(SQL_SPACE).write_many({database_prefix(database_id) + SIZE_LIMIT_KEY: stored})
+
+
+def require_room(database: KvDatabase) -> Coro[None]:
+    """Raise 53100 if a database exceeds its size limit. The nodes would learn of a new table only after its writes."""
+    limit = decode_limit((yield from database.get(SIZE_LIMIT_KEY)))
+    if limit.is_exceeded:
+        raise SqlError("53100", limit.refusal("this database"))

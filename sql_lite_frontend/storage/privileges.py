@@ -7,12 +7,13 @@ from typing import Final, Protocol
 from argosy.node.base.codec import encode
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import split_catalog_key
 from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.sql.base.datatypes.keys import encode_integer
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.system.relations import PUBLIC
-from argosy.sql.storage.key_encoding import CATALOGS_PREFIX, PRIVILEGES_PREFIX, VERSION_KEY, new_version
+from argosy.sql.storage.key_encoding import PRIVILEGES_PREFIX, VERSION_KEY, new_version
 from argosy.txn.access import privileges as p
 from argosy.txn.access.privileges import AclItem, Record
 from argosy.txn.client.transaction import KvTransaction
@@ -45,8 +46,8 @@ class Identified(Protocol):
 
 def database_id_of(transaction: KvTransaction) -> int:
     """Return the id of the database whose catalog a transaction's keyspace leads to."""
-    key = transaction.range_key(VERSION_KEY).removeprefix(SQL_SPACE).removesuffix(VERSION_KEY)
-    return int.from_bytes(key.removeprefix(CATALOGS_PREFIX)[1:])
+    database_id, _ = split_catalog_key(transaction.range_key(VERSION_KEY).removeprefix(SQL_SPACE))
+    return database_id
 
 
 def record_key(database_id: int, object_id: int) -> bytes:

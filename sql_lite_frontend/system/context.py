@@ -123,6 +123,10 @@ class SystemContext(ABC):
         """Return the ids of the databases other than the default one, by name."""
 
     @abstractmethod
+    def database_size(self, database_id: int) -> int | None:
+        """Return the size of one of the `databases`, or None if the user may not measure it."""
+
+    @abstractmethod
     def character_type(self, database: str) -> str:
         """Return the LC_CTYPE that one of the `databases` was created with."""
 

@@ -13,6 +13,7 @@ from argosy.txn.access import privileges as p
 from argosy.txn.access.privileges import Acl, Record
 
 NO_OWNER_NAME = "argosy"
+_BUILTIN_OIDS = {p.MONITOR: 3373, p.READ_ALL_DATA: 6181}
 _KINDS = {"S": "sequence", "v": "view", "c": "type"}
 
 
@@ -37,6 +38,8 @@ class ShownRoles:
             OWNER_OID: User(NO_OWNER_NAME, 0, (ADMIN,), sql=SqlRole(p.NO_OWNER, can_login=False)),
             SCHEMA_OWNER_OID: User(DATABASE_OWNER_NAME, 0, sql=SqlRole(p.DATABASE_OWNER, can_login=False)),
         }
+        for name, role_id in p.BUILTIN_ROLES.items():
+            users[_BUILTIN_OIDS[role_id]] = User(name, 0, sql=SqlRole(role_id, can_login=False))
         own = rules.find(backend.user) or User(backend.user, 0)
         users[self.own_oid] = own if self.access.is_limited else own.replace(grants=(grant,))
         others = [each for each in rules.users if each.name != backend.user and (each.sql or backend.is_admin)]

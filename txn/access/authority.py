@@ -4,10 +4,12 @@ from functools import partial
 from hashlib import blake2b
 from typing import Any, Final
 
+from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.permissions import KeyAccess
 from argosy.node.protocol.access import UNDECIDED, Denied, Sender
 from argosy.node.protocol.messages import Busy, NotLeader
+from argosy.node.protocol.state_machine import Caller
 from argosy.node.raftstore.audit import AuditLog
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import SQL_SPACE
@@ -15,20 +17,24 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.access import GetAccessRules, SetAccessRules
 from argosy.txn.access.follower import RulesFollower
 from argosy.txn.access.grants_follower import GrantsFollower
+from argosy.txn.access.privileges import MONITOR, roles_of
 from argosy.txn.access.rights import Rights
+from argosy.txn.access.schema_audit import SchemaChangeCaller, catalog_changes
 from argosy.txn.access.sql_spans import SqlSpans
-from argosy.txn.activity.messages import MemberList
+from argosy.txn.activity.messages import ListSessions, ListStatements, MemberList
 from argosy.txn.contention.lock_messages import ListLocks, LockKeys
 from argosy.txn.contention.modes import PREFIX_EXCLUSIVE, PREFIX_SHARE_UPDATE_EXCLUSIVE
 from argosy.txn.leases.requests import GrantLease
 from argosy.txn.protocol.commit_request import ConflictKeyResponse
 from argosy.txn.protocol.holds import HoldTerms
 from argosy.txn.protocol.replies import Locked, TxnStatusResponse
+from argosy.txn.requests.sample import ChooseBlocks, ReadBlocks
 from argosy.txn.watch.messages import ChangesResponse, PollResponse, PollWatches
 
 WAIT_SECONDS: Final = 0.5  # how long a request waits for current rules; below the timeout of one attempt
 # A SQL gateway checks role statements itself, and shows no keys in pg_locks.
 _GATEWAY_REQUESTS: Final = (GetAccessRules, SetAccessRules, ListLocks)
+_MONITORING_REQUESTS: Final = frozenset((ListSessions, ListStatements, ChooseBlocks, ReadBlocks))
 _FILTERED_REPLIES: Final = frozenset(
     (Locked, TxnStatusResponse, ConflictKeyResponse, PollResponse, MemberList, HoldTerms)
 )
@@ -83,6 +89,11 @@ class NodeAuthority:
         self._rights[sender] = rights
         return rights
 
+    def audit_schema_change(self, user: str, message: Message, caller: Caller | None) -> Caller | None:
+        """Return `caller`, or one that also logs the request if that changes a SQL catalog."""
+        changes = catalog_changes(message)
+        return SchemaChangeCaller(self.audit, user, changes, caller) if changes else caller
+
     def check_lockout(self, user: str, message: Any) -> Denied | None:
         """Refuse rules under which their sender is no admin. Every change thus leaves an admin that can connect."""
         if type(message) is not SetAccessRules or not message.rules.enabled:
@@ -117,6 +128,8 @@ class UserCaller:
         if rights is None:
             return self._deny_unknown()
         if rights.is_admin or (self._sender.is_sql_gateway and type(message) in _GATEWAY_REQUESTS):
+            return None
+        if type(message) in _MONITORING_REQUESTS and self._may_monitor(message):
             return None
         may_change = rights.depends_on_grants and not self._is_refreshed
         if permission == "user":
@@ -165,7 +178,9 @@ class UserCaller:
             if is_unsure and any(type(answer) is Denied for _, answer in answers):
                 return NotLeader(0, 0)
             return reply.replace(answers=tuple(answers))
-        if kind in (MemberList, HoldTerms):
+        if kind is MemberList:
+            return reply.replace(user=rights.number, is_monitor=self._is_monitor())
+        if kind is HoldTerms:
             return reply.replace(user=rights.number)
         if kind is Locked:
             return Locked(_anonymous(reply.intent))
@@ -174,6 +189,17 @@ class UserCaller:
         if reply.intent is not None and not all(map(rights.readable.has_key, reply.intent.write_keys)):
             return self._deny("look up a transaction that writes keys outside its roles")
         return reply
+
+    def _is_monitor(self) -> bool:
+        rules = self._authority.follower.rules
+        user = rules.find(self.user)
+        return user is not None and user.sql is not None and MONITOR in roles_of(rules, user.sql.id)
+
+    def _may_monitor(self, message: Message) -> bool:
+        """Return whether pg_monitor permits a request. The bounds of blocks are keys, so only a gateway gets those."""
+        is_size = isinstance(message, ChooseBlocks) or (isinstance(message, ReadBlocks) and not message.rank_limit)
+        is_listing = isinstance(message, ListSessions | ListStatements)
+        return (is_listing or (is_size and self._sender.is_sql_gateway)) and self._is_monitor()
 
     def _filter_changes(self, rights: Rights, answer: Any) -> Any:
         if type(answer) is not ChangesResponse:

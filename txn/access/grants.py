@@ -61,7 +61,7 @@ class DatabaseGrants:
         tables = [each for each in readable if each.kind == "table" and each.allows(roles, _WRITES)]
         sequences = [each for each in visible if each.kind == "sequence" and each.allows(roles, p.USAGE + p.UPDATE)]
         sequences += [each for table in tables if table.allows(roles, p.INSERT) for each in self._own_sequences(table)]
-        return Storage(_storage_of(readable + sequences), _storage_of(tables + sequences))
+        return Storage(_storage_of(readable + sequences), frozenset(each.storage for each in tables + sequences))
 
     def for_gateway(self, rules: AccessRules, role_id: int) -> Storage:
         """Return all that a role's statements can need, also through views, foreign keys and its own types."""
@@ -128,4 +128,4 @@ class DatabaseGrants:
 
 
 def _storage_of(records: Iterable[Record]) -> frozenset[bytes]:
-    return frozenset(each.storage for each in records if each.storage)
+    return frozenset(prefix for each in records for prefix in (each.storage, *each.past_storage) if prefix)

@@ -6,17 +6,15 @@ from dataclasses import dataclass
 from math import inf
 from typing import Final, NamedTuple
 
-from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import Coro, Gather, Signal, Sleep, Wait
 from argosy.node.base.errors import Malformed
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import (
-    CatalogPart,
     database_prefix,
-    part_key,
 )
 from argosy.ranges.placement.protocol.access import VALID_SECONDS
 from argosy.ranges.routing.router import Router
+from argosy.txn.access.database_sizes import database_names
 from argosy.txn.access.follower import POLL_TIMEOUT_SECONDS, RulesFollower
 from argosy.txn.access.grants import DatabaseGrants
 from argosy.txn.access.privileges import DATABASE, Record, decode_record, records_prefix, version_key
@@ -30,7 +28,6 @@ POLL_SECONDS: Final = 0.5
 PAUSE_SECONDS: Final = 0.01  # between two reads, however many requests are refused
 PAGE_RECORDS: Final = 1_000  # for each database in one poll
 LAG_SECONDS_MAX: Final = VALID_SECONDS / 2  # An older copy is left out, so that it does not expire the others.
-_DATABASE_NAMES: Final = part_key(CatalogPart.DATABASE_NAMES)
 
 
 class _Poll(NamedTuple):
@@ -163,7 +160,7 @@ class GrantsFollower:
 
     def _read(self, poll: _Poll) -> Coro[None]:
         snapshot = self._database.begin()
-        ids = yield from _database_ids(snapshot)
+        ids = yield from database_names(snapshot)
         versions = dict(zip(ids, (yield from snapshot.get_many(map(version_key, ids))), strict=True))
         self._copies = {each: self._copies.get(each) or _Copy(each) for each in versions}
         reads = [
@@ -188,17 +185,6 @@ class GrantsFollower:
         polled = self._polled
         self._polled = Signal()
         polled.set()
-
-
-def _database_ids(snapshot: KvTransaction) -> Coro[list[int]]:
-    """Return the ids of all databases. Any user with a cluster-wide role can write these rows, so they are checked."""
-    ids = [0]
-    for _, stored in (yield from snapshot.scan(_DATABASE_NAMES, _DATABASE_NAMES + PREFIX_END)):
-        with suppress(Malformed):
-            match decode_plain(stored):
-                case [_, int(database_id), *_] if database_id > 0:
-                    ids.append(database_id)
-    return ids
 
 
 def scan_records(transaction: KvTransaction, database_id: int) -> Coro[dict[int, Record]]:

@@ -12,12 +12,15 @@ from argosy.ranges.base.sql_layout import (
     CatalogPart,
     catalog_key,
 )
-from argosy.ranges.placement.protocol.access import AccessRules
+from argosy.ranges.placement.protocol.access import AccessRules, SqlRole
 
 # The role ids that belong to no user.
 EVERYONE: Final = 0  # PUBLIC
 NO_OWNER: Final = 1  # the creator of an object, if that had a cluster-wide role and no `SqlRole`
 DATABASE_OWNER: Final = 2  # pg_database_owner
+MONITOR: Final = 3
+READ_ALL_DATA: Final = 4
+BUILTIN_ROLES: Final = {"pg_monitor": MONITOR, "pg_read_all_data": READ_ALL_DATA}  # Users can be members of these.
 # The ids of the objects that have no descriptor.
 DATABASE: Final = 0
 PUBLIC_SCHEMA: Final = 1
@@ -61,6 +64,9 @@ ALL_PRIVILEGES: Final = {
     "type": "U",
 }
 RELATION_KINDS: Final = ("table", "view", "sequence")
+PAST_STORAGE_MAX: Final = 64
+_PAST_STORAGE_MARK: Final = "\x00"  # No name starts with this.
+_READ_ALL_PRIVILEGES: Final = {"schema": USAGE, **dict.fromkeys(RELATION_KINDS, SELECT)}
 _PUBLIC_PRIVILEGES: Final = {"database": "Tc", "function": "X", "type": "U"}
 
 
@@ -90,6 +96,8 @@ class Record(NamedTuple):
     `storage` is the key prefix of a table's rows or of a sequence's counter. `uses` names the relations that a view
     reads, or those that the foreign keys and defaults of a table refer to. A database or schema can have `defaults`.
     `type_ids` holds the users' types that occur in the columns of a table, also inside other types.
+
+    `uses` also holds the `past_storage`, because release 0.4.0 cannot decode a further field and skips unknown names.
     """
 
     id: int
@@ -109,6 +117,17 @@ class Record(NamedTuple):
         """The privileges that are in effect."""
         return initial_acl(self.kind, self.owner) if self.acl is None else self.acl
 
+    @property
+    def past_storage(self) -> tuple[bytes, ...]:
+        """The key prefixes that a table had before its latest truncations and rewrites, oldest first."""
+        return tuple(each[1:].encode("latin-1", "replace") for each in self.uses if each.startswith(_PAST_STORAGE_MARK))
+
+    def with_past_storage(self, prefixes: tuple[bytes, ...]) -> "Record":
+        """Return the record with the newest of these prefixes as its `past_storage`."""
+        assert not self.past_storage, "the record was just derived from its descriptor"
+        entries = (_PAST_STORAGE_MARK + each.decode("latin-1") for each in prefixes[-PAST_STORAGE_MAX:])
+        return self._replace(uses=(*self.uses, *entries))
+
     def hides_rows(self, roles: Container[int]) -> bool:
         """Return whether row-level security keeps a table's rows from `roles`, whatever their grants (rule AC8)."""
         return self.row_security and self.owner not in roles
@@ -119,6 +138,8 @@ class Record(NamedTuple):
 
     def allows(self, roles: Container[int], letters: str) -> bool:
         """Return whether one of `roles` has one of these privileges."""
+        if READ_ALL_DATA in roles and self.kind in _READ_ALL_PRIVILEGES and _READ_ALL_PRIVILEGES[self.kind] in letters:
+            return True
         if self.acl is None:
             held = ALL_PRIVILEGES if self.owner in roles else _PUBLIC_PRIVILEGES if EVERYONE in roles else {}
             return any(each in held.get(self.kind, "") for each in letters)
@@ -140,6 +161,7 @@ def roles_of(
     """Return a role, those of which it is a member, and EVERYONE. The result is empty if no user has the id."""
     found: set[int] = set()
     roles = {user.sql.id: user.sql for user in rules.users if user.sql is not None}
+    roles |= {each: SqlRole(each) for each in BUILTIN_ROLES.values()}
     pending = [role_id]
     while pending:
         if (role := roles.pop(pending.pop(), None)) is not None:

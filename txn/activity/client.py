@@ -63,7 +63,7 @@ def find_gateways(router: Router) -> Coro["Gateways"]:
         reply = yield Send(LOCAL_NODE, PD_GROUP_ID, 0, ListMembers(), ANSWER_SECONDS)
         if type(reply) is MemberList:
             router.range_cache.update_addresses(reply.addresses)
-            return Gateways(router, tuple([node for node, _ in reply.addresses]), reply.user)
+            return Gateways(router, tuple([node for node, _ in reply.addresses]), reply.user, reply.is_monitor)
         if type(reply) is Unsupported:
             needs = f"the sessions and statistics of the cluster need cluster version {OPERATIONS_VERSION}"
             raise ClusterTooOld(f"{needs}; {FINALIZE_ADVICE}")
@@ -77,8 +77,9 @@ def find_gateways(router: Router) -> Coro["Gateways"]:
 class Gateways:
     """The gateways of `nodes`. `user` is the caller's number if it is not an admin. Methods raise PermissionDenied."""
 
-    def __init__(self, router: Router, nodes: tuple[int, ...], user: int) -> None:
+    def __init__(self, router: Router, nodes: tuple[int, ...], user: int, is_monitor: bool = False) -> None:
         self.user = user
+        self._listed_user = 0 if is_monitor else user
         self._router, self._nodes = router, nodes
 
     def _ask(self, message: Message, expected: type[M], nodes: Sequence[int]) -> Coro[Listing[dict[int, M]]]:
@@ -100,7 +101,7 @@ class Gateways:
         Those in turn lack a waiter for a moment whenever it asks again.
         """
         queries = (
-            self._ask(ListSessions(self.user, normalized), SessionList, self._nodes),
+            self._ask(ListSessions(self._listed_user, normalized), SessionList, self._nodes),
             self._ask(ListLockWaits(), LockWaitList, self._nodes),
         )
         (lists, silent), (tables, _) = yield from Gather(queries)
@@ -140,7 +141,7 @@ class Gateways:
 
     def statements(self) -> Coro[Listing[StatementList]]:
         """Return the statistics of the cluster, with one entry for each user, database and statement."""
-        lists, silent = yield from self._ask(ListStatements(self.user), StatementList, self._nodes)
+        lists, silent = yield from self._ask(ListStatements(self._listed_user), StatementList, self._nodes)
         merged: dict[tuple[int, int, int], StatementInfo] = {}
         for part in lists.values():
             _merge_into(merged, part.statements)

@@ -41,6 +41,7 @@ class MemberList(Message, frozen=True, tag=Tag.MEMBER_LIST):
 
     addresses: tuple[tuple[int, str], ...]
     user: int = 0
+    is_monitor: bool = False  # whether that user may list the sessions and statements of all others
     since: ClassVar[int] = OPERATIONS_VERSION
 
 

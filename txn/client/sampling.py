@@ -11,7 +11,7 @@ from math import ceil
 from random import Random
 from typing import NamedTuple, TypeVar
 
-from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
@@ -37,12 +37,17 @@ SPILLED_BLOCKS_MAX = 64
 
 
 class Effort(NamedTuple):
-    """The limits of a sample: the ranges and blocks that it reads, and the values and bytes that it keeps."""
+    """The limits of a sample: the ranges and blocks that it reads, and the values and bytes that it keeps.
+
+    Wide rows end a sample early, and its estimates are then too low. With `wide_reads`, it goes on for that many
+    further requests, and finishes each block that it has begun.
+    """
 
     ranges: int
     blocks: int
     values: int
     size: int
+    wide_reads: int = 0
 
 
 class SampledValue(NamedTuple):
@@ -112,7 +117,7 @@ class SpanSampler:
         self._sample = Sample()
         self._rank_limit = RANKS if effort.values else 0
         self._blocks_read: set[bytes] = set()  # by their ends
-        self._extra_reads = effort.blocks // BLOCKS_PER_EXTRA_READ
+        self._extra_reads = effort.wide_reads or effort.blocks // BLOCKS_PER_EXTRA_READ
 
     def read_whole(self, keys_max: int) -> Coro[Sample | None]:
         """Read the span with one request. Returns None if it is too large for that."""
@@ -165,7 +170,14 @@ class SpanSampler:
         while batches and self._extra_reads >= 0:
             if rest := (yield from self._read(batches.pop(), SCAN_ROWS_MAX)):
                 self._extra_reads -= 1
-                batches.append(rest)
+                while self._effort.wide_reads and rest and rest[0][1] in self._blocks_read:
+                    yield Sleep(0.0)  # Local ranges answer within the current step.
+                    self._extra_reads -= 1
+                    rest[:1] = yield from self._read(rest[:1], SCAN_ROWS_MAX)
+                if rest:
+                    batches.append(rest)
+            if self._effort.wide_reads:
+                yield Sleep(0.0)
 
     def _read(self, blocks: Sequence[Span], keys_max: int) -> Coro[list[Span]]:
         """Add the reply to one request to the sample, and return the blocks that remain."""

@@ -185,7 +185,7 @@ def _revoke_leases(safe_point: int, transaction: KvTransaction) -> Coro[None]:
     """
     leases = yield from transaction.scan_versioned(LEASE_PREFIX, LEASE_PREFIX + PREFIX_END)
     for key, value, taken_ts in leases:
-        _, prefix = decode_plain(value)
+        _, prefix, *_ = decode_plain(value)
         if taken_ts < safe_point:
             transaction.delete(key)
             transaction.put(DROP_MARKER_PREFIX + key[len(LEASE_PREFIX) :], prefix)

@@ -55,6 +55,10 @@ class Owners:
         """Return a phrase for the table, index, sequence or database that has this prefix, if there is one."""
         return self._owners.get(prefix) or self.databases.get(prefix)
 
+    def prefixes(self) -> list[bytes]:
+        """Return the prefixes of all tables, indexes and sequences."""
+        return list(self._owners)
+
     def is_unowned(self, prefix: bytes) -> bool:
         """Return whether it is certain that a prefix has no owner."""
         return self.unreadable is None and self.owner_of(prefix) is None
@@ -116,6 +120,14 @@ def read_owners(snapshot: KvTransaction) -> Coro[Owners]:
         yield from _add_rows(owners, snapshot, catalog + _TABLES)
         yield from _add_rows(owners, snapshot, catalog + _SEQUENCES)
     return owners
+
+
+def read_index_prefixes(snapshot: KvTransaction, database_id: int) -> Coro[list[bytes]]:
+    """Return the prefixes of the rows and of the indexes of one database's tables."""
+    owners = Owners()
+    owners.databases[database_prefix(database_id)] = "that database"
+    yield from _add_rows(owners, snapshot, catalog_key(database_id, CatalogPart.TABLES))
+    return [each for each in owners.prefixes() if id_end(each) < len(each)]
 
 
 def _add_rows(owners: Owners, snapshot: KvTransaction, prefix: bytes) -> Coro[None]:

@@ -36,6 +36,7 @@ class KeyCopy:
             yield from source.finish(partial(self._write, transaction))
             on_commit()
             yield core.commit_resolving(transaction)
+            self.notes = ("any TTL or lease of these keys was left out",) if self.rows else ()
         finally:
             transaction.rollback()
 

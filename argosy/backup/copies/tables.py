@@ -22,7 +22,7 @@ from argosy.sql.statements.restore.past_catalog import PastCatalog, RestorePlan,
 from argosy.sql.statements.restore.table import define_table
 from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, missing_database, resolve_database
 from argosy.sql.storage.descriptors import Table
-from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, prefix_end, row_counter_key, table_prefix
+from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, VERSION_KEY, prefix_end, row_counter_key, table_prefix
 from argosy.sql.storage.relocation import relocated
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.sql.watch.lookup import parse_table_name
@@ -71,7 +71,10 @@ class SqlCopy:
     def _run(self, engine: PostgresEngine, source: Source, on_commit: Callable[[], None]) -> Job[None]:
         catalog = table_prefix(CATALOG_TABLE_ID)
         scan = yield from source.open_catalog(catalog, prefix_end(catalog))
-        past = yield PastCatalog(scan).of_database(self._database)
+        past = PastCatalog(scan, engine.database_id)
+        # The database of a table may have had another name then. The ids in a backup may be another cluster's.
+        if not engine.database_id or source.backup is not None or (yield past.get(VERSION_KEY)) is None:
+            past = yield past.of_database(self._database)
         session = engine.session()
 
         def write(copy: StorageCopy | None, rows: list[Row]) -> Coro[None]:

@@ -3,6 +3,7 @@
 import hmac
 import os
 from collections.abc import Hashable
+from math import inf
 
 import trio
 
@@ -10,16 +11,17 @@ from argosy.gateway.base.containment import RETRY_SECONDS
 from argosy.gateway.base.context import Gateway
 from argosy.node.base.coroutine import Coro, Sleep, report_error
 from argosy.node.base.permissions import NAMELESS, is_user_name
-from argosy.node.raftstore.audit import AuditLog
+from argosy.node.raftstore.audit import LOGIN, AuditLog
 from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.txn.access.follower import RulesFollower
 from argosy.txn.access.passwords import ITERATIONS, PASSWORD_BYTES_MAX, SALT_BYTES, Verifier, parse_verifier
 from argosy.txn.protocol.errors import QUORUM_HINT, PermissionDenied, Unavailable
 
 RULES_TIMEOUT_SECONDS = 3.0
-# The failures that cost nothing, for one name from one host, and for all names from one host.
+# The failures of one name from one host that cost nothing, and the different names that may fail from one host.
+# An application that keeps retrying an old password thus delays no other user of its host.
 FREE_FAILURES_PER_NAME = 5
-FREE_FAILURES_PER_HOST = 50
+FREE_NAMES_PER_HOST = 50
 DELAY_SECONDS_MAX = 60.0
 FORGET_SECONDS = 600.0  # Failures are forgotten this long after the last one.
 TRACKED_MAX = 10_000
@@ -49,12 +51,14 @@ class Throttle:
             return 0.0
         return max(0.0, last + min(2.0 ** min(count - self._free, 16), DELAY_SECONDS_MAX) - now)
 
-    def record_failure(self, key: Hashable, now: float) -> None:
-        """Count a failure."""
+    def record_failure(self, key: Hashable, now: float) -> int:
+        """Count a failure, and return the number of the key's recent ones."""
         count, last = self._failures.pop(key, (0, now))
-        self._failures[key] = 1 + (count if now - last < FORGET_SECONDS else 0), now
+        count = 1 + (count if now - last < FORGET_SECONDS else 0)
+        self._failures[key] = count, now
         if len(self._failures) > TRACKED_MAX:
             del self._failures[next(iter(self._failures))]
+        return count
 
 
 def _follow(follower: RulesFollower) -> Coro[None]:
@@ -75,7 +79,8 @@ class Logins:
         self.audit.write = gateway.log.info
         self._gateway = gateway
         self._follower: RulesFollower | None = None
-        self._by_name, self._by_host = Throttle(FREE_FAILURES_PER_NAME), Throttle(FREE_FAILURES_PER_HOST)
+        self._by_name, self._by_host = Throttle(FREE_FAILURES_PER_NAME), Throttle(FREE_NAMES_PER_HOST)
+        self._known: dict[tuple[str, str], float] = {}  # the last recorded login of each name and host, oldest first
         # The attempts of one host take turns, so that parallel guesses cannot outrun the throttle.
         self._locks = [trio.Lock() for _ in range(LOCK_COUNT)]
         self._threads = trio.CapacityLimiter(STRETCHING_THREADS)
@@ -123,19 +128,33 @@ class Logins:
                 or not user.can_login
             ):
                 raise self.record_failure(name, host)
+        # HTTP logs in with each request, which would fill the log.
+        if trio.current_time() >= self._known.get((name, host), -inf) + FORGET_SECONDS:
+            self.record_success(name, host)
         return user
+
+    def record_success(self, name: str, host: str, **facts: str) -> None:
+        """Log a login. From now on, the failures of other names on that host do not delay the user."""
+        self._known.pop((name, host), None)
+        self._known[name, host] = trio.current_time()
+        if len(self._known) > TRACKED_MAX:
+            del self._known[next(iter(self._known))]
+        self.audit.record(LOGIN, name, host=host, **facts)
 
     def require_unthrottled(self, name: str, host: str) -> None:
         """Raise LoginThrottled if a password may not be checked now."""
         now = trio.current_time()
-        seconds = max(self._by_name.blocked_seconds((name, host), now), self._by_host.blocked_seconds(host, now))
+        seconds = self._by_name.blocked_seconds((name, host), now)
+        if (name, host) not in self._known:
+            seconds = max(seconds, self._by_host.blocked_seconds(host, now))
         if seconds:
+            self.audit.refused(name, f"a login from {host} follows too many failed ones")
             raise LoginThrottled(seconds)
 
     def record_failure(self, name: str, host: str) -> PermissionDenied:
         """Count and log a wrong password, and return the error for it."""
-        self._by_name.record_failure((name, host), trio.current_time())
-        self._by_host.record_failure(host, trio.current_time())
+        if self._by_name.record_failure((name, host), trio.current_time()) == 1:
+            self._by_host.record_failure(host, trio.current_time())
         self.audit.refused(name, f"a login from {host} has a wrong user name or password")
         return PermissionDenied("wrong user name or password", name)
 

@@ -150,6 +150,7 @@ class Login:
             hint = "`argosy auth user add NAME --role write --sql --password` adds a user"
             raise SqlError("28P01", f'password authentication failed for user "{claimed}"', hint=hint)
         if not user.can_login:
+            logins.audit.refused(name, f"a login from {channel.host} is for a role with NOLOGIN")
             raise SqlError("28000", f'role "{name}" is not permitted to log in')
         channel.write(out.authentication(out.SASL_FINAL, signature))
         return user

@@ -16,6 +16,7 @@ from argosy.gateway.base.channel import Channel, Disconnected, accept
 from argosy.gateway.base.containment import contained, restarting
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.questions import answer_questions
+from argosy.gateway.postgres.activity.audit import ConnectionAudit
 from argosy.gateway.postgres.backend_messages import error_response
 from argosy.gateway.postgres.connection import CONNECTION, Connection, Shared
 from argosy.gateway.postgres.databases import Databases
@@ -229,7 +230,11 @@ class _Server:
         database_id, settings, warning = await gateway.run(self._databases.find(gateway.database, client.database))
         user = client.user or self._shared.logins.follower.rules.find(client.name)
         if user is not None and user.sql is not None:
-            await self._admit(user, database_id, client.database)
+            try:
+                await self._admit(user, database_id, client.database)
+            except SqlError as error:
+                self._shared.logins.audit.refused(user.name, error.message, database=client.database, host=channel.host)
+                raise
             settings = settings._replace(database_settings=(*settings.database_settings, *user.sql.settings))
         if len(self._connections) >= CONNECTIONS_MAX:
             hint = f"a gateway serves {CONNECTIONS_MAX} connections; use smaller pools, or connect to another node"
@@ -237,6 +242,10 @@ class _Server:
         pid = self._new_pid()
         engine = self._engine_of(client.user, database_id)
         rights = replace(self._rights_of(client.user), started_at=self._started_at, addresses=channel.addresses())
+        if client.user is not None:
+            logins = self._shared.logins
+            logins.record_success(client.name, channel.host, database=client.database)
+            rights = replace(rights, audit=ConnectionAudit(logins.audit, client.name, client.database, channel.host))
         session = PostgresSession(
             engine, client.name, client.database, int.from_bytes(pid), client.options, rights, settings
         )

@@ -10,7 +10,7 @@ from argosy.node.base.intern import Interner
 from argosy.node.base.pauses import PauseMeter
 from argosy.node.protocol.messages import DropReplica
 from argosy.ranges.base.locality import locality_of
-from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples, TimestampWindow
+from argosy.ranges.placement.catalog.timestamp_oracle import ClockSteps, TimestampSamples, TimestampWindow
 from argosy.ranges.placement.metadata.format import NodeRecord
 from argosy.ranges.placement.protocol.config import (
     FIRST_STORE_LABEL,
@@ -19,7 +19,7 @@ from argosy.ranges.placement.protocol.config import (
     REPLACED_SHOWN_MAX,
     SUSPECT_SECONDS,
 )
-from argosy.ranges.placement.protocol.messages import NodeHeartbeat
+from argosy.ranges.placement.protocol.messages import FullDatabase, NodeHeartbeat
 from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
 from argosy.ranges.placement.scheduler.cluster_view import NodeView
 from argosy.ranges.placement.scheduler.connectivity import Connectivity
@@ -50,6 +50,8 @@ class CatalogLeaderState:
         self.timestamp_samples = TimestampSamples()
         self.next_period_at = float("-inf")  # The first allocation from this time on stores an idle period (rule O6).
         self.unsent_period: StoreIdlePeriod | None = None
+        self.clock_steps = ClockSteps()
+        self.full_databases: tuple[FullDatabase, ...] | None = None
         self.connectivity = Connectivity()
         self.timestamp_relays: dict[int, int] = {}  # node -> its relay
         self.extending = False

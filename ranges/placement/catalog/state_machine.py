@@ -34,6 +34,7 @@ from argosy.ranges.placement.catalog.timeline import (
     STORE_INTERVAL_SECONDS,
     Timeline,
     find_period,
+    periods_by_wall_clock,
     propose_period,
     stored_form,
 )
@@ -388,6 +389,11 @@ class ClusterCatalog:
         self._storage.put_gc_bounds(self.gc_bounds)
         return ApplyResult(Done())
 
+    @property
+    def is_restoring(self) -> bool:
+        """Whether the restore of a whole backup is unfinished."""
+        return bool(self._storage.restore_marker())
+
     def _apply_restore_marker(self, message: SetRestoreMarker) -> ApplyResult:
         return ApplyResult(apply_restore_marker(message, self._storage, self.leader_state))
 
@@ -486,7 +492,15 @@ class ClusterCatalog:
         assert self.leader_state is not None, "only the leader serves queries"
         present = self._present_period(self.leader_state)
         past = self.timeline.past(self.leader_state, self.now, self.wall_clock())
-        return Answer(find_period(message.seconds, present, past, self.gc_bounds.min_start_ts))
+        safe_point = self.gc_bounds.min_start_ts
+        found = None
+        if message.below_ts:
+            found = next((each for each in past if each.read_ts < message.below_ts), present)
+        elif message.is_time_of_day:
+            found = self.timeline.before_clock_step(
+                message.seconds, present, self.leader_state, self.now, self.wall_clock(), safe_point
+            )
+        return Answer(found or find_period(message.seconds, present, past, safe_point))
 
     def _get_stale_timestamp(self, message: GetStaleTimestamp) -> Answer:
         assert self.leader_state is not None, "only the leader serves queries"
@@ -498,7 +512,7 @@ class ClusterCatalog:
 
     def _get_timeline(self, _: GetTimeline) -> Answer:
         assert self.leader_state is not None, "only the leader serves queries"
-        return Answer(TimelineResponse(self.leader_state.timestamp_samples.idle_periods(self.now)))
+        return Answer(TimelineResponse(tuple(periods_by_wall_clock(self.leader_state, self.now, self.wall_clock()))))
 
     def _get_routes(self, message: GetRoutes) -> Answer:
         routes = lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses())
@@ -548,6 +562,7 @@ class ClusterCatalog:
         if (outcome := self.versions.check_heartbeat(heartbeat.node, heartbeat.versions)) is not None:
             return outcome
         leader_state.record_heartbeat(heartbeat.node, self.now, heartbeat.write_stall_reason)
+        leader_state.clock_steps.observe(self.now, self.wall_clock())
         leader_state.is_warming[heartbeat.node] = heartbeat.is_warming
         leader_state.connectivity.record(heartbeat, self.now)
         if (record.incarnation, record.address) != (heartbeat.incarnation, heartbeat.address):
@@ -589,6 +604,7 @@ class ClusterCatalog:
                 safe_point=self.gc_bounds.safe_point,
                 timestamp_relay=leader_state.timestamp_relays.get(heartbeat.node, 0),
                 read_ts=leader_state.window.read_ts,
+                full_databases=leader_state.full_databases,
             )
         )
 

@@ -1,9 +1,10 @@
-"""The mapping from past times to timestamps (rules O5 and O6).
+"""The mapping from past times to timestamps (rules O5 to O7).
 
 The leader's own samples cover its term. Stored periods, which are coarser, cover earlier terms and restarts.
 """
 
 from collections.abc import Iterator
+from itertools import pairwise
 from typing import Final
 
 from argosy.node.base.config import PD_GROUP_ID
@@ -12,6 +13,7 @@ from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import ApplyResult
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
+from argosy.ranges.placement.catalog.timestamp_oracle import CLOCK_STEP_SECONDS
 from argosy.ranges.placement.metadata.format import CatalogStorage
 from argosy.ranges.placement.protocol.timeline import PastTimestamp, StoreIdlePeriod
 
@@ -54,8 +56,49 @@ class Timeline:
         """Yield the leader's own periods and then the stored ones, each newest first."""
         for start_age, end_age, read_ts in reversed(leader.timestamp_samples.idle_periods(now)):
             yield PastTimestamp(start_age, end_age, read_ts)
-        for each in reversed(self._periods):
-            yield PastTimestamp(wall_time - each.start_ms / 1000, wall_time - each.end_ms / 1000, each.read_ts)
+        yield from (_aged(each, wall_time) for each in reversed(self._periods))
+
+    def before_clock_step(
+        self,
+        seconds: float,
+        present: PastTimestamp,
+        leader: CatalogLeaderState,
+        now: float,
+        wall_time: float,
+        safe_point: int,
+    ) -> PastTimestamp | None:
+        """Return the period of a time of day that the clock showed before it was set back, or None (rule O7)."""
+        own = leader.timestamp_samples.idle_periods(now)
+        own_ts = min((read_ts for _, _, read_ts in own), default=present.read_ts)
+        stored = [_aged(each, wall_time) for each in self._periods if safe_point <= each.read_ts <= own_ts]
+        first = 0
+        for position, (last, following) in enumerate(pairwise(stored if own else [*stored, present])):
+            if following.start_age > last.end_age + CLOCK_STEP_SECONDS:
+                # The step may have come as late as the end of the following period.
+                step_age = last.end_age - STORE_INTERVAL_SECONDS - (following.start_age - following.end_age)
+                if stored[first].start_age >= seconds >= step_age:
+                    return find_period(seconds, last, reversed(stored[first:position]), safe_point)
+                first = position + 1
+        for start_age, end_age, lead in leader.clock_steps.earlier_clocks(now, wall_time):
+            if start_age >= seconds + lead >= end_age:
+                found = find_period(seconds + lead, present, self.past(leader, now, wall_time + lead), safe_point)
+                if found.start_age >= seconds + lead:
+                    return PastTimestamp(found.start_age - lead, found.end_age - lead, found.read_ts)
+        return None
+
+
+def _aged(period: StoreIdlePeriod, wall_time: float) -> PastTimestamp:
+    return PastTimestamp(wall_time - period.start_ms / 1000, wall_time - period.end_ms / 1000, period.read_ts)
+
+
+def periods_by_wall_clock(
+    leader: CatalogLeaderState, now: float, wall_time: float
+) -> Iterator[tuple[float, float, int]]:
+    """Yield the leader's own periods for a backup, with the ages that follow from what the clock showed at the time."""
+    clocks = leader.clock_steps.earlier_clocks(now, wall_time)
+    for start_age, end_age, read_ts in leader.timestamp_samples.idle_periods(now):
+        lead = next((each.lead for each in clocks if each.start_age >= start_age >= each.end_age), 0.0)
+        yield start_age - lead, end_age - lead, read_ts
 
 
 def find_period(

@@ -6,6 +6,8 @@ O2). This module counts in the upper 48 bits of a timestamp, and shifts the valu
 """
 
 from collections import deque
+from math import inf
+from typing import NamedTuple
 
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import WINDOW_TIMESTAMPS
@@ -13,6 +15,40 @@ from argosy.ranges.placement.protocol.messages import StaleTimestampResponse
 
 SAMPLE_INTERVAL_SECONDS = 1.0
 SAMPLES_MAX = 4_096  # a little over an hour, which is the default retention period
+CLOCK_STEP_SECONDS = 0.25  # A smaller difference may be the duration of the store's step.
+CLOCK_STEPS_MAX = 256
+
+
+class EarlierClock(NamedTuple):
+    """A stretch of time, in ages, during which the wall clock was `lead` seconds ahead of its present setting."""
+
+    start_age: float
+    end_age: float
+    lead: float
+
+
+class ClockSteps:
+    """The steps of the leader's wall clock against its monotonic one (rule O7)."""
+
+    def __init__(self) -> None:
+        self._offset: float | None = None
+        self._steps: deque[tuple[float, float]] = deque(maxlen=CLOCK_STEPS_MAX)  # the time, and the offset until then
+
+    def observe(self, now: float, wall_time: float) -> None:
+        """Compare the two clocks."""
+        if self._offset is not None and abs(wall_time - now - self._offset) > CLOCK_STEP_SECONDS:
+            self._steps.append((now, self._offset))
+        self._offset = wall_time - now
+
+    def earlier_clocks(self, now: float, wall_time: float) -> list[EarlierClock]:
+        """Return the stretches from which the clock has been set back, oldest first."""
+        self.observe(now, wall_time)
+        clocks = []
+        start_age = inf
+        for noticed_at, offset in self._steps:
+            clocks.append(EarlierClock(start_age, now - noticed_at, lead=offset - (wall_time - now)))
+            start_age = now - noticed_at
+        return [each for each in clocks if each.lead > CLOCK_STEP_SECONDS]
 
 
 class TimestampSamples:

@@ -1,6 +1,6 @@
 """Core messages of the placement driver: timestamps, routes, joining, heartbeats, settings and internal commands."""
 
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
@@ -227,6 +227,14 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
             each.check()
 
 
+class FullDatabase(NamedTuple):
+    """A SQL database that exceeds its size limit, with the error text for writes and the prefixes of its tables."""
+
+    id: int
+    reason: str
+    tables: tuple[bytes, ...]
+
+
 class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONSE):
     """The reply to a heartbeat, with the leader's term and the version of its address list.
 
@@ -251,6 +259,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     safe_point: int = 0
     timestamp_relay: int = 0
     read_ts: int = 0
+    full_databases: tuple[FullDatabase, ...] | None = None  # None until this leader has measured them
 
 
 # -- catalog commands ------------------------------------------------------------------------------------------------

@@ -6,6 +6,7 @@ from typing import ClassVar, Final
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import SHARING_VERSION
 from argosy.ranges.placement.protocol.requests import PdCommand, PdQuery, require
 
 TIMELINE_VERSION: Final = 13  # the cluster version that has these messages
@@ -28,11 +29,21 @@ class StoreIdlePeriod(PdCommand, Message, frozen=True, tag=Tag.STORE_IDLE_PERIOD
 
 
 class GetPastTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_PAST_TIMESTAMP):
-    """A query for the newest idle period that began at least `seconds` ago. The reply is PastTimestamp."""
+    """A query for the newest idle period that began at least `seconds` ago. The reply is PastTimestamp.
+
+    With `is_time_of_day`, all ages are differences between readings of the wall clock (rule O7). With `below_ts`, the
+    query is for the newest period below that timestamp instead.
+    """
 
     seconds: float
+    is_time_of_day: bool = False
+    below_ts: UInt = 0
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = TIMELINE_VERSION
+
+    @property
+    def since(self) -> int:  # type: ignore[override]
+        """The cluster version that understands the query."""
+        return SHARING_VERSION if self.is_time_of_day or self.below_ts else TIMELINE_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the age is out of range."""

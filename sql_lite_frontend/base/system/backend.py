@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from typing import Protocol
 
 from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.sql.base.datatypes import pg_types
@@ -13,6 +14,19 @@ SERVER_VERSION = "17.0"  # Clients choose their catalog queries by this version.
 
 # A source of the rows of a system table. A row maps column names to values, and may leave out any column.
 RowSource = Callable[[], Iterable[Mapping[str, Value]]]
+
+
+class SessionAudit(Protocol):
+    """The audit log of a session that has logged in."""
+
+    def without_secrets(self, text: str) -> str:
+        """Return the form in which a valid statement is logged."""
+
+    def changed(self, statement: str, result: str) -> None:
+        """Log a change of the schema or of rights, whose transaction has ended."""
+
+    def refused(self, reason: str, statement: str) -> None:
+        """Log a refusal. `statement` may be empty."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,3 +60,4 @@ class Backend:
     text_encoder: Callable[[TypeInfo], Writer] = pg_types.text_encoder
     started_at: float | None = None
     addresses: tuple[str, int, str, int] | None = None
+    audit: SessionAudit | None = None

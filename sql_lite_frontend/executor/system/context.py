@@ -1,6 +1,7 @@
 """The reads from the database that system tables and functions need. They run in the statement's transaction."""
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from typing import NoReturn, TypeVar
 
@@ -20,7 +21,7 @@ from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.databases import created_databases, databases_with_c_ctype
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.mirror import sections
-from argosy.sql.storage.privileges import Access, RecordStore
+from argosy.sql.storage.privileges import UNMANAGED_DATABASE, Access, RecordStore
 from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.sql.storage.statistics.records import read_statistics
 from argosy.sql.storage.statistics.sampling import estimate_rows
@@ -30,10 +31,11 @@ from argosy.sql.system.functions.library import FUNCTIONS
 from argosy.sql.system.objects import Relation
 from argosy.sql.system.rows.tables import ROW_SOURCES, find_rows
 from argosy.sql.system.terms import Descriptor, system_terms
-from argosy.txn.access.privileges import DATABASE, SELECT, USAGE, Record, decode_record
+from argosy.txn.access.database_sizes import measure_database
+from argosy.txn.access.privileges import DATABASE, MONITOR, SELECT, USAGE, Record, decode_record
 from argosy.txn.activity.client import describe_silence, find_gateways
 from argosy.txn.activity.messages import SessionInfo, StatementList
-from argosy.txn.protocol.errors import ClusterTooOld
+from argosy.txn.protocol.errors import ClusterTooOld, PermissionDenied
 
 SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
 SINGLE_READS = 2  # After this many objects, a statement reads all of their kind, so that it does not restart for each.
@@ -56,6 +58,7 @@ class StatementContext(SystemContext):
         self._with_c_ctype: set[str] = set()
         self._databases: dict[str, int] | None = None
         self._database_records: dict[int, bytes | None] = {}
+        self._database_sizes: dict[int, int | None] = {}
         self._locks: list[ShownLock] | None = None
         self._sessions: dict[int, SessionInfo] | None = None
         self._statements: StatementList | None = None
@@ -104,6 +107,12 @@ class StatementContext(SystemContext):
     def created_databases(self) -> dict[str, int]:
         """Return the ids of the databases other than the default one, by name."""
         return self._wait(self._read_databases) if self._databases is None else self._databases
+
+    def database_size(self, database_id: int) -> int | None:
+        """Return the size of one of the `databases`, or None if the user may not measure it."""
+        if database_id not in self._database_sizes:
+            self._wait(partial(self._measure_database, database_id, self.roles.access))
+        return self._database_sizes[database_id]
 
     def character_type(self, database: str) -> str:
         """Return the LC_CTYPE that one of the `databases` was created with."""
@@ -180,6 +189,16 @@ class StatementContext(SystemContext):
         stored = yield from self._state.transaction.in_keyspace(SQL_SPACE).get_many(keys)
         self._database_records = dict(zip(ids, stored, strict=True))
         self._databases = databases
+
+    def _measure_database(self, database_id: int, access: Access) -> Coro[None]:
+        snapshot = self._state.transaction.database.with_keyspace(SQL_SPACE).begin()
+        size = None
+        with suppress(ClusterTooOld, PermissionDenied):
+            record = (yield from RecordStore(snapshot, database_id).get(DATABASE)) or UNMANAGED_DATABASE
+            if MONITOR in access.roles or access.in_database(record).owns(record):
+                size = (yield from measure_database(snapshot, database_id)).size
+        snapshot.rollback()
+        self._database_sizes[database_id] = size
 
     def _read_locks(self) -> Coro[None]:
         self._locks = yield from list_locks(self._state.session.locker.database)

@@ -103,6 +103,14 @@ class SetDatabaseOwner:
 
 
 @dataclass(frozen=True, slots=True)
+class RenameDatabase:
+    """ALTER DATABASE ... RENAME TO."""
+
+    name: str
+    new_name: str
+
+
+@dataclass(frozen=True, slots=True)
 class ReleaseOwned:
     """REASSIGN OWNED, or DROP OWNED if there is no `new_owner`."""
 
@@ -111,4 +119,4 @@ class ReleaseOwned:
 
 
 RoleChange = CreateRole | AlterRole | SetRoleDefault | DropRole | GrantRole
-PrivilegeChange = Grant | AlterDefaultPrivileges | SetDatabaseOwner | ReleaseOwned
+PrivilegeChange = Grant | AlterDefaultPrivileges | SetDatabaseOwner | RenameDatabase | ReleaseOwned

@@ -10,7 +10,7 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.functions import builtin
-from argosy.sql.functions.aggregate import AGGREGATES
+from argosy.sql.functions.aggregate import POSTGRES_AGGREGATES
 from argosy.sql.functions.json_path import functions as json_path
 from argosy.sql.functions.pg_library import (
     documents,
@@ -60,7 +60,7 @@ class PostgresRules(DialectRules):
     """The dialect of connections that use PostgreSQL's protocol."""
 
     functions = Registry(Dialect.POSTGRES, [each for module in _MODULES for each in module.FUNCTIONS])
-    aggregates = frozenset((*AGGREGATES, "array_agg"))
+    aggregates = POSTGRES_AGGREGATES
     width_error_state = "42601"
     normalizes_keys = True
     aliases_every_output = lists_common_columns_first = keeps_declared_types = reports_column_origins = True

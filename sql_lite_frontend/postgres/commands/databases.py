@@ -3,6 +3,8 @@
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_unless_plain
+from argosy.sql.base.settings import SIZE_LIMIT, TIMEOUT_LIMITS
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser.pg_query.script import PostgresStatement
@@ -18,6 +20,8 @@ from argosy.sql.session.loading import schema_context
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.privileges.owners import own_new_database, require_database_creator, require_database_owner
+from argosy.sql.statements.privileges.users import require_sharing_version
+from argosy.sql.storage.catalog_writes import allow_on_full_disk
 from argosy.sql.storage.databases import (
     DEFAULT_DATABASE_ID,
     DEFAULT_NAMES,
@@ -27,7 +31,8 @@ from argosy.sql.storage.databases import (
     drop_database,
     missing_database,
 )
-from argosy.sql.storage.login_settings import change_database_setting
+from argosy.sql.storage.login_settings import change_database_setting, change_size_limit
+from argosy.sql.system.functions.session import parse_size
 from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.revalidation import ALL_KEYS
 
@@ -51,12 +56,15 @@ def change_databases(
                 has_c_ctype = None  # Earlier releases accept the option, and do not store it.
         yield from create_database(name, statement.template, transaction, engine.rng, has_c_ctype)
         yield from own_new_database(state, name, statement.template, statement.owner)
+        owner = f" OWNER {quote_unless_plain(statement.owner)}" if statement.owner else ""
+        state.audit(f"CREATE DATABASE {quote_unless_plain(name)} TEMPLATE {quote_unless_plain(used)}{owner}")
     elif name in RESERVED_NAMES:
         raise SqlError("42809", f'cannot drop "{name}", which is a name of the default database')
     elif (yield from created_databases(state.transaction)).get(name) == engine.database_id:
         raise SqlError("55006", "cannot drop the currently open database")
     elif (storage := (yield from drop_database(name, state.transaction))) is not None:
         state.schedule(needs_cleanup=True, dropped_storage=(*state.pending.dropped_storage, *storage))
+        state.audit(f"DROP DATABASE {quote_unless_plain(name)}")
     elif statement.if_exists:
         state.session.notify(f'database "{name}" does not exist, skipping')
     else:
@@ -64,7 +72,7 @@ def change_databases(
 
 
 def alter_database(statement: AlterDatabase, backend: Backend, state: TransactionState) -> Coro[None]:
-    """Store a setting for the later logins to a database. Raises SqlError."""
+    """Store a setting for the later logins to a database, or its size limit. Raises SqlError."""
     name, setting, value = statement.name, statement.setting, statement.value
     ids = {backend.database: backend.database_id} | dict.fromkeys(DEFAULT_NAMES, DEFAULT_DATABASE_ID)
     ids |= yield from created_databases(state.transaction)
@@ -73,11 +81,18 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
     yield from require_database_owner(state, name)
     if setting in ("role", "session_authorization") or setting.startswith("transaction_"):
         raise SqlError("0A000", f"ALTER DATABASE cannot set {setting}", hint="set it in the session instead")
-    if setting:
+    if setting and setting != SIZE_LIMIT:
         require_settable(setting)
-        require_permitted(setting, value, backend)
+    require_permitted(setting, value, backend)
+    if setting in (SIZE_LIMIT, *TIMEOUT_LIMITS.values()):
+        yield from require_sharing_version(state, setting)
     if setting in ADMIN_ONLY and not backend.is_admin:
         state.session.warn(admin_only_warning(setting))
+        return
+    allow_on_full_disk(state.transaction)
+    state.audit(f"ALTER DATABASE {quote_unless_plain(name)} {'RESET' if value is None else 'SET'} {setting or 'ALL'}")
+    if setting == SIZE_LIMIT:
+        change_size_limit(state.transaction, ids[name], parse_size(value or "0"))
         return
     value = None if value is None else standard_value(setting, value, backend.user, has_levels=True)
     state.kept_reads, kept = ALL_KEYS, () if backend.is_admin else ADMIN_ONLY

@@ -13,7 +13,17 @@ from argosy.sql.base.datatypes.text_search.configurations import (
     configuration_name,
 )
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.settings import BOOLEANS, DURATION, DURATION_UNITS, SETTINGS, checked_value, seconds_of
+from argosy.sql.base.settings import (
+    BOOLEANS,
+    DURATION,
+    DURATION_UNITS,
+    SETTINGS,
+    SIZE_LIMIT,
+    TIMEOUT_LIMITS,
+    TIMEOUTS,
+    checked_value,
+    seconds_of,
+)
 from argosy.sql.base.system.backend import SERVER_VERSION, Backend
 from argosy.sql.base.system.extensions import TRIGRAM_THRESHOLDS
 from argosy.sql.base.system.qualified import path_items
@@ -39,7 +49,6 @@ MESSAGE_LEVELS = (
     "error",
 )
 ISOLATION_LEVELS = ("serializable", "repeatable read", "read committed", "read uncommitted")
-TIMEOUTS = ("statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout", "idle_session_timeout")
 # The server tells the client the values of these, and every change.
 REPORTED = (
     "application_name", "client_encoding", "datestyle", "default_transaction_read_only", "in_hot_standby",
@@ -47,6 +56,7 @@ REPORTED = (
     "standard_conforming_strings", "timezone",
 )  # fmt: skip
 READ_ONLY = {
+    SIZE_LIMIT: "0",
     "block_size": "8192",
     "data_checksums": "on",
     "in_hot_standby": "off",
@@ -101,8 +111,9 @@ _FIXED = {
     "quote_all_identifiers": "off",
     "transform_null_equals": "off",
 }
-# Only an admin can change these, so that no user can hide from the log and the statistics, or fill the log.
+# Only an admin can change these, so that no user can hide from the log and statistics, fill the log or lift a limit.
 ADMIN_ONLY = {"log_min_duration_statement": "-1", "log_parameter_max_length": "0", "pg_stat_statements.track": "top"}
+ADMIN_ONLY |= dict.fromkeys(TIMEOUT_LIMITS.values(), "0")
 DEFAULTS = {name: each.default for name, each in SETTINGS.items()} | READ_ONLY | _WITHOUT_EFFECT | _FIXED
 DEFAULTS |= {"search_path": '"$user", public', "role": "none", "session_authorization": ""} | ADMIN_ONLY
 DEFAULTS |= TRIGRAM_THRESHOLDS | {CONFIGURATION_SETTING: DEFAULT_CONFIGURATION}
@@ -224,7 +235,7 @@ def _application_name(_: str, value: str) -> str:
 
 
 _CHECKS: dict[str, Callable[[str, str], str]] = {
-    **dict.fromkeys(TIMEOUTS, _duration),
+    **dict.fromkeys((*TIMEOUTS, *TIMEOUT_LIMITS.values()), _duration),
     **dict.fromkeys(_FIXED, _fixed),
     **dict.fromkeys(TRIGRAM_THRESHOLDS, _fraction),
     CONFIGURATION_SETTING: _text_search_configuration,
@@ -244,7 +255,7 @@ _CHECKS: dict[str, Callable[[str, str], str]] = {
 
 
 class Tracking(NamedTuple):
-    """The settings in ADMIN_ONLY: which statements are counted and logged, and how much of their values."""
+    """The settings that say which statements are counted and logged, and how much of their values."""
 
     has_statistics: bool
     slow_seconds: float
@@ -264,16 +275,19 @@ def admin_only_warning(name: str) -> str:
 
 
 def require_permitted(name: str, value: str | None, rights: Backend) -> None:
-    """Raise 42501 if a user that writes only through grants would turn off the triggers and foreign keys of others."""
+    """Raise 42501 if a user would change an admin's limit, or turn off the triggers and foreign keys of others."""
+    if not rights.is_admin and (name == SIZE_LIMIT or name in TIMEOUT_LIMITS.values()):
+        raise SqlError("42501", f'permission denied to set parameter "{name}"', hint="only an admin can change it")
     if name == "session_replication_role" and value is not None and rights.role_id and not rights.can_write:
-        hint = "the owner of a table can use ALTER TABLE ... DISABLE TRIGGER ALL"
+        hint = "the owner of a table can use ALTER TABLE ... DISABLE TRIGGER USER"
         raise SqlError("42501", f'permission denied to set parameter "{name}"', hint=hint)
 
 
 def require_settable(name: str) -> None:
     """Raise 42704, 42602 or 55P02 unless a session can change the setting with this lower-case name."""
     if name in READ_ONLY:
-        raise SqlError("55P02", f'parameter "{name}" cannot be changed')
+        hint = "an admin can set it with ALTER DATABASE" if name == SIZE_LIMIT else ""
+        raise SqlError("55P02", f'parameter "{name}" cannot be changed', hint=hint)
     if name not in DEFAULTS and "." not in name:
         raise unrecognized(name)
     if name not in DEFAULTS and (len(name) > NAME_CHARS_MAX or not _CUSTOM_NAME.fullmatch(name)):

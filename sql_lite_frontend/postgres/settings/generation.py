@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from datetime import tzinfo
 from functools import cached_property
 
-from argosy.sql.base.settings import Settings, seconds_of
+from argosy.sql.base.settings import TIMEOUT_LIMITS, Settings, seconds_of
 from argosy.sql.base.text_formats.dates import YearFirst
 from argosy.sql.postgres.settings.definitions import REPORTED, Tracking, display_name, tracking_of, zone_of
 from argosy.sql.postgres.settings.formats import TextStyle
@@ -18,10 +18,13 @@ class PostgresSettings(Settings):
         self.path_inputs = self.value("search_path"), user, temporary_schema
 
     def value(self, name: str) -> str:
-        """Return the value of a setting, or the default of a pragma."""
+        """Return the value of a setting, or the default of a pragma. A timeout never exceeds an admin's limit."""
         if name == "transaction_deferrable" and name not in self.local:
             return self.session["default_transaction_deferrable"]
-        return super().value(name)
+        value = super().value(name)
+        if name in TIMEOUT_LIMITS and (limit := super().value(TIMEOUT_LIMITS[name])) != "0":
+            return value if 0 < seconds_of(value) < seconds_of(limit) else limit
+        return value
 
     @cached_property
     def zone(self) -> tzinfo:

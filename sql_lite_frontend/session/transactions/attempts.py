@@ -11,7 +11,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import ON_COMMIT, ON_RESTART, Effects, Position
 from argosy.sql.session.loading import StorageAttempts, reclaim
 from argosy.sql.session.statement_runs import run_statement
-from argosy.sql.session.transactions.commit import prepare_commit
+from argosy.sql.session.transactions.commit import audited_commit, prepare_commit
 from argosy.sql.session.transactions.records import Client, Work
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.catalog import SchemaCache
@@ -177,7 +177,8 @@ class Transaction:
         if state.commits:
             cancellation.enter(is_committing=(yield from prepare_commit(state, engine)))
             resolves = self._autocommit or rules.retries_blocks
-            yield from self.retries.commit(attempt, may_defer=self._autocommit) if resolves else attempt.commit()
+            commit = self.retries.commit(attempt, may_defer=self._autocommit) if resolves else attempt.commit()
+            yield from audited_commit(commit, state) if state.pending.audited else commit
             cancellation.error = None
         if session.modes is not DEFAULT_MODES:
             session.commit_settings()

@@ -15,6 +15,7 @@ from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.index import run_backfill
 from argosy.sql.statements.table import purge_dropped
 from argosy.txn.client.revalidation import next_snapshot
+from argosy.txn.protocol.errors import OutcomeUnknown
 
 
 def prepare_commit(state: TransactionState, engine: EngineResources) -> Coro[bool]:
@@ -46,6 +47,21 @@ def prepare_commit(state: TransactionState, engine: EngineResources) -> Coro[boo
 
 def _run_deferred_checks(state: TransactionState) -> Coro[None]:
     return (yield from run_deferred_checks((yield from state.current_schema()), state, at_commit=True))
+
+
+def audited_commit(commit: Coro[object], state: TransactionState) -> Coro[None]:
+    """Run a commit, and log the transaction's schema changes unless it has certainly failed."""
+
+    def log(result: str) -> None:
+        for statement in state.pending.audited:
+            state.session.backend.audit.changed(statement, result)
+
+    try:
+        yield from commit
+    except (OutcomeUnknown, GeneratorExit):
+        log("unknown")
+        raise
+    log("committed")
 
 
 def after_commit(state: TransactionState, engine: EngineResources, cancellation: Cancellation) -> Coro[None]:

@@ -57,12 +57,14 @@ class Owned(NamedTuple):
         record = (old or Record(source.id, self.kind, ""))._replace(name=source.name, schema_id=schema_id)
         if isinstance(source, Table):
             uses = (*(each.parent for each in source.foreign_keys), *used_sequences(source))
-            return record._replace(
+            new = record._replace(
                 storage=keys.table_prefix(source.storage_id),
                 uses=tuple(dict.fromkeys(uses)),
                 type_ids=tuple(sorted(set(used_type_ids(source)))),
                 row_security=source.row_security,
             )
+            # A copy has other storage, and must not open that of its source.
+            return new.with_past_storage(record.past_storage) if new.storage == record.storage else new
         if isinstance(source, Sequence):
             return record._replace(storage=keys.sequence_counter_key(source.counter_id))
         return record._replace(uses=source.dependencies) if isinstance(source, View) else record

@@ -1,9 +1,9 @@
-"""OWNER TO, the owners of databases, REASSIGN OWNED and DROP OWNED."""
+"""OWNER TO, the owners and names of databases, REASSIGN OWNED and DROP OWNED."""
 
 from collections.abc import Collection
 from typing import TypeVar
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.privileges import is_limited, read_access
 from argosy.sql.executor.transaction_state import TransactionState
@@ -17,6 +17,7 @@ from argosy.sql.storage.databases import (
     DEFAULT_DATABASE_ID,
     catalog_prefix,
     created_databases,
+    rename_database,
 )
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.namespaces import RELATIONS, TYPES
@@ -30,8 +31,10 @@ from argosy.sql.storage.privileges import (
 from argosy.txn.access import privileges as p
 from argosy.txn.access.grants_follower import scan_records
 from argosy.txn.access.privileges import Acl, Record
+from argosy.txn.activity.client import RETRY_SECONDS, describe_silence, find_gateways
 
 T = TypeVar("T")
+DISCONNECT_SECONDS = 2.0  # for the sessions that are ending when their database is renamed
 
 
 def run_with_owner(context: SchemaContext, statement: privileges.WithOwner, rest: Coro[T]) -> Coro[T]:
@@ -109,10 +112,10 @@ def require_database_owner(state: TransactionState, name: str) -> Coro[None]:
         (yield from read_access(state)).in_database(database).require_owner(database)
 
 
-def require_database_creator(state: TransactionState) -> None:
+def require_database_creator(state: TransactionState, action: str = "create") -> None:
     """Raise 42501 unless the session may create databases."""
     if is_limited(state) and not users.role_of(state, users.own_name(state)).creates_databases:
-        raise SqlError("42501", "permission denied to create database")
+        raise SqlError("42501", f"permission denied to {action} database")
 
 
 def own_new_database(state: TransactionState, name: str, template: str, owner_name: str) -> Coro[None]:
@@ -147,6 +150,37 @@ def set_database_owner(context: SchemaContext, statement: privileges.SetDatabase
     store = yield from objects.database_store(state, statement.name)
     store.put(acl.with_owner((yield from objects.manage(store)), owner))
     users.warn_if_unenforced(state, [statement.owner])
+
+
+def rename_owned_database(context: SchemaContext, statement: privileges.RenameDatabase) -> Coro[None]:
+    """Execute ALTER DATABASE ... RENAME TO. Raises SqlError."""
+    state = context.state
+    yield from require_database_owner(state, statement.name)
+    require_database_creator(state, "rename")
+    database_id = yield from rename_database(statement.name, statement.new_name, state.transaction)
+    if database_id == objects.own_store(context).database_id:
+        raise SqlError("0A000", "current database cannot be renamed")
+    yield from _require_no_sessions(state, database_id, statement.name)
+    store = RecordStore(state.transaction, database_id)
+    if (record := (yield from store.get(p.DATABASE))) is not None:
+        store.put(record._replace(name=statement.new_name))
+
+
+def _require_no_sessions(state: TransactionState, database_id: int, name: str) -> Coro[None]:
+    """Raise 55006 if a database keeps a session, which would go on writing to it after a copy has taken its name."""
+    router = state.transaction.database.router
+    gateways = yield from find_gateways(router)
+    deadline = router.now() + DISCONNECT_SECONDS
+    while True:
+        sessions, silent = yield from gateways.sessions(normalized=True)
+        if all(each.database_id != database_id for each in sessions):
+            break
+        if router.now() >= deadline:
+            hint = "stop its applications, or end their sessions with pg_terminate_backend"
+            raise SqlError("55006", f'database "{name}" is being accessed by other users', hint=hint)
+        yield Sleep(RETRY_SECONDS)
+    if silent:
+        state.session.warn(f"{describe_silence(silent)}, so sessions may still be using the database")
 
 
 def release_owned(context: SchemaContext, statement: privileges.ReleaseOwned) -> Coro[None]:

@@ -10,6 +10,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.base.permissions import USER_NAME_RULE, is_user_name
 from argosy.ranges.placement.protocol.access import ADMIN, AccessRules, SqlRole
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.settings import TIMEOUT_LIMITS
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.executor.privileges import committed_rules, rules_of
 from argosy.sql.executor.transaction_state import TransactionState
@@ -43,6 +44,8 @@ def change_roles(context: SchemaContext, statement: privileges.RoleChange) -> Co
     """Execute a statement on roles. Raises SqlError."""
     state = context.state
     yield from users.require_users(state)
+    for feature in _new_features(statement):
+        yield from users.require_sharing_version(state, feature)
     match statement:
         case privileges.CreateRole():
             _create(context, statement)
@@ -64,15 +67,38 @@ def change_roles(context: SchemaContext, statement: privileges.RoleChange) -> Co
                     yield from _drop(state, name)
 
 
+def _new_features(statement: privileges.RoleChange) -> list[str]:
+    """Return the built-in roles and the maximum timeouts that a statement names."""
+    match statement:
+        case privileges.CreateRole(member_of=names) | privileges.GrantRole(roles=names):
+            return [each for each in names if each in p.BUILTIN_ROLES]
+        case privileges.SetRoleDefault() if statement.setting in TIMEOUT_LIMITS.values():
+            return [statement.setting]
+    return []
+
+
+def _builtin_id(rules: AccessRules, name: str) -> int | None:
+    """Return the id of a built-in role, unless `argosy auth` has given its name to a user."""
+    return None if rules.find(name) else p.BUILTIN_ROLES.get(name)
+
+
+def _has_cluster_rights(rules: AccessRules, name: str) -> bool:
+    if _builtin_id(rules, name):
+        return True
+    user = users.existing_user(rules, name)
+    roles = p.roles_of(rules, user.sql.id, only_inherited=False) if user.sql else frozenset()
+    return bool(user.grants) or not roles.isdisjoint(p.BUILTIN_ROLES.values())
+
+
 def _require_manager(state: TransactionState, action: str, target: str = "", needs_admin: bool = False) -> None:
-    """Raise 42501 unless the session may manage a role. Only an admin manages one with roles of `argosy auth`."""
+    """Raise 42501 unless the session may manage a role. Only an admin manages one with cluster-wide rights."""
     rules = committed_rules(state)
     backend = state.session.backend
     if not rules.enabled or backend is None or not backend.user_number:  # The nodes require an admin of such a client.
         return
     user = rules.find(backend.user)
     if user is not None and user.number == backend.user_number:
-        needs_admin = needs_admin or bool(target and users.existing_user(rules_of(state), target).grants)
+        needs_admin = needs_admin or bool(target and _has_cluster_rights(rules_of(state), target))
         if user.is_admin or (user.sql is not None and user.sql.creates_roles and not needs_admin):
             return
     raise SqlError("42501", f"permission denied to {action}")
@@ -169,7 +195,7 @@ def _change_members(state: TransactionState, statement: privileges.GrantRole) ->
     for name in statement.roles:
         for member in (each or users.own_name(state) for each in statement.members):
             _require_manager(state, f'grant or revoke role "{name}"', name)
-            group_id = users.role_of(state, name).id
+            group_id = _builtin_id(rules_of(state), name) or users.role_of(state, name).id
             member_id = users.role_of(state, member).id
             if statement.is_grant and member_id in p.roles_of(rules_of(state), group_id, only_inherited=False):
                 raise SqlError("0LP01", f'role "{name}" is a member of role "{member}"')

@@ -233,6 +233,8 @@ class Tracker:
         source = new.descriptor
         stored = yield from self._store.get(source.id)
         record = new.described(stored, (yield from schema_id_of(self._context, source.name)))
+        if stored is not None and record.kind == "table" and stored.storage != record.storage:
+            record = record.with_past_storage((*stored.past_storage, stored.storage))
         if old is not None and not self.changes_dependents:
             self._require_change(access.record(*old), is_drop=False)
         if old is None or (stored is not None and stored.schema_id != record.schema_id):

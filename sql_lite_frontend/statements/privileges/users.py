@@ -5,7 +5,7 @@ from hashlib import blake2b
 from typing import Final
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import FINALIZE_ADVICE, PRIVILEGES_VERSION
+from argosy.node.protocol.versions import FINALIZE_ADVICE, PRIVILEGES_VERSION, SHARING_VERSION
 from argosy.ranges.placement.protocol.access import FIRST_ROLE_ID, AccessRules, SqlRole, User
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.relations import PUBLIC
@@ -38,6 +38,12 @@ def require_users(state: TransactionState) -> Coro[None]:
         raise SqlError("0A000", TOO_OLD, hint=FINALIZE_ADVICE)
 
 
+def require_sharing_version(state: TransactionState, feature: str) -> Coro[None]:
+    """Raise 0A000 while the cluster may have nodes that would not enforce a feature."""
+    if not (yield from has_cluster_version(state.transaction.database, SHARING_VERSION, 0.0)):
+        raise SqlError("0A000", f"{feature} needs cluster version {SHARING_VERSION}", hint=FINALIZE_ADVICE)
+
+
 def can_apply(state: TransactionState, name: str, builtin: Collection[str] = ()) -> Coro[bool]:
     """Return whether a statement that release 0.3.0 has ignored can take effect for a role. If not, warn of that."""
     is_own = name in ("", own_name(state))
@@ -58,8 +64,10 @@ def own_name(state: TransactionState) -> str:
 
 
 def existing_user(rules: AccessRules, name: str) -> User:
-    """Return a user. Raises 42704."""
+    """Return a user. Raises 42704 or 0A000."""
     if (user := rules.find(name)) is None:
+        if name in p.BUILTIN_ROLES:
+            raise SqlError("0A000", f'the built-in role "{name}" can only be granted to other roles, and revoked')
         raise SqlError("42704", f'role "{name}" does not exist')
     return user
 

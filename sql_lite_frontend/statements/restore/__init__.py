@@ -3,6 +3,7 @@
 past_catalog.py  the catalog that the restore reads, and the work that the descriptors leave
 table.py         the copy of one table, with its sequences
 types.py         the types of that table
+losses.py        the objects around that table that are left out
 database.py      the copy of a database
 owners.py        the owners and grants of a copy
 """

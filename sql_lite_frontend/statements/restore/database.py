@@ -22,7 +22,7 @@ from argosy.sql.storage.descriptors import Sequence
 _COPIED_SECTIONS: Final = (
     keys.TABLES_PREFIX, keys.VIEWS_PREFIX, keys.SEQUENCES_PREFIX, keys.REFERENCES_PREFIX, keys.ENUMS_PREFIX,
     keys.EXTENSIONS_PREFIX, keys.DATABASE_SETTINGS_KEY, keys.NAMESPACES_PREFIX, keys.USER_TYPES_PREFIX,
-    keys.C_CTYPE_KEY, keys.ROUTINES_PREFIX,
+    keys.C_CTYPE_KEY, keys.ROUTINES_PREFIX, keys.SIZE_LIMIT_KEY,
 )  # fmt: skip
 
 

@@ -18,7 +18,7 @@ from argosy.txn.protocol.errors import PermissionDenied
 
 def own_table(context: SchemaContext, past: PastCatalog, plan: RestorePlan) -> Coro[None]:
     """Give a new table, with its new sequences and types, the past owners. Default privileges do not apply."""
-    records = yield from _past_records(context, past)
+    records = yield from _past_records(context, past, plan)
     store = own_store(context)
     for new_id, past_id in plan.past_ids.items():
         if (new := (yield from store.get(new_id))) is None:
@@ -31,7 +31,7 @@ def own_table(context: SchemaContext, past: PastCatalog, plan: RestorePlan) -> C
 
 def own_database(context: SchemaContext, past: PastCatalog, plan: RestorePlan, database_id: int) -> Coro[None]:
     """Give a new database and its objects the past owners and grants. Under a new name, only its owner can connect."""
-    records = yield from _past_records(context, past)
+    records = yield from _past_records(context, past, plan)
     if (old := records.get(p.DATABASE)) is None:
         return
     store = RecordStore(context.transaction, database_id)
@@ -41,7 +41,7 @@ def own_database(context: SchemaContext, past: PastCatalog, plan: RestorePlan, d
         plan.notes.append("users other than the owner need GRANT CONNECT on the copy")
 
 
-def _past_records(context: SchemaContext, past: PastCatalog) -> Coro[Mapping[int, Record]]:
+def _past_records(context: SchemaContext, past: PastCatalog, plan: RestorePlan) -> Coro[Mapping[int, Record]]:
     """Return the past records by id, without the roles that this cluster does not have."""
     prefix = p.records_prefix(past.database_id)
     records = [p.decode_record(value) for _, value in (yield from past.scan(prefix, prefix_end(prefix)))]
@@ -51,7 +51,11 @@ def _past_records(context: SchemaContext, past: PastCatalog) -> Coro[Mapping[int
     with suppress(PermissionDenied):  # An id that stays gives nothing away, because no other role can get it.
         rules = yield from read_rules(database.router, database.timeout)
         roles = {p.EVERYONE, p.NO_OWNER, p.DATABASE_OWNER, *(each.sql.id for each in rules.users if each.sql)}
-        records = [_with_only(roles, each) for each in records]
+        for position, old in enumerate(records):
+            records[position] = _with_only(roles, old)
+            if records[position] != old and (not plan.past_ids or old.id in plan.past_ids.values()):
+                lost = "some grants" if old.owner in roles else "the owner and the grants"
+                plan.notes.append(f"{lost} of {old.kind} {old.name} were left out, because a role no longer exists")
     return {each.id: each for each in records}
 
 

@@ -12,7 +12,7 @@ from argosy.sql.base.system.qualified import qualified_name, schema_of, sibling_
 from argosy.sql.statements.alter.renaming import with_texts
 from argosy.sql.statements.namespaces.creation import new_name, schema_exists
 from argosy.sql.statements.privileges.tracking import keeping_records
-from argosy.sql.statements.reflection.definitions import add_constraint
+from argosy.sql.statements.restore.losses import describe_losses
 from argosy.sql.statements.restore.owners import own_table
 from argosy.sql.statements.restore.past_catalog import PastCatalog, RestorePlan, with_copied_counter
 from argosy.sql.statements.restore.types import with_present_types
@@ -47,10 +47,7 @@ def _put_descriptors(context: SchemaContext, past: PastCatalog, source: Table, n
     for sequence in dict.fromkeys(_sequences(table)):
         table = yield from _with_sequence(context, past, table, sequence, plan)
     put_table(table, context.transaction, context.rng)
-    for key in source.foreign_keys:
-        own_key = replace(key, parent=name) if key.parent == source.name else key
-        plan.notes.append(f"a foreign key was left out; to add it, run: {add_constraint(table, own_key)}")
-    plan.notes += [f"trigger {each.name} was left out" for each in source.triggers]
+    plan.notes += yield from describe_losses(context, past, source, table)
     return plan
 
 

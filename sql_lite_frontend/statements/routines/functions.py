@@ -228,7 +228,7 @@ def _called_names(tree: object) -> list[str]:
     return [each for name in names for each in PUBLIC_PATH.candidates(name)]
 
 
-def _used_functions(owner: Table | View) -> list[str | int]:
+def used_functions(owner: Table | View) -> list[str | int]:
     """Return the names that the texts of a table or a view call, and the ids of the functions of its triggers."""
     if isinstance(owner, View):
         return [*_called_names(parse_view_query(owner.text))]
@@ -239,9 +239,9 @@ def _used_functions(owner: Table | View) -> list[str | int]:
 
 def _named_by(context: SchemaContext, name: str, routine_id: int = 0) -> Coro[tuple[Sequence[Table], Sequence[View]]]:
     """Return the tables and the views whose texts call a name, and the tables with triggers for a function."""
-    tables = yield from find_by_term(context.transaction, TABLES, _used_functions, name)
-    tables += yield from find_by_term(context.transaction, TABLES, _used_functions, routine_id)
-    views = yield from find_by_term(context.transaction, VIEWS, _used_functions, name)
+    tables = yield from find_by_term(context.transaction, TABLES, used_functions, name)
+    tables += yield from find_by_term(context.transaction, TABLES, used_functions, routine_id)
+    views = yield from find_by_term(context.transaction, VIEWS, used_functions, name)
     return list({each.name: each for each in tables}.values()), views
 
 

@@ -9,6 +9,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type
+from argosy.sql.executor.privileges import is_limited
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes, routines
 from argosy.sql.parser.utility.trees import find_nodes
@@ -113,12 +114,16 @@ def change_trigger(context: SchemaContext, statement: routines.ChangeTrigger) ->
 
 def set_triggers(context: SchemaContext, table: Table, action: changes.SetTriggers) -> Coro[None]:
     """Enable or disable triggers, with ALL also the foreign keys. As in PostgreSQL, enabling those checks no rows."""
-    yield from ()
     if action.name and all(each.name != action.name for each in table.triggers):
         raise _missing(action.name, table.name)
     triggers = (
         replace(each, firing=action.firing) if action.name in ("", each.name) else each for each in table.triggers
     )
     disabled = action.firing == "D" if action.includes_foreign_keys else table.triggers_disabled
+    if disabled and not table.triggers_disabled and is_limited(context.state):
+        if table.foreign_keys or (yield from context.schema.referencing(context.transaction, table.name)):
+            message = f'permission denied to disable the foreign keys of table "{bare_name(table.name)}"'
+            raise SqlError("42501", message, hint="use DISABLE TRIGGER USER, or ask an admin")
+        disabled = False  # Later foreign keys must be enforced.
     if (new := replace(table, triggers=tuple(triggers), triggers_disabled=disabled)) != table:
         context.save(table, new)

@@ -13,9 +13,9 @@ from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import with_key_form, with_key_forms
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.catalog_writes import allocate_id, mark_dropped, skip_ids
+from argosy.sql.storage.catalog_writes import allocate_id, allow_on_full_disk, mark_dropped, skip_ids
 from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder, format_stored_key, split_by_terms
-from argosy.sql.storage.key_encoding import dropped_key, index_prefix, lease_key, prefix_end, table_prefix
+from argosy.sql.storage.key_encoding import dropped_key, index_prefix, prefix_end, table_prefix
 from argosy.sql.storage.transaction import get_values
 
 # Added to an allocated id, this gives an index id that counting within a table never reaches.
@@ -43,7 +43,7 @@ def empty_table(context: SchemaContext, table: Table) -> Coro[Table]:
         yield from retire_keys(table, context.schema, context.state)
     emptied = yield from with_new_storage(context, table)
     discard_storage(context, table_prefix(table.storage_id))
-    context.transaction.delete(lease_key(b""))  # A full disk accepts a catalog change only along with a delete.
+    allow_on_full_disk(context.transaction)
     return context.save(table, emptied)
 
 

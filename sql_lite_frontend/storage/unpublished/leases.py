@@ -16,7 +16,10 @@ from functools import partial
 
 from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import SHARING_VERSION
 from argosy.sql.storage.key_encoding import dropped_key, lease_key
+from argosy.sql.storage.privileges import database_id_of
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
@@ -26,7 +29,10 @@ REVOKED_MESSAGE = "the transaction took too long, and the rows that it loaded we
 def take_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[None]:
     """Write leases with the present timestamp. A READ COMMITTED holder has none of its own between two statements."""
     yield from transaction.ensure_start_ts()
-    transaction.write_many({lease_key(each): encode_plain((transaction.start_ts, each)) for each in prefixes})
+    # The rows count towards the size of their database.
+    has_limits = yield from has_cluster_version(transaction.database, SHARING_VERSION)
+    owner = (database_id_of(transaction),) if has_limits else ()
+    transaction.write_many({lease_key(each): encode_plain((transaction.start_ts, each, *owner)) for each in prefixes})
 
 
 def holds_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[bool]:

@@ -10,6 +10,7 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
+from argosy.sql.base.settings import SIZE_LIMIT
 from argosy.sql.base.system.backend import SERVER_VERSION
 from argosy.sql.base.system.qualified import TEMPORARY
 from argosy.sql.base.temporal import epoch_to_timestamptz
@@ -17,6 +18,7 @@ from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, TABLESPACES, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation
+from argosy.sql.system.objects import DATABASE_OID
 from argosy.txn.access.privileges import SELECT, USAGE
 
 ENCODINGS = {0: "SQL_ASCII", UTF8: "UTF8", 8: "LATIN1", 16: "LATIN9", 24: "WIN1252"}
@@ -60,12 +62,16 @@ def _total_size(context: SystemContext) -> int:
 
 
 def _database_size(context: SystemContext, database: str | int) -> int | None:
-    """Return the size of the session's database, or None for another one."""
+    """Return the size of a database. A user that may not measure it gets that of its readable tables, or None."""
     if database in (context.backend.database, context.database_oid):
-        return _total_size(context)
+        if not context.roles.access.is_limited and context.setting(SIZE_LIMIT) == "0":
+            return _total_size(context)  # This agrees with the sizes of the tables, but not with a limit's measurement.
+        return context.database_size(context.backend.database_id) or _total_size(context)
     if database not in (*context.databases, *context.databases.values()):
         raise SqlError("3D000", f'database "{str(database)[:63]}" does not exist')
-    return None
+    return context.database_size(
+        (context.databases[database] if isinstance(database, str) else database) - DATABASE_OID
+    )
 
 
 def _tablespace_size(context: SystemContext, tablespace: str | int) -> int:
@@ -88,7 +94,8 @@ def _size_pretty(_: SystemContext, size: int | Decimal) -> str:
     return f"{'-' * (size < 0)}{(halves + 1) // 2} {unit}"
 
 
-def _size_bytes(_: SystemContext, text: str) -> int:
+def parse_size(text: str) -> int:
+    """Return the bytes of a size such as `10 GB`. Raises 22023 or 22003."""
     match = _SIZE.fullmatch(text)
     powers = {unit.lower(): power for power, unit in enumerate(UNITS)} | {"": 0, "b": 0}
     if match is None or match[2].lower() not in powers:
@@ -159,6 +166,6 @@ FUNCTIONS: dict[str, Callable[..., Value]] = {
     "pg_database_size": _database_size,
     "pg_tablespace_size": _tablespace_size,
     "pg_size_pretty": _size_pretty,
-    "pg_size_bytes": _size_bytes,
+    "pg_size_bytes": lambda _, text: parse_size(text),
     "pg_sequence_last_value": _last_value,
 }

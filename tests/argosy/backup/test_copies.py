@@ -96,7 +96,8 @@ def test_a_table_comes_back_from_the_history(db, pg, mistake, created_types):
     assert pg("TABLE u ORDER BY id") == rows
     assert pg("INSERT INTO u (k) VALUES ('new') RETURNING id, i, n > 60, m, g") == [(61, 61, True, "ok", "ok")]
     assert state_of(pg, "UPDATE u SET g = 'sad'") == "23514"
-    foreign_key, trigger = info.notes[created_types:]
+    foreign_key, trigger, *views = info.notes[created_types:]
+    assert views == ["view v was left out"] * ("DROP TABLE" in mistake)
     assert trigger == "trigger audit was left out"
     pg(foreign_key.partition("run: ")[2])
     assert_intact(pg)

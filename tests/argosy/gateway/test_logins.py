@@ -83,6 +83,21 @@ async def test_parallel_guesses_are_throttled(db, monkeypatch, name):
         assert (await handler(request("admin:right:é", "192.0.2.2"))).status == 200
 
 
+async def test_failures_of_other_names_do_not_delay_a_user_who_knows_the_password(db, monkeypatch):
+    monkeypatch.setattr(logins_module.trio, "current_time", lambda: 0.0)
+    with gateway_of(db) as gateway:
+        logins = Logins(gateway)
+        handler = require_login(logins, echo_user)
+        for number in range(600):
+            logins.record_failure(f"stale{number % 6}", "192.0.2.1")
+        assert (await handler(request("stale0:x"))).status == 429
+        assert (await handler(request("admin:right:é"))).status == 200
+        for number in range(logins_module.FREE_NAMES_PER_HOST):
+            logins.record_failure(f"other{number}", "192.0.2.1")
+        assert (await handler(request("another:x"))).status == 429
+        assert (await handler(request("admin:right:é"))).status == 200
+
+
 def test_delay_doubles_and_is_forgotten():
     throttle, delays = Throttle(2), []
     for now in (0, 0, 1, 3, 1000):

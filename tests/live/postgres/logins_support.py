@@ -103,3 +103,19 @@ def fails(connection, statement):
     except psycopg.Error as error:
         return error.sqlstate or "closed"
     return None
+
+
+def refresh_grants(served):
+    """Wait until the node knows all tables. It does not check the gateway's requests for the others (rule AC3)."""
+    authority = served.db.runner.loop._store.access._authority
+    assert served.db.runner.run(authority.grants.refresh(30.0))
+
+
+def certificate(served, user, folder=None):
+    directory = served.tls_dir.parent / (folder or user)
+    create_certificate(served.tls_dir.parent / "ca", directory, "client", False, user=user)
+    return directory
+
+
+def client(served, user, folder=None):
+    return argosy.connect(address_of(served.db), tls_dir=certificate(served, user, folder))

@@ -11,7 +11,6 @@ import argosy
 import argosy.dbapi
 from argosy.bench.harness.cluster import wait_for
 from argosy.node.base.codec import encode_plain
-from argosy.node.transport.certificates import create_certificate
 from argosy.ranges.placement.protocol.access import Grant
 from argosy.sql.executor import privileges as checks
 from argosy.sql.storage.key_encoding import NOTIFICATIONS_PREFIX
@@ -20,7 +19,18 @@ from argosy.txn.access import editing
 from argosy.txn.recipes.names import BACKUP_LOCK
 from tests.argosy.runtime.remote_support import address_of
 from tests.live.gateway_support import cli
-from tests.live.postgres.logins_support import PASSWORD, VERIFIER, Node, access_control, fails, node, postgres_defaults  # noqa: F401
+from tests.live.postgres.logins_support import (  # noqa: F401
+    PASSWORD,
+    VERIFIER,
+    Node,
+    access_control,
+    certificate,
+    client,
+    fails,
+    node,
+    postgres_defaults,
+    refresh_grants,
+)
 from tests.live.postgres.raw_requests import permitted, storage_of
 from tests.postgres_differential import privileges as script
 
@@ -57,22 +67,6 @@ def served(node):  # noqa: F811
                 f"REVOKE ALL ON DATABASE store FROM PUBLIC; GRANT CONNECT ON DATABASE store TO {', '.join(USERS[:-1])}"
             )
         yield node
-
-
-def refresh_grants(served):
-    """Wait until the node knows all tables. It does not check the gateway's requests for the others (rule AC3)."""
-    authority = served.db.runner.loop._store.access._authority
-    assert served.db.runner.run(authority.grants.refresh(30.0))
-
-
-def certificate(served, user, folder=None):
-    directory = served.tls_dir.parent / (folder or user)
-    create_certificate(served.tls_dir.parent / "ca", directory, "client", False, user=user)
-    return directory
-
-
-def client(served, user, folder=None):
-    return argosy.connect(address_of(served.db), tls_dir=certificate(served, user, folder))
 
 
 def first_rows(db):

@@ -125,7 +125,7 @@ def test_the_catalog_lists_all_databases(pg, shop):
     listing = "SELECT datname, datname = current_database() FROM pg_database ORDER BY oid"
     assert pg(listing) == [("argosy", True), ("shop", False)]
     assert shop(listing) == [("argosy", False), ("shop", True)]
-    assert pg("SELECT has_database_privilege('shop', 'connect'), pg_database_size('shop')") == [(True, None)]
+    assert pg("SELECT has_database_privilege('shop', 'connect'), pg_database_size('shop') > 0") == [(True, True)]
     assert shop.value("SELECT pg_database_size('shop')") > 0
 
 

@@ -49,3 +49,17 @@ def test_earlier_cluster_version_accepts_only_the_released_statements(pg, monkey
         assert "need cluster version" in warnings_of(pg, each)
     assert pg(OWNER) != [("ann",)]
     assert pg.error("CREATE USER bob").state == pg.error("GRANT SELECT ON t TO ann").state == "0A000"
+
+
+def test_limits_and_builtin_roles_need_their_cluster_version(pg, at_version):
+    pg("CREATE SCHEMA s; CREATE USER ann")
+    pg("CREATE DATABASE d")
+    with at_version(13):
+        for each in (
+            "GRANT pg_monitor TO ann",
+            "CREATE USER bob IN ROLE pg_read_all_data",
+            "ALTER ROLE ann SET argosy.max_lock_timeout = 5",
+            "ALTER DATABASE d SET argosy.max_lock_timeout = 5",
+            "ALTER DATABASE d SET argosy.size_limit = 5",
+        ):
+            assert "cluster version 14" in pg.error(each).message

@@ -113,6 +113,8 @@ class Tracker:
             self._fingerprint = self._monitor.fingerprint_of(portal)
             if seconds >= self._session.state.settings.tracking.slow_seconds:
                 self._log(portal, seconds, sqlstate=error.state, range_requests=requests, retries=retries)
+        if error.state == "42501" and (audit := self._session.backend.audit) is not None:
+            audit.refused(error.message, "" if portal is None else self._fingerprint.text)
 
     def mark(self) -> None:
         """Note that the statements from here on may be repeated."""

@@ -8,7 +8,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import written_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type
-from argosy.sql.functions.aggregate import AGGREGATES
+from argosy.sql.functions.aggregate import POSTGRES_AGGREGATES
 from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import unqualified
@@ -81,12 +81,12 @@ _EXCLUSIONS = {0x8000: "current row", 0x10000: "group", 0x20000: "ties"}
 def _function_call(translator: "Translator", fields: Node) -> ast.Expression:
     location = translator.location(fields)
     name, schema = _function_name(translator, fields, location)
-    if name not in AGGREGATES and name not in ("array_agg", "regr_count"):
+    if name not in POSTGRES_AGGREGATES and name != "regr_count":
         for field, words in _AGGREGATE_SYNTAX.items():
             if field in fields:
                 raise SqlError("42809", f"{words} specified, but {name} is not a known aggregate function", location)
     values = _arguments(translator, name, fields, location)
-    arguments = single_input(name, values, location, POSTGRES)
+    arguments = single_input(name, values, location, POSTGRES) if name in POSTGRES_AGGREGATES else values
     if name == "regr_count" and len(values) == 2:
         name, arguments = "count", (call("pair", values, location),)
     order = sort_keys(translator, fields.get("agg_order")) or _distinct_order(name, values, fields, location)
@@ -114,7 +114,7 @@ def _function_name(translator: "Translator", fields: Node, location: int) -> tup
 def _with_aggregate_clauses(translator: "Translator", result: ast.Call, fields: Node) -> ast.Call:
     """Apply WITHIN GROUP and FILTER to a call."""
     name, location = result.name, result.location
-    if name in AGGREGATES and AGGREGATES[name].within_group:
+    if name in POSTGRES_AGGREGATES and POSTGRES_AGGREGATES[name].within_group:
         if "agg_within_group" not in fields:
             raise SqlError("42809", f"WITHIN GROUP is required for ordered-set aggregate {name}", location)
         result = within_group(result, result.order_by)

@@ -18,7 +18,7 @@ from argosy.sql.parser.pg_query.schema.tokens import Tokens, after, items, token
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.enums_and_extensions import AlterEnum, AttributeChange
-from argosy.sql.parser.schema.privileges import AlterRole, RoleOptions, WithOwner
+from argosy.sql.parser.schema.privileges import AlterRole, RenameDatabase, RoleOptions, WithOwner
 from argosy.sql.parser.schema.routines import AlterFunction, ChangeTrigger
 from argosy.sql.parser.statement import Tagged
 
@@ -157,6 +157,8 @@ def rename(translator: Translator, node: Node) -> Tagged:
     tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
     if renamed == "role":
         return AlterRole(node["subname"], RoleOptions(), node["newname"]), tag
+    if renamed == "database":
+        return RenameDatabase(node["subname"], node["newname"]), tag
     if renamed == "schema":
         return rename_schema(node), tag
     if renamed in FUNCTION_KINDS:

@@ -55,7 +55,7 @@ def _drop(_: Translator, fields: Node) -> tuple[DropDatabase, str]:
 
 
 def _refuse_alter(_translator: Translator, _fields: Node) -> Tagged:
-    hint = "the supported forms are SET and RESET of a setting, and OWNER TO; ALTER ROLE can limit connections"
+    hint = "the supported forms are SET and RESET of a setting, RENAME and OWNER TO; ALTER ROLE can limit connections"
     raise unsupported("this form of ALTER DATABASE", hint=hint)
 
 

@@ -1,12 +1,13 @@
 """Tests of the stored mapping from times to timestamps (rules O5 and O6)."""
 
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from unittest.mock import Mock
 
 import pytest
 
 import argosy.testing
 from argosy.ranges.placement.catalog import timeline
+from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
 
 
@@ -75,3 +76,39 @@ def test_an_idle_node_stores_no_periods_and_a_full_disk_stops_no_reads(monkeypat
         for _ in range(20):
             assert cluster.database["key"] == b"value"
             cluster.run_for(timeline.STORE_INTERVAL_SECONDS)
+
+
+@pytest.mark.parametrize("restart", ["never", "before the step", "after the step"])
+def test_a_time_of_day_has_no_later_writes_after_the_clock_is_set_back(monkeypatch, restart):
+    setback = [0.0]
+    create = ClusterCatalog.__init__
+
+    def create_with_clock(catalog, *arguments):
+        create(catalog, *arguments)
+        true_time = catalog.wall_clock
+        catalog.wall_clock = lambda: 1e9 + true_time() - setback[0]
+
+    monkeypatch.setattr(ClusterCatalog, "__init__", create_with_clock)
+    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+        db = cluster.database
+        clock = db._core.context.wall_clock = lambda: 1e9 + cluster.now - setback[0]
+        times = {}
+        for number in range(8):
+            if number == 3:
+                if restart == "before the step":
+                    cluster.crash(1)
+                    cluster.restart(1)
+                    cluster.run_for(3)
+                setback[0] = 40.0
+            db["key"] = str(number)
+            cluster.run_for(6)
+            db["other"] = "The stored periods are 5 s apart."
+            cluster.run_for(8)
+            times[number] = datetime.fromtimestamp(clock(), UTC)
+            cluster.run_for(4)
+        if restart == "after the step":
+            cluster.crash(1)
+            cluster.restart(1)
+        for number in (0, 1, 2, 7):  # The clock showed the other times twice.
+            with db.snapshot(times[number]) as past:
+                assert int(past["key"]) == number

@@ -90,6 +90,9 @@ def sql_bulk(rows: int, runs: int, seed: int, as_json: bool) -> None:
 
     The statements run in that order on a new table of four columns. `time_ratio` is Argosy's time divided by
     PostgreSQL's, and `per_second` counts the rows of the whole table. This needs PostgreSQL's programs.
+
+    A filtered count, a grouped sum and a top 20 follow, each on a new table: as a first scan, repeated, and beside 100
+    updates a second. PostgreSQL scans with one process.
     """
     from argosy.bench.scenarios.sql_bulk import run
 

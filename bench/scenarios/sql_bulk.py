@@ -2,10 +2,12 @@
 
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from random import Random
 from statistics import median
+from threading import Event
 
 from argosy.bench.harness.postgres import BENCH_SETTINGS, PostgresServer, connect, unmet_requirement
 from argosy.bench.results.console import ProgressFn
@@ -16,6 +18,14 @@ from argosy.bench.scenarios.pgbench.cluster import PostgresCluster
 
 COLUMNS = "id int PRIMARY KEY, category int, name text, amount numeric(10, 2)"
 COPY_CHUNK_BYTES = 1 << 16
+SCANS = {
+    "filtered-count": "SELECT count(*) FROM {} WHERE category < 10",
+    "grouped-sum": "SELECT category, sum(amount) FROM {} GROUP BY category ORDER BY category",
+    "top-20": "SELECT id, name, amount FROM {} ORDER BY amount DESC, id LIMIT 20",
+}
+SCAN_REPEATS = 10
+UPDATES_PER_SECOND = 100
+UPDATES_PER_SCAN = 10  # A scan beside the updates starts after the time of this many.
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +54,64 @@ def run(rows: int, runs: int, seed: int, progress: ProgressFn) -> list[ResultRow
                 # The tables stay, so that no removal runs during the next measurement.
                 for operation, taken in _measure(url, f"bulk_{number}", table):
                     seconds.setdefault(operation, {}).setdefault(name, []).append(taken)
+        scans = _compare_scans(urls, rows, runs, progress)
+    return [row for operation, by_system in seconds.items() for row in _summarize(operation, rows, by_system)] + scans
+
+
+def _compare_scans(urls: dict[str, str], rows: int, runs: int, progress: ProgressFn) -> list[ResultRow]:
+    """Return the result rows of SCANS. Raises BenchFailed unless all executions of one give the same answer."""
+    seconds: dict[str, dict[str, list[float]]] = {}
+    for number, (scan, text) in enumerate([*SCANS.items()] * runs):
+        answers: set[str] = set()
+        for name, url in urls.items():
+            progress(f"sql-bulk: {scan} on {name}, run {number // len(SCANS) + 1} of {runs}")
+            for form, taken in _measure_scan(url, number, text, rows, answers):
+                seconds.setdefault(f"{scan}-{form}", {}).setdefault(name, []).append(taken)
+        if len(answers) > 1:
+            raise BenchFailed(f"{scan} gave {len(answers)} different answers")
     return [row for operation, by_system in seconds.items() for row in _summarize(operation, rows, by_system)]
+
+
+def _measure_scan(url: str, number: int, text: str, rows: int, answers: set[str]) -> Iterator[tuple[str, float]]:
+    """Yield the seconds of a query on a new table: at first, when it is repeated, and beside updates."""
+    table = f"scanned_{number}"
+    with connect(url) as connection, ThreadPoolExecutor(1) as pool:
+        connection.execute("SET max_parallel_workers_per_gather = 0")
+        connection.execute(f"CREATE TABLE {table} ({COLUMNS}, visits int)")
+        rng = Random(number)
+        with connection.cursor().copy(f"COPY {table} FROM STDIN") as stream:
+            for key in range(rows):
+                stream.write_row((key, rng.randrange(100), f"name {key}", rng.randrange(10**6) / 100, 0))
+        connection.execute(f"ANALYZE {table}")
+
+        def scan(pause: float = 0.0) -> float:
+            time.sleep(pause)
+            started = time.perf_counter()
+            answer = connection.execute(text.format(table)).fetchall()
+            taken = time.perf_counter() - started
+            answers.add(repr(answer))
+            return taken
+
+        yield "first", scan()
+        yield "repeated", median(scan() for _ in range(SCAN_REPEATS))
+        stop = Event()
+        updates = pool.submit(_update, url, table, rows, stop)
+        try:
+            beside_updates = median(scan(UPDATES_PER_SCAN / UPDATES_PER_SECOND) for _ in range(SCAN_REPEATS))
+        finally:
+            stop.set()
+        updates.result()
+        yield "beside-updates", beside_updates
+
+
+def _update(url: str, table: str, rows: int, stop: Event) -> None:
+    """Change random rows at a steady rate, in a column that leaves the answers as they are."""
+    rng = Random(table)
+    with connect(url) as connection:
+        due = time.monotonic()
+        while not stop.wait(max(0.0, due - time.monotonic())):
+            connection.execute(f"UPDATE {table} SET visits = visits + 1 WHERE id = %s", (rng.randrange(rows),))
+            due += 1 / UPDATES_PER_SECOND
 
 
 def _measure(url: str, name: str, table: _Table) -> Iterator[tuple[str, float]]:

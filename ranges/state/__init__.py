@@ -6,6 +6,7 @@
 - `mvcc`: versions, intents, transaction records and rollback records in storage.
 - `statistics`: the size, garbage, intents and newest write of a range, which follow its writes.
 - `span_cache`: the deleted spans that scans can skip, and the unchanged ones that refreshes can skip.
+- `blocks`: the counts and decoded columns that scans leave for later ones, within one budget for the node.
 - `observer`: the interface through which watches follow a range's writes.
 - `timestamp_cache`: the leader's record of served reads and in-flight writes.
 - `owed_reads`: the keys that were read without a timestamp, and still lack their entry in that record.

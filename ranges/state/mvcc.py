@@ -37,6 +37,7 @@ from argosy.ranges.base.keys import (
 )
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.ranges.state.blocks import BlockCache, RangeBlocks
 from argosy.ranges.state.large_txns import REMEMBERED_TXNS_MAX, CommitBound
 from argosy.ranges.state.observer import WriteObserver
 from argosy.ranges.state.span_cache import CachedSpan, SpanCache
@@ -162,8 +163,8 @@ class MvccStorage:
     - `statistics` hears of every row that is written or deleted. A value counts as garbage from the moment that a
       version or an intent is written over it.
     - `observer` is None unless this replica leads and the range is watched. It hears of every version and intent.
-    - `_unchanged` holds spans that long scans have read, and `_deleted` those in which no key has a value. `_counted`
-      holds unchanged spans with the number of their values. Each is None until it is needed, and `_caches` lists the
+    - `_unchanged` holds spans that long scans have read, and `_deleted` those in which no key has a value. `_blocks`
+      holds the counts and the decoded columns of spans. Each is None until it is needed, and `_caches` lists the
       others. Whoever changes the range's span, or replaces its rows, calls `forget_spans`.
     - `_refreshed` holds, for a few large transactions, the spans in which no other transaction has written (rule B5).
     - `commit_bounds` holds what pushes have shown of large transactions, by id. It differs between replicas, so only
@@ -171,8 +172,8 @@ class MvccStorage:
     """
 
     __slots__ = (
+        "_blocks",
         "_caches",
-        "_counted",
         "_deleted",
         "_refreshed",
         "_unchanged",
@@ -188,9 +189,9 @@ class MvccStorage:
         self.observer: WriteObserver | None = None
         self._deleted: SpanCache | None = None
         self._unchanged: SpanCache | None = None
-        self._counted: SpanCache | None = None
+        self._blocks: RangeBlocks | None = None
         self._refreshed: dict[bytes, SpanCache] | None = None
-        self._caches: tuple[SpanCache, ...] = ()
+        self._caches: tuple[SpanCache | RangeBlocks, ...] = ()
         self.commit_bounds: dict[bytes, CommitBound] | None = None
 
     # -- point lookups -----------------------------------------------------------------------------------------------
@@ -427,24 +428,28 @@ class MvccStorage:
         self._unchanged = self._unchanged or self._new_cache()
         self._unchanged.add(span)
 
-    def note_count(self, first: bytes, last: bytes, ts: int, values: int) -> None:
-        """Let later counts skip a span, if the scan that has just counted it at `ts` has noted it as unchanged."""
-        if self._unchanged is not None and next(self._unchanged.gaps(first, last, ts, False), None) is None:
-            self._counted = self._counted or self._new_cache()
-            if self._counted.first_overlapping(first, last) is None:
-                self._counted.add(CachedSpan(first, last, ts, 0, values))
-
-    def first_counted(self, first: bytes, last: bytes) -> CachedSpan | None:
-        """Return the first span of `note_count` that overlaps [first, last) and has not been written since."""
-        return None if self._counted is None else self._counted.first_overlapping(first, last)
+    def blocks_in(self, cache: BlockCache) -> RangeBlocks:
+        """Return the range's blocks, which hear of its writes from the first call on."""
+        if self._blocks is None:
+            self._blocks = RangeBlocks(cache)
+            self._caches += (self._blocks,)
+        return self._blocks
 
     def _new_cache(self) -> SpanCache:
-        self._caches += (SpanCache(),)
-        return self._caches[-1]
+        cache = SpanCache()
+        self._caches += (cache,)
+        return cache
+
+    def forget_blocks(self) -> None:
+        """Return the memory of all blocks to the node."""
+        if self._blocks is not None:
+            self._blocks.clear()
 
     def forget_spans(self) -> None:
         """Drop what scans have noted."""
-        self._deleted = self._unchanged = self._counted = None
+        self.forget_blocks()
+        self._blocks = None
+        self._deleted = self._unchanged = None
         self._refreshed = None
         self._caches = ()
 
@@ -813,8 +818,8 @@ class MvccStorage:
         self.statistics.on_cleared()
         if cleared:
             self.view.note_empty(first, resume_prefix or last)
-        if self.first_counted(first, last) is not None:  # The other noted spans stay true when rows vanish.
-            self.forget_spans()
+        if self._blocks is not None:  # The other noted spans stay true when rows vanish.
+            self._blocks.remove(first, last)
         return len(cleared), resume_prefix
 
     def _put(self, prefix: bytes, suffix: bytes, row: bytes) -> None:

@@ -2,7 +2,7 @@
 
 A tombstone stays for the whole retention period, so every read of the head of a queue would otherwise step over all
 items that were consumed in that time. Likewise, a commit would visit every key of a long scan again to refresh it,
-while its intents hold up other transactions. A count would read every row again, although most of them never change.
+while its intents hold up other transactions.
 
 The spans are neither stored nor replicated, and the result of a request must not depend on them. All keys are encoded.
 """
@@ -26,14 +26,12 @@ class CachedSpan(NamedTuple):
     """A span without intents, and without versions above `ts`.
 
     `weight` estimates the number of its keys. With 0, a write removes the whole span instead of dividing it.
-    `values` is the number of keys that have a value, if they were counted.
     """
 
     first: bytes
     last: bytes
     ts: int
     weight: int
-    values: int = 0
 
 
 class SpanCache:
@@ -106,7 +104,7 @@ class SpanCache:
             if position < known.first:
                 spans.append(CachedSpan(position, known.first, found.ts, found.weight))
             if found.ts < known.ts and found.first <= known.first and known.last <= found.last:
-                spans.append(CachedSpan(known.first, known.last, found.ts, known.weight, known.values))
+                spans.append(CachedSpan(known.first, known.last, found.ts, known.weight))
             else:
                 spans.append(known)
             position = known.last

@@ -42,6 +42,7 @@ from argosy.ranges.base.descriptor import RangeDescriptor, replica_descriptors
 from argosy.ranges.base.keys import PINNABLE_END, PINNABLE_START, encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.ranges.state.blocks import BlockCache, RangeBlocks
 from argosy.ranges.state.footprints import row_footprint
 from argosy.ranges.state.large_txns import NO_AGENT, LargeTxnAgent
 from argosy.ranges.state.mvcc import MvccStorage
@@ -126,14 +127,16 @@ class ClusterKnowledge(NamedTuple):
     """A node's copy of the cluster version, and of the `min_start_ts` that arrives with timestamps.
 
     `owing_leaders` has the node's leaders that owe entries for gets, by group id. Its heartbeats pay them (rule R8).
+    `block_cache` bounds the memory of the blocks of all its ranges.
     """
 
     versions: VersionGate
     min_start_ts: Callable[[], int]
     owing_leaders: dict[int, RangeLeaderState]
+    block_cache: BlockCache = BlockCache()
 
 
-NO_KNOWLEDGE: Final = ClusterKnowledge(VersionGate(), int, {})
+NO_KNOWLEDGE: Final = ClusterKnowledge(VersionGate(), int, {}, BlockCache())
 
 
 class RangeStateMachine:
@@ -276,6 +279,11 @@ class RangeStateMachine:
         """A version that the cluster has reached. It differs between replicas, so only admission may depend on it."""
         return self._cluster.versions.version
 
+    @property
+    def blocks(self) -> RangeBlocks:
+        """The blocks that scans have left. They differ between replicas, so only queries may use them."""
+        return self.mvcc.blocks_in(self._cluster.block_cache)
+
     def span(self) -> tuple[bytes, bytes]:
         """Return the range's span as encoded keys."""
         return encode_key(self.start), encode_key(self.end)
@@ -355,6 +363,7 @@ class RangeStateMachine:
         self.leader_state = None
         self._load_finder = None
         self._background_tasks = ()
+        self.mvcc.forget_blocks()
         self.detach_observer()
 
     def start_leader_task(self, task: Coro[Any]) -> None:

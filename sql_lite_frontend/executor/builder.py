@@ -12,7 +12,7 @@ from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.executable import CompiledInitPlan, Executable
-from argosy.sql.executor.join import build_hash_join
+from argosy.sql.executor.join import build_filtering_join, build_hash_join
 from argosy.sql.executor.key_sources.operator import build_key_source_scan
 from argosy.sql.executor.locks import ROW_MODES, FirstRow
 from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
@@ -21,8 +21,8 @@ from argosy.sql.executor.operators import (
     build_limit,
     compile_map,
 )
-from argosy.sql.executor.pushed.operators import build_merge, build_partial_scan, build_pushed_scan
-from argosy.sql.executor.pushed.translation import push_aggregation, push_scan
+from argosy.sql.executor.pushed.operators import build_merge, build_partial_scan, build_pushed_scan, build_reduced_scan
+from argosy.sql.executor.pushed.translation import push_aggregation, push_join, push_scan, push_top, sorted_scan
 from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
 from argosy.sql.executor.query.join_fallback import build_bounded_lookups
 from argosy.sql.executor.query.lookup_join import build_lookup_join
@@ -267,6 +267,11 @@ def _build_node(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
             return build_scan(node) if pushdown is None else build_pushed_scan(node, pushdown)
         case plan.GroupBy() if (pushdown := push_aggregation(node)) is not None:
             return build_merge(node, pushdown, instrument(node.source, build_partial_scan(node, pushdown)))
+        case plan.Sort() if (scan := sorted_scan(node)) is not None and (pushdown := push_top(node)) is not None:
+            source = instrument(scan, build_reduced_scan(scan, pushdown))
+            if isinstance(node.source, plan.Project):
+                source = instrument(node.source, _build_over_source(node.source, source, instrument))
+            return build_sort(node, source)
         case plan.Values():
             return build_values(node)
         case plan.Join(lookups_max=int()):
@@ -274,6 +279,9 @@ def _build_node(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
             return build_bounded_lookups(node, left, partial(build_operator, instrument=_uninstrumented))
         case plan.Join(lookup=True):
             return build_lookup_join(node, build_operator(node.left, instrument))
+        case plan.Join(left=plan.Scan() as scan) if (pushdown := push_join(node)) is not None:
+            left = instrument(scan, build_reduced_scan(scan, pushdown, node.left_keys[0]))
+            return build_filtering_join(node, left, build_operator(node.right, instrument))
         case plan.Join():
             return build_hash_join(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
         case plan.Lateral():

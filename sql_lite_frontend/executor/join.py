@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import chain
 
 from argosy.node.base.coroutine import Coro
@@ -115,6 +116,7 @@ class HashJoin:
         self._right = right
         self._matcher = matcher
         self._hash_table: RowsByKey | None = None
+        self.complete_tables: list[RowsByKey] = []  # It receives the hash table if that has all right rows.
         self._spilled: RowIndex | None = None
         self._memory = execution.workspace.reserve()
         self._block_join: Operator | None = None
@@ -125,6 +127,8 @@ class HashJoin:
         """Return the next batch of joined rows."""
         if self._hash_table is None:
             self._hash_table = yield from self._start()
+            if self._block_join is None and self._spilled is None:
+                self.complete_tables.append(self._hash_table)
         if self._block_join is not None:
             rows = yield from self._block_join.next()
             self.exhausted = rows is None
@@ -193,3 +197,16 @@ def build_hash_join(node: plan.Join, left: OperatorFactory, right: OperatorFacto
     """Return the operator factory for a Join node that stores its right side."""
     matcher = JoinMatcher(node)
     return lambda execution: HashJoin(execution, left(execution), right(execution), matcher)
+
+
+def build_filtering_join(node: plan.Join, left: OperatorFactory, right: OperatorFactory) -> OperatorFactory:
+    """Return the operator factory for a hash join that shows its keys to the scan on its left."""
+    matcher = JoinMatcher(node)
+
+    def make(execution: ExecutionContext) -> Operator:
+        tables: list[RowsByKey] = []
+        join = HashJoin(execution, left(replace(execution, join_tables=tables)), right(execution), matcher)
+        join.complete_tables = tables
+        return join
+
+    return make

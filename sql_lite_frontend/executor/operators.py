@@ -44,6 +44,7 @@ class ExecutionContext:
     `runs` is the number of runs that share their requests, this one included. Operators read through `get`,
     `scan_page` and their plurals, which merge the reads of all runs.
     `meter` counts the reads of a scan for EXPLAIN ANALYZE.
+    For the left scan of a hash join, `join_tables` receives the hash table once that holds all right rows.
     """
 
     transaction: SqlTransaction
@@ -53,6 +54,7 @@ class ExecutionContext:
     hash_tables: dict[int, HashTable] | None = None
     runs: int = 1
     meter: "ReadMeter | None" = None
+    join_tables: list[dict[Row, Rows]] | None = None
 
     def read(self, request: Coro[T]) -> Coro[T]:
         """Return the result of a read that cannot be merged. It still shares its round trip with the other runs."""

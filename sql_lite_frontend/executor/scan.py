@@ -278,6 +278,10 @@ class SpanScan:
                 self.exhausted = not self._spans
                 return (yield from execution.decode(self._decode, pairs))
 
+    def skip_to(self, key: bytes) -> None:
+        """Make a new forward scan begin at a key within one of its spans."""
+        self._spans = [(max(start, key), end) for start, end in self._spans if key < end]
+
     def _read_first_pages(self) -> Coro[None]:
         spans = self._spans[-max(1, self._width // self._execution.runs) :]
         self._width = min(4 * self._width, LOOKUP_SPANS)

@@ -339,6 +339,23 @@ def compile_non_null_values(expression: Expression, fields: Sequence[Field]) -> 
     return _compile_comprehension(codegen, read, test)
 
 
+def compile_over_columns(expression: Expression, fields: Sequence[Field], is_condition: bool) -> Callable[..., Value]:
+    """Compile a function of (zipped columns, params) that returns each row's value, or 1 or 0 for a condition.
+
+    A single column is given as it is. Without fields, any column of the right length will do.
+    """
+    names = {field: f"c{position}" for position, field in enumerate(fields)}
+    codegen = CodeGenerator({field: load(name) for field, name in names.items()})
+    targets: list[ast.expr] = [ast.Name(name, ast.Store()) for name in names.values() or (ROW_VAR,)]
+    target = targets[0] if len(targets) == 1 else ast.Tuple(targets, ast.Store())
+    if is_condition:
+        element: ast.expr = ast.IfExp(codegen.is_true(expression), ast.Constant(1), ast.Constant(0))
+    else:
+        element = codegen.value(expression)
+    values = ast.ListComp(element, [ast.comprehension(target, load(ROWS_VAR), [], 0)])
+    return codegen.compile_function((ROWS_VAR, PARAMS_VAR), [ast.Return(values)])
+
+
 def compile_bulk_row(expressions: Sequence[Expression]) -> Callable[[ParamRows], Rows]:
     """Compile a function that evaluates field-free expressions for each row of parameters."""
     codegen = row_codegen(())

@@ -7,5 +7,7 @@ program.py      the format of a program, and its limits
 operations.py   the operators and functions that a program may use
 values.py       the encoding of arguments and results
 checker.py      validation of an untrusted program, and the estimate of its cost
-evaluation.py   compilation and execution over slices of stored rows
+columns.py      the columns that a program reads, and expressions over them
+evaluation.py   compilation and execution over slices of stored rows or cached columns
+ranking.py      the choice of the first rows of an order
 """

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import NUMBER_TYPES, Type
-from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter
+from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter, referenced_fields
 from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation
 from argosy.sql.pushdown.program import (
     ARGUMENT,
@@ -47,6 +47,7 @@ class CheckedProgram:
 
     `outputs` are the columns of a projection, or the keys of an aggregation. `aggregates` holds names and inputs.
     `patterns` lists the slots that hold LIKE patterns. `result_types` describes the rows of the result.
+    `limit_slot` holds the number of rows of a program with `sort_keys`.
     """
 
     condition: Expression | None
@@ -56,6 +57,8 @@ class CheckedProgram:
     result_types: tuple[Type, ...]
     row_cost: int
     text_passes: int
+    sort_keys: tuple[Expression, ...]
+    limit_slot: int
 
 
 def check_program(program: Program) -> CheckedProgram:
@@ -74,11 +77,14 @@ def check_program(program: Program) -> CheckedProgram:
     if program.has_condition:
         _require(bool(outputs) and outputs[0].type in (Type.BOOLEAN, Type.NULL), "the condition is not BOOLEAN")
         condition = outputs.pop(0)
+    sort_keys, limit_slot = _take_order(program, outputs) if program.order else ((), 0)
     aggregates = None if program.aggregates is None else _take_aggregates(program.aggregates, outputs)
     types = (*(each.type for each in outputs), *(_partial_type(*each) for each in aggregates or ()))
     row_cost = builder.row_cost + len(aggregates or ()) * (COSTLY_CALL_COST // 4 if outputs else SIMPLE_COST)
+    row_cost += len(sort_keys) * CALL_COST
+    patterns = tuple(builder.patterns)
     return CheckedProgram(
-        condition, tuple(outputs), aggregates, tuple(builder.patterns), types, row_cost, builder.text_passes
+        condition, tuple(outputs), aggregates, patterns, types, row_cost, builder.text_passes, sort_keys, limit_slot
     )
 
 
@@ -98,6 +104,21 @@ def _check_layout(program: Program) -> None:
             -1 <= each < len(older.types) for each in older.sources
         )
         _require(is_valid, "an older row layout is invalid")
+
+
+def _take_order(program: Program, outputs: list[Expression]) -> tuple[tuple[Expression, ...], int]:
+    """Remove the sort keys and the limit from the end of `outputs`. Returns the keys and the slot of the limit."""
+    width = len(outputs) - len(program.order) - 1
+    _require(program.aggregates is None and width >= 0, "an order lacks its keys")
+    *keys, limit = outputs[width:]
+    del outputs[width:]
+    if not isinstance(limit, Parameter) or limit.type is not Type.INTEGER:
+        raise Declined("the limit of an order is not an argument")
+    are_ordered = all(each.type in _ORDERED_TYPES and referenced_fields(each) for each in keys)
+    _require(are_ordered, "a sort key is constant or has no order")
+    columns = {each for each in outputs if isinstance(each, Field) or getattr(each, "function", None) is read_decimal}
+    _require(len(columns) == width, "the outputs of an order are not different columns")
+    return tuple(keys), limit.position
 
 
 def _take_aggregates(names: tuple[str, ...], outputs: list[Expression]) -> tuple[tuple[str, Expression | None], ...]:

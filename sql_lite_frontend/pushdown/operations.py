@@ -19,6 +19,7 @@ from argosy.sql.functions.arithmetic import ARITHMETIC
 from argosy.sql.functions.builtin import OVERLOADS
 
 MEMBER = "member"  # IN, whose operands are a list and a value
+TRUNCATION = "pg date_trunc"  # PostgreSQL's `date_trunc`, which needs cluster version 14
 LIKE_FUNCTIONS = {"like": like, "ilike": ilike}
 _CAST_FAMILIES = ((*NUMBER_TYPES, Type.BOOLEAN), TEMPORAL_TYPES)
 _BOOLEANS = frozenset((Type.BOOLEAN, Type.NULL))
@@ -47,6 +48,15 @@ def _postgres_arithmetic(name: str, types: tuple[Type, ...]) -> Iterator[tuple[T
 
     if name in PROGRAM_OPERATORS and types == (PROGRAM_OPERATORS[name][0],) * 2:
         yield PROGRAM_OPERATORS[name]
+
+
+def _postgres_truncation(types: tuple[Type, ...]) -> Iterator[tuple[Type, Callable[..., Value]]]:
+    from argosy.sql.functions.pg_library.fields import truncate, truncate_at_offset
+
+    if types == (Type.TEXT, Type.TIMESTAMP):
+        yield Type.TIMESTAMP, truncate
+    elif types == (Type.INTEGER, Type.TEXT, Type.TIMESTAMPTZ):
+        yield Type.TIMESTAMPTZ, truncate_at_offset
 
 
 def _is_predicate(name: str, types: Sequence[Type]) -> bool:
@@ -83,6 +93,8 @@ def _functions(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Calla
     if name in ARITHMETIC and len(types) == 2 and set(types) <= set(NUMBER_TYPES):
         widest = max(types, key=NUMBER_TYPES.index)
         yield widest, exact.ARITHMETIC[name] if widest is Type.EXACT_REAL else ARITHMETIC[name][widest]
+    elif name == TRUNCATION:
+        yield from _postgres_truncation(types)
     elif ":" in name:
         yield from _postgres_arithmetic(name, types)
     elif name in OVERLOADS:

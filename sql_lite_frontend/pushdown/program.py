@@ -17,6 +17,7 @@ NODES_MAX: Final = 512  # divided by half the number of row layouts, if the tabl
 DEPTH_MAX: Final = 32
 LIST_VALUES_MAX: Final = 1_000  # of one IN list
 PATTERN_CHARS_MAX: Final = 64  # of a LIKE pattern
+TOP_ROWS_MAX: Final = 1_024  # the limit of a program with an order
 GROUPS_MAX: Final = 2_048  # per reply
 
 # The names of the leaves. The operand of a column is its position, and that of an argument is the number of its slot.
@@ -43,11 +44,21 @@ class Slot(NamedTuple):
     length: int = SINGLE
 
 
+class Direction(NamedTuple):
+    """The order of one sort key."""
+
+    descending: bool
+    nulls_first: bool
+
+
 class Program(NamedTuple):
     """A filter with a projection or, if `aggregates` is not None, with a partial aggregation.
 
     `nodes` holds the condition, if there is one, and then the outputs. The outputs of an aggregation are the keys of
     its groups, followed by the input of each aggregate that has one.
+
+    A projection with an `order` returns only the rows that come first in it, but still in the order of their keys. Its
+    outputs are different columns, followed by the sort keys and by the argument that holds the number of rows.
     """
 
     version: int
@@ -57,8 +68,14 @@ class Program(NamedTuple):
     nodes: tuple[Node, ...]
     has_condition: bool
     aggregates: tuple[str, ...] | None
+    order: tuple[Direction, ...] = ()
 
 
 # A type travels as its name.
-encode_program = msgspec.msgpack.Encoder(enc_hook=attrgetter("value")).encode
+encode_part = msgspec.msgpack.Encoder(enc_hook=attrgetter("value")).encode
 decode_program = msgspec.msgpack.Decoder(Program, dec_hook=lambda _, name: STORAGE_TYPES[name]).decode
+
+
+def encode_program(program: Program) -> bytes:
+    """Encode a program. An empty order is left out, because nodes before cluster version 14 lack the field."""
+    return encode_part(program if program[-1] else program[:-1])

@@ -97,7 +97,7 @@ def format_coverage_gaps(probes: tuple[CoverageProbe, ...], result: SoakResult) 
         yield f"\nNEVER REACHED in {hours:.1f} simulated hours: " + "; ".join(missing)
 
 
-def generate_runs(seed: int, seconds: float) -> Iterator[RunConfig]:
+def generate_runs(seed: int, seconds: float, audit: bool | None = None) -> Iterator[RunConfig]:
     """Yield runs with consecutive seeds, cycling through the workloads."""
     workloads = sorted(WORKLOADS)
     # If the cycle shared a factor with the period of a kind of run, some workloads would never get that kind.
@@ -110,7 +110,7 @@ def generate_runs(seed: int, seconds: float) -> Iterator[RunConfig]:
         yield RunConfig(
             seed + number, workloads[number % len(workloads)], seconds * (LONG_FACTOR if long else 1),
             files=files, wild_clocks=wild, leases=number % NO_LEASES_EVERY != 2, zones=number % ZONES_EVERY == 3,
-            variation=Variation.of_seed(seed + number),
+            variation=Variation.of_seed(seed + number, audit=audit),
         )  # fmt: skip
         number += 1
 
@@ -171,11 +171,11 @@ class Worker:
 class Soak:
     """A pool of workers and their accumulated results."""
 
-    def __init__(self, seed: int, seconds: float, processes: int, echo: Any) -> None:
+    def __init__(self, seed: int, seconds: float, processes: int, echo: Any, audit: bool | None = None) -> None:
         self.total = SoakResult()
         self.failures: list[SoakResult] = []
         self.started_at = time.monotonic()
-        self._runs = generate_runs(seed, seconds)
+        self._runs = generate_runs(seed, seconds, audit)
         self._echo = echo
         self._workers = [Worker() for _ in range(processes)]
 
@@ -254,7 +254,8 @@ def format_summary(soak: Soak) -> Iterator[str]:
     "--processes", default=os.cpu_count() or 1, type=click.IntRange(1, 256), help="Run this many seeds in parallel."
 )
 @click.option("--stop/--go-on", "stop", default=False, help="Stop at the first failure, or continue.")
-def main(minutes: float, seed: int | None, seconds: float, processes: int, stop: bool) -> None:
+@click.option("--audit/--no-audit", default=None, help="Audit the caches in all runs or in none, instead of in half.")
+def main(minutes: float, seed: int | None, seconds: float, processes: int, stop: bool, audit: bool | None) -> None:
     """Run fresh seeds of all workloads, and report the failures and the coverage.
 
     The exit code is 1 if a guarantee was violated, or if a coverage probe was not reached within its budget of
@@ -268,7 +269,7 @@ def main(minutes: float, seed: int | None, seconds: float, processes: int, stop:
     console = Console(stderr=True)
     seed = SystemRandom().randrange(SEED_LIMIT) if seed is None else seed
     click.echo(f"starting at seed {seed}; to repeat this soak, run: make soak SEED={seed}")
-    soak = Soak(seed, seconds, processes, click.echo)
+    soak = Soak(seed, seconds, processes, click.echo, audit)
     code = 0
     try:
         with console.status("starting") as status:

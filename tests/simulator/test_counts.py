@@ -9,8 +9,8 @@ import pytest
 
 from argosy.testing.runner.simulation import Simulation
 from argosy.txn.client.reads import count as count_module
+from argosy.txn.evaluation import blocks
 from argosy.txn.evaluation import read as read_evaluation
-from argosy.txn.evaluation import values
 from tests.simulator.counts_support import CountWorkload
 
 SEEDS = range(6)
@@ -22,8 +22,8 @@ def run_with_short_spans(seed):
         patch.setattr(read_evaluation, "SCAN_ROWS_MAX", 5)
         patch.setattr(count_module, "COUNT_EXCLUDED_KEYS_MAX", 3)
         patch.setattr(read_evaluation, "RUN_KEYS_MIN", 1)
-        for module in (read_evaluation, values):
-            patch.setattr(module, "UNCHANGED_KEYS_MIN", 1)
+        patch.setattr(read_evaluation, "UNCHANGED_KEYS_MIN", 1)
+        patch.setattr(blocks, "BLOCK_KEYS_MIN", 1)
         return Simulation(seed, CountWorkload, 20.0).run()
 
 

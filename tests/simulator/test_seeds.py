@@ -34,6 +34,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "turns": 3,
     "sql-schema": 1,
     "sql-shards": 1,
+    "sql-scans": 1,
     "sql-locks": 1,
     "sql-notify": 2,
     "sql-triggers": 2,

@@ -11,10 +11,11 @@ from tests.system.run import run_system
 @click.option("--seed", type=int, default=lambda: secrets.randbelow(1_000_000), help="Repeat the work of this seed.")
 @click.option("--seconds", default=300.0, show_default=True, help="Start rounds for this long, or until all cases ran.")
 @click.option("--nodes", type=click.IntRange(min=1), default=3, show_default=True, help="Start this many nodes.")
-def main(seed, seconds, nodes):
+@click.option("--audit", is_flag=True, help="Audit the caches of the nodes and their gateways.")
+def main(seed, seconds, nodes, audit):
     """Load, change and restore tables on real nodes, and compare them with a model after garbage collection."""
     print(f"`make test-system SEED={seed}` repeats this work, but not its timing", flush=True)
-    run_system(seed, seconds, nodes)
+    run_system(seed, seconds, nodes, audit=audit)
     print("passed")
 
 

@@ -12,6 +12,7 @@ from argosy.bench.harness.cluster import wait_for
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE
 from tests.live.postgres.cluster import DefaultsCluster
+from tests.shortcuts.selection import Selection, take_failures
 
 RETENTION_SECONDS = 2
 LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
@@ -22,6 +23,10 @@ WAIT_SECONDS_MAX = 300
 class SystemCluster(DefaultsCluster):
     def _spawn(self, slot, extra_args):
         return super()._spawn(slot, [*extra_args, f"--retention-seconds={RETENTION_SECONDS}", "--log-json"])
+
+    def audit_caches(self):
+        """Audit the caches of the nodes that start from now on. `check_logs` reports the failures."""
+        self._environment = Selection(audit=True).environment(self.directory / "audit")
 
     def command(self, *arguments):
         """Run a command of the command line on this cluster."""
@@ -41,6 +46,8 @@ class SystemCluster(DefaultsCluster):
     def check_logs(self):
         """Fail if a node has exited or logged an error, such as a refused deletion."""
         assert self.live_addresses() == self.addresses, "a node has exited"
+        failures = take_failures(self.directory / "audit")
+        assert not failures, failures
         for log in self.directory.glob("*.log"):
             errors = re.findall(r'^.*(?:"level": "error"|Traceback).*', log.read_text(), re.MULTILINE)
             assert not errors, f"{log.name}: {errors[0]}"

@@ -9,6 +9,7 @@ from itertools import count
 from random import Random
 
 from tests.live.postgres.server import running_server
+from tests.system import accounts
 from tests.system.cases import CASES, Owner
 from tests.system.cluster import SystemCluster, commit, run_command
 from tests.system.ledger import Ledger
@@ -31,6 +32,7 @@ class SystemRun:
         self._tables = []
         with cluster.connect() as sql:
             self.ledger = Ledger(sql)
+            accounts.create(sql)
 
     def run_round(self, cases):
         self._directory.mkdir()
@@ -56,6 +58,7 @@ class SystemRun:
         """Run the cases, beside the work on the ledger and the SQL check."""
         ledger = self.ledger
         loops = [(each, LEDGER_PAUSE_SECONDS) for each in (ledger.append, ledger.alter, ledger.read, ledger.read)]
+        loops += [(each, LEDGER_PAUSE_SECONDS) for each in (accounts.transfer, accounts.scan)]
         loops.append((lambda sql, rng: self._cluster.command("check", "--sql"), CHECK_PAUSE_SECONDS))
         jobs = [partial(self._run_case, case, f"t{next(self._numbers)}", self._new_rng()) for case in cases]
         if self._rng.random() < 0.5:  # The backup after the work is then incremental. Collection waits for it.
@@ -89,7 +92,7 @@ class SystemRun:
 
     def _compare(self, sql):
         names = {name for (name,) in sql.execute("SELECT tablename FROM pg_tables WHERE schemaname = 'public'")}
-        expected = {"ledger", *(table.name for table in self._tables)}
+        expected = {"ledger", "accounts", *(table.name for table in self._tables)}
         assert names == expected, f"the tables {names ^ expected} are in only one of the database and the model"
         for table in self._tables:
             commit(sql, "READ COMMITTED", partial(table.compare, sql))
@@ -109,13 +112,15 @@ class SystemRun:
                 sql.execute(f"DROP TABLE {self._tables.pop().name}")
 
 
-def run_system(seed, seconds, nodes, cases=CASES):
+def run_system(seed, seconds, nodes, cases=CASES, audit=False):
     """Run each case once, and then further rounds until `seconds` have passed. Raises the first failure."""
     rng = Random(seed)
     began_at = time.monotonic()
     pending = []
     done = 0
     with SystemCluster() as cluster:
+        if audit:
+            cluster.audit_caches()
         cluster.start(nodes)
         run = SystemRun(cluster, seed)
         while done < len(cases) or time.monotonic() - began_at < seconds:

@@ -6,7 +6,8 @@ modules that define msgspec structs.
 - `read`: point reads and scans.
 - `export`: one page of a backup.
 - `stored`: the part of a long scan that reads the rows on disk in bulk.
-- `values`: scans that return only values, or count them.
+- `values`: scans that return only values.
+- `blocks`: such scans, and counts, through the block cache.
 - `put`: autocommit puts.
 - `sorted_writes`: selects the keys of a large one-phase commit or prewrite that need a check.
 - `conditional`: conditional puts and adds.

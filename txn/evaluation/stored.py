@@ -47,6 +47,10 @@ class StoredScan:
         """Return the range keys."""
         return [each[_KEY].replace(ESCAPED_ZERO, b"\x00") for each in self.full_keys]
 
+    def prefixes(self) -> list[bytes]:
+        """Return the encoded keys."""
+        return list(map(itemgetter(_PREFIX), self.full_keys))
+
     def values(self) -> list[bytes]:
         """Return the values."""
         return list(map(itemgetter(_VALUE), self.rows))

@@ -3,12 +3,45 @@
 The transaction layer does not interpret a program. The layer that owns a key space registers a loader for it.
 """
 
-from collections.abc import Callable
-from typing import Protocol
+from collections.abc import Callable, Sequence
+from functools import wraps
+from typing import NamedTuple, ParamSpec, Protocol, TypeVar
+
+from argosy.ranges.state.blocks import ColumnDecoder
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 class Declined(Exception):
     """A program cannot run on this node or on these values. The client must then read the values itself."""
+
+
+def declining(function: Callable[P, T]) -> Callable[P, T]:
+    """Wrap a function of untrusted input so that it raises only Declined, which cannot stop the node."""
+
+    @wraps(function)
+    def guarded(*args: P.args, **kwargs: P.kwargs) -> T:
+        try:
+            return function(*args, **kwargs)
+        except Declined:
+            raise
+        except Exception as error:
+            raise Declined(f"{type(error).__name__}: {str(error)[:200]}") from None
+
+    return guarded
+
+
+class DecodedSlice(NamedTuple):
+    """A slice from the block cache: the values of a run's `columns`, and about the length of their text.
+
+    `fetch` reads the stored value at a position. It is valid only during the step.
+    """
+
+    row_count: int
+    columns: Sequence[Sequence[object]]
+    text_length: int
+    fetch: Callable[[int], bytes]
 
 
 class ProgramRun(Protocol):
@@ -16,16 +49,18 @@ class ProgramRun(Protocol):
 
     A slice may have up to `rows_max` values and about `bytes_max` bytes, which bounds the time that `add` takes.
     `setup_work` is the cost of loading the program, in scanned keys. `is_full` means that the result is due.
-    If `reads_values` is false, only the number of values matters, and `add` may be given other bytes in their place.
+    Unless `columns` is None, `add` also takes those in place of the values. If they are empty, only the number of
+    values matters, and `add` may be given other bytes. `fetches_max` bounds the calls of `fetch` for one slice.
     """
 
     rows_max: int
     bytes_max: int
     setup_work: int
     is_full: bool
-    reads_values: bool
+    columns: tuple[ColumnDecoder, ...] | None
+    fetches_max: int
 
-    def add(self, values: list[bytes]) -> None:
+    def add(self, values: list[bytes] | DecodedSlice) -> None:
         """Process a slice. Raises Declined, after which the run is unusable."""
         ...
 

@@ -121,15 +121,17 @@ class ComputeRequest(ReadsSpan, SnapshotQuery, KeyedRequest, Message, frozen=Tru
 
     def _scan(self, machine: RangeStateMachine, request: Request, progress: _Progress) -> tuple["ValueScan", bytes]:
         """Scan the next slice, and return it with the end of the part that it covers."""
-        from argosy.txn.evaluation.values import scan_values  # It loads LMDB, which a client does not need.
+        from argosy.txn.evaluation.blocks import SliceReader  # It loads LMDB, which a client does not need.
 
         run, last = progress.run, min(self.end, machine.end)
         rows_max = min(run.rows_max, SCAN_ROWS_MAX)
         limit, bytes_max = min(self.limit or rows_max, rows_max), min(run.bytes_max, SCAN_BYTES_MAX)
-        scan = scan_values(machine, progress.position, last, progress.read_ts, limit, bytes_max, run.reads_values)
+        scan = SliceReader(machine, progress.position, last, progress.read_ts, limit, bytes_max, run.columns).read()
         # A costly program has smaller slices, each of which uses up a step's budget like a full page.
-        share = len(scan.values) / rows_max
-        if share < 1:
+        if scan.decoded is not None:
+            share = max(scan.count / run.rows_max, scan.decoded.text_length / bytes_max)
+            scan.keys_scanned += 2 * min(run.fetches_max, scan.count)
+        elif (share := scan.count / rows_max) < 1:
             share = max(share, sum(map(len, scan.values)) / bytes_max)
         work = max(scan.keys_scanned, int(min(share, 1.0) * SCAN_ROWS_MAX))
         request.keys_scanned = work + (0 if progress.slices else run.setup_work)
@@ -154,7 +156,7 @@ def check_writes(machine: RangeStateMachine, scan: "ValueScan", first: bytes, la
 
 
 def _advance(progress: _Progress, scan: "ValueScan", covered_end: bytes) -> None:
-    progress.run.add(scan.values)
+    progress.run.add(scan.decoded or scan.values)
     progress.position = covered_end
     progress.slices += 1
-    progress.row_count += len(scan.values)
+    progress.row_count += scan.count

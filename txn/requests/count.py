@@ -77,7 +77,7 @@ class CountRequest(ReadsSpan, SnapshotQuery, KeyedRequest, Message, frozen=True,
         return ScanRequest(self.start, self.end, self.read_ts, 0, 0, False)
 
     def _count(self, machine: RangeStateMachine, request: Request) -> tuple[CountResponse, "ValueScan"]:
-        from argosy.txn.evaluation.values import count_span  # It loads LMDB, which a client does not need.
+        from argosy.txn.evaluation.blocks import count_span  # It loads LMDB, which a client does not need.
 
         read_ts, last = self.read_ts or request.ts, min(self.end, machine.end)
         count, scan = count_span(machine, self.start, last, read_ts)

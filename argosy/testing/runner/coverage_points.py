@@ -515,6 +515,9 @@ SQL_PROBES = (
         "sql: session resumes another's backfill", "argosy.sql.statements.index:_can_resume", _result_is_true
     ),
     CoverageProbe("sql: failed backfill removed", "argosy.sql.statements.index:_drop_index"),
+    CoverageProbe("sql: scan served by a block", "argosy.txn.evaluation.blocks:SliceReader._serve"),
+    CoverageProbe("sql: block patched", "argosy.txn.evaluation.blocks:SliceReader._patch", _result_is_true),
+    CoverageProbe("sql: block widened", "argosy.txn.evaluation.blocks:SliceReader._add_columns", _result_is_true),
     CoverageProbe("sql: index dropped", "argosy.sql.statements.schema.removal:drop_index"),
     CoverageProbe("sql: dropped data purged", "argosy.sql.statements.table:purge_dropped"),
     CoverageProbe("sql: dropped span cleared", "argosy.ranges.state.mvcc:MvccStorage.clear_span"),

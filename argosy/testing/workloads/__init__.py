@@ -25,6 +25,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql-keys    sql/                foreign keys and generated keys; no orphan, and no value is generated twice
     sql-undo    sql/                reads as of a time, and restores; nothing is too new, and a copy is whole or absent
     sql-shards  sql/                hash-sharded keys and their conversion; every key gives the same rows, in order
+    sql-scans   sql/                repeated scans beside writes; cached columns agree with the stored rows
     sql-locks   sql/                advisory locks whose leases end; one holder at a time, and its writes are fenced
     sql-mixed   sql/                rows, jobs, keys and guards in one transaction; each order ships at most once
     sql-triggers sql/               functions and triggers; a ledger explains each balance
@@ -156,6 +157,12 @@ def _create_sql_code_workload(rng: Random, clock: Callable[[], float]) -> Worklo
     return WaitingCodeWorkload(rng, clock)
 
 
+def _create_sql_scans_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.scans import SqlScansWorkload
+
+    return SqlScansWorkload(rng, clock)
+
+
 WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     **{
         each.name: each
@@ -197,4 +204,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "holds": HoldWorkload,
     "sql-shards": _create_sql_shards_workload,
     "sql-undo": _create_sql_undo_workload,
+    "sql-scans": _create_sql_scans_workload,
 }

@@ -85,10 +85,11 @@ SECTIONS = (
         (
             f"One Argosy node and one PostgreSQL server take turns. Each loads {BULK_ROWS:,} rows of four columns with "
             "COPY, builds an index on a random integer, counts the rows, and deletes every tenth one. The rates count "
-            "the rows of the whole table.",
+            "the rows of the whole table. Three scans follow, each on a new table: at first, repeated, and beside 100 "
+            "updates a second. PostgreSQL scans with one process.",
         ),
         ID_COLUMNS | THROUGHPUT_COLUMNS | {"seconds": "seconds", "time_ratio": "ratio of the times"},
-        60.0,
+        150.0,
         _run_sql_bulk,
         full_only=True,
         unmet_requirement=unmet_requirement,

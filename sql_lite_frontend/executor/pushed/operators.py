@@ -5,9 +5,11 @@ Wherever the ranges do not run the program, the scan reads stored rows and compu
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import cache, partial
+from functools import cache
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows, Value
@@ -15,15 +17,26 @@ from argosy.sql.base.types import Type
 from argosy.sql.executor.aggregation import CompiledAggregation, HashAggregate
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.pushed.buckets import MergedBuckets, UnorderedBuckets
-from argosy.sql.executor.pushed.translation import PARTIAL_AGGREGATES, Pushdown, merge_fields, partial_aggregates
-from argosy.sql.executor.scan import ScanDecoder, SpanEvaluator, SpanScan, build_map, page_sizes
+from argosy.sql.executor.pushed.translation import (
+    PARTIAL_AGGREGATES,
+    Pushdown,
+    entry_scan,
+    merge_fields,
+    partial_aggregates,
+    push_scan,
+    with_join_keys,
+)
+from argosy.sql.executor.scan import IndexLookup, ScanDecoder, SpanEvaluator, SpanScan, build_map, page_sizes
 from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_values
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.aggregate import Average
 from argosy.sql.planner import plan
+from argosy.sql.pushdown.program import LIST_VALUES_MAX, TOP_ROWS_MAX
 from argosy.sql.pushdown.values import decode_rows, encode_arguments
+from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.reads.compute import SpanComputation
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
@@ -32,28 +45,62 @@ from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
 # Each such group costs more to aggregate twice than its rows cost to send.
 FEW_GROUPS, ROWS_PER_GROUP_MIN = 256, 6
 AGGREGATED_BUCKETS_MAX = 16  # at a time
+UNFILTERED_ROWS_MIN = 256  # A scan sends the keys of its join once it has returned so many rows, and has more to read.
+
+
+class _Call(NamedTuple):
+    """A program with the arguments of one execution."""
+
+    program: bytes
+    arguments: bytes
+    since: int
+
+
+class _Caller:
+    """A program with its compiled arguments. The last argument of one that `is_top` is its limit."""
+
+    def __init__(self, pushdown: Pushdown, is_top: bool = False) -> None:
+        self._pushdown, self._is_top = pushdown, is_top
+        self._arguments = compile_values((pushdown.arguments,))
+
+    def bind(self, params: Sequence[Value]) -> _Call | None:
+        """Return the call for an execution, or None if that cannot use the program."""
+        try:
+            (values,) = self._arguments(params)
+            arguments = encode_arguments(self._pushdown.slots, values)
+        except SqlError:  # It counts only if a row needs the value, which a plain scan finds out.
+            return None
+        except (TypeError, OverflowError):  # MessagePack has no form for `NAN`, a named OID or a huge limit.
+            return None
+        if len(arguments) > PROGRAM_BYTES_MAX or (self._is_top and not 0 < (values[-1] or 0) <= TOP_ROWS_MAX):
+            return None
+        return _Call(self._pushdown.program, arguments, self._pushdown.since)
 
 
 class PushedPlan:
-    """The compiled form of a scan with a program. It is an `OperatorFactory`.
+    """The compiled form of a scan with programs. It is an `OperatorFactory`.
 
-    `finish` turns the rows of a reply into the output. `make_decoder` returns the function that does so for stored
-    rows, which most executions never need.
+    An execution uses the first of the `callers` that it can. All have the results of `pushdown`. `finish` turns the
+    rows of a reply into the output. `make_decoder` returns the function that does so for stored rows, which most
+    executions never need. `join_key` is the field that the hash join above the scan looks up.
     """
 
     def __init__(
         self,
         scan: plan.Scan,
         pushdown: Pushdown,
+        callers: Sequence[_Caller],
         finish: Sequence[BatchFunction],
         make_decoder: Callable[[], RowDecoder],
         aggregates: bool,
+        join_key: Expression | None = None,
     ) -> None:
         self.pushdown, self.finish, self.aggregates = pushdown, finish, aggregates
+        self._scan, self._callers, self.join_key = scan, callers, join_key
         self.decoder = cache(make_decoder)
         self._prefix, self._span = scan.prefix, SpanEvaluator(scan)
+        self.entry_encoder = None if aggregates else self._span.encoder
         self._limit_hint = compile_row_count(scan.limit_hint, "LIMIT")
-        self._arguments = compile_values((pushdown.arguments,))
         self.merged_buckets = None if aggregates else self._span.buckets
         key_positions = [] if aggregates else list(map(scan.fields.index, merge_fields(scan)))
         self._logical_keys = scan.table.key_encoder(scan.index, key_positions)
@@ -61,29 +108,33 @@ class PushedPlan:
     def __call__(self, execution: ExecutionContext) -> Operator:
         """Create the operator, which is a plain scan if this execution cannot use the program."""
         limit_hint, transaction = self._limit_hint(execution.params), execution.transaction
-        arguments = self._encode_arguments(execution.params)
-        if transaction.is_unpublished(self._prefix) or arguments is None:
-            return SpanScan(execution, self._span, self.decoder(), False, limit_hint)
+        calls = [call for each in self._callers if (call := each.bind(execution.params))]
+        if transaction.is_unpublished(self._prefix) or not (calls or self.join_key):
+            return self.plain_scan(execution)
         spans = self._span.bounds(execution.params)
         buckets = self._span.buckets
         if buckets is None:
-            return PushedScan(execution, transaction, self, arguments, spans, limit_hint)
+            return PushedScan(execution, transaction, self, calls, spans, limit_hint)
         spans = buckets.stored_spans(spans)
         width = min(buckets.count, AGGREGATED_BUCKETS_MAX) if self.aggregates else buckets.count
         sharing = replace(execution, runs=execution.runs * width)
-        scans = [PushedScan(sharing, transaction, self, arguments, spans[at::width], limit_hint) for at in range(width)]
+        scans = [PushedScan(sharing, transaction, self, calls, spans[at::width], limit_hint) for at in range(width)]
         if self.aggregates:
             return UnorderedBuckets(execution, scans)
         return MergedBuckets(execution, scans, buckets, self._logical_keys)
 
-    def _encode_arguments(self, params: Sequence[Value]) -> bytes | None:
-        try:
-            arguments = encode_arguments(self.pushdown.slots, self._arguments(params)[0])
-        except SqlError:  # It counts only if a row needs the value, which a plain scan finds out.
+    def plain_scan(self, execution: ExecutionContext) -> SpanScan:
+        """Create the operator that uses no program."""
+        return SpanScan(execution, self._span, self.decoder(), False, self._limit_hint(execution.params))
+
+    def bind_join_keys(self, execution: ExecutionContext) -> _Call | None:
+        """Return the call that drops the rows without a partner in the join's hash table, unless that is too large."""
+        assert self.join_key is not None and execution.join_tables, "the join has built its hash table"
+        (keys,) = execution.join_tables
+        if not 0 < len(keys) <= LIST_VALUES_MAX:
             return None
-        except TypeError:  # MessagePack has no form for `NAN` or for a named OID.
-            return None
-        return arguments if len(arguments) <= PROGRAM_BYTES_MAX else None
+        pushdown = with_join_keys(self._scan, self.join_key, [each[0] for each in keys])
+        return None if pushdown is None else _Caller(pushdown).bind(execution.params)
 
 
 class PushedScan:
@@ -94,18 +145,21 @@ class PushedScan:
         execution: ExecutionContext,
         transaction: KvTransaction,
         pushed: PushedPlan,
-        arguments: bytes,
+        calls: list[_Call],
         spans: list[tuple[bytes, bytes]],
         limit_hint: int | None,
     ) -> None:
         self._pushed, self._decode = pushed, execution.decode
         self._read = execution.read
-        self._begin = partial(SpanComputation, transaction, program=pushed.pushdown.program, arguments=arguments)
+        self._execution, self._transaction = execution, transaction
+        self._calls = calls  # The first is in use. Without any, the scan reads rows.
+        self._plain: SpanScan | None = None
+        self._unfiltered_rows = None if pushed.join_key is None else 0
         self._spans = [(start, end) for start, end in reversed(spans) if start < end]
         self._computation: SpanComputation | None = None
+        self._end = b""  # of the span of that computation
         self._page_sizes = page_sizes(execution.workspace, limit_hint)
         self._wants_few, self._workspace = limit_hint is not None, execution.workspace
-        self._is_pushed = True
         self.exhausted = not self._spans
 
     @property
@@ -117,20 +171,72 @@ class PushedScan:
         """Return the output for the next part of the spans."""
         if self.exhausted:
             return None
-        computation = self._computation or self._begin(*self._spans.pop())
-        computation.is_pushed = self._is_pushed
+        if self._plain is not None:
+            batch = yield from self._plain.next()
+            self.exhausted = self._plain.exhausted
+            return batch
+        if self._unfiltered_rows is not None:
+            self._add_join_keys(self._unfiltered_rows)
+        while self._calls and self._calls[0].since > FIRST_VERSION and not (yield from self._is_supported()):
+            self._calls = self._calls[1:]
+        rows = yield from self._next_part()
+        if self._unfiltered_rows is not None:
+            self._unfiltered_rows += len(rows)
+        return rows
+
+    def _is_supported(self) -> Coro[bool]:
+        """Return whether all nodes know the first program. A client that never reached the driver does not wait."""
+        database, since = self._transaction.database, self._calls[0].since
+        if 0 < database.context.cluster_version < since:
+            yield from self._read(has_cluster_version(database, since))
+        return database.context.cluster_version >= since
+
+    def _add_join_keys(self, returned_rows: int) -> None:
+        if returned_rows >= UNFILTERED_ROWS_MIN and self._execution.join_tables:
+            self._unfiltered_rows = None
+            if call := self._pushed.bind_join_keys(self._execution):
+                if not self._calls and self._computation is not None:  # Its lanes are out of date.
+                    self._spans.append((self.position, self._end))
+                    self._computation = None
+                self._calls = [call, *self._calls]
+
+    def _hands_over(self, keys: Sequence[bytes], position: bytes) -> bool:
+        """Let a plain scan continue from `position` if an index entry is long, since only that puts those in order.
+
+        No entry of their groups has been returned yet, because it would have been long too.
+        """
+        if max(map(len, keys), default=0) < LONG_KEY_LENGTH_MIN:
+            return False
+        self._plain = self._pushed.plain_scan(self._execution)
+        self._plain.skip_to(position)
+        self.exhausted = False
+        return True
+
+    def _next_part(self) -> Coro[Rows]:
+        position, encoder, computation = self.position, self._pushed.entry_encoder, self._computation
+        if computation is None:
+            _, self._end = self._spans.pop()
+            computation = SpanComputation(self._transaction, position, self._end, b"", b"")
+        computation.is_pushed = bool(self._calls)
+        if self._calls:
+            computation.program, computation.arguments, _ = self._calls[0]
         limit = min(filter(None, (next(self._page_sizes), self._workspace.slice_rows)), default=None)
         if self._pushed.merged_buckets is not None:
             limit = self._pushed.merged_buckets.share_of(min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX))
         part = yield from self._read(computation.next(limit, self._wants_few))
-        self._is_pushed = computation.is_pushed
+        if not computation.is_pushed:
+            self._calls = []
         self._computation = None if computation.is_done else computation
         self.exhausted = computation.is_done and not self._spans
         if isinstance(part, list):
+            if encoder is not None and self._hands_over([key for key, _ in part], position):
+                return []
             return (yield from self._decode(self._pushed.decoder(), part))
         rows = decode_rows(self._pushed.pushdown.result_types, part.result or b"")
+        if encoder is not None and rows and self._hands_over(encoder.keys(rows), position):
+            return []
         if self._pushed.aggregates and len(rows) > max(FEW_GROUPS, part.row_count // ROWS_PER_GROUP_MIN):
-            self._is_pushed = False
+            self._calls = []
         for function in self._pushed.finish:
             rows = yield from self._decode(function, rows)
         if self._workspace.clock is not None:  # The reply may have been waiting, so that nothing else has paused.
@@ -140,13 +246,35 @@ class PushedScan:
 
 def build_pushed_scan(scan: plan.Scan, pushdown: Pushdown) -> OperatorFactory:
     """Return the operator factory for a Scan node whose filter and projection run at the ranges."""
+    entries = _build_projection(entry_scan(scan), pushdown, [_Caller(pushdown)], None)
+    if scan.index.is_primary or scan.is_covering:
+        return entries
+    decoder = ScanDecoder(scan)
+    decode_rows = decoder.decode_rows
+    assert decode_rows is not None, "the index is not covering"
+    return lambda execution: IndexLookup(execution, entries(execution), decoder, decode_rows)
+
+
+def build_reduced_scan(scan: plan.Scan, pushdown: Pushdown, join_key: Expression | None = None) -> OperatorFactory:
+    """Return the factory of a scan for `push_top`, or with `join_key` for `push_join`. It may drop needless rows."""
+    callers = [_Caller(pushdown, is_top=True)] if join_key is None else []
+    if (general := push_scan(scan)) is not None:
+        assert general.fields == pushdown.fields, "the programs of a scan must have the same results"
+        callers.append(_Caller(general))
+    return _build_projection(scan, pushdown, callers, join_key)
+
+
+def _build_projection(
+    scan: plan.Scan, pushdown: Pushdown, callers: Sequence[_Caller], join_key: Expression | None
+) -> OperatorFactory:
     if missing := [each for each in merge_fields(scan) if each not in scan.fields]:
         keyed = replace(scan, fields=(*scan.fields, *missing))
-        return build_map(build_pushed_scan(keyed, pushdown), compile_projection(scan.fields, keyed.fields))
+        source = _build_projection(keyed, pushdown, callers, join_key)
+        return build_map(source, compile_projection(scan.fields, keyed.fields))
     finish = [] if pushdown.residual is None else [compile_filter(pushdown.residual, pushdown.fields)]
     if pushdown.fields != scan.fields:
         finish.append(compile_projection(scan.fields, pushdown.fields))
-    return PushedPlan(scan, pushdown, finish, lambda: ScanDecoder(scan).decode_entries, False)
+    return PushedPlan(scan, pushdown, callers, finish, lambda: ScanDecoder(scan).decode_entries, False, join_key)
 
 
 def build_partial_scan(node: plan.GroupBy, pushdown: Pushdown) -> OperatorFactory:
@@ -165,7 +293,7 @@ def build_partial_scan(node: plan.GroupBy, pushdown: Pushdown) -> OperatorFactor
 
         return decode_partials
 
-    return PushedPlan(scan, pushdown, (), make_decoder, True)
+    return PushedPlan(scan, pushdown, [_Caller(pushdown)], (), make_decoder, True)
 
 
 def _total_of_one_row(name: str, argument: Expression | None) -> Expression:

@@ -1,17 +1,22 @@
 """The choice of what a scan or an aggregation pushes down, and its translation into a program."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import timedelta, tzinfo
 from itertools import takewhile
 from math import prod
 
+from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION
+from argosy.sql.base.datatypes.builtin.uuid import Uuid
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.aggregate import PLANNED_AGGREGATES
 from argosy.sql.planner import plan
 from argosy.sql.pushdown.checker import check_program
-from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation, program_name
+from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, TRUNCATION, build_operation, program_name
 from argosy.sql.pushdown.program import (
     ARGUMENT,
     COLUMN,
@@ -20,6 +25,7 @@ from argosy.sql.pushdown.program import (
     NULLABLE_COLUMN,
     PATTERN_CHARS_MAX,
     PROGRAM_VERSION,
+    Direction,
     Node,
     Program,
     Slot,
@@ -34,6 +40,7 @@ from argosy.txn.protocol.programs import Declined
 # The partial aggregates from which each aggregate is computed.
 PARTIAL_AGGREGATES = {name: each.pushdown for name, each in PLANNED_AGGREGATES.items() if each.pushdown}
 PUSHED_SPANS_MAX = 8
+_JOIN_KEY_TYPES = (Type.INTEGER, Type.TEXT, Type.BLOB, Type.DATE, Uuid.storage)
 Partial = tuple[str, Expression | None]  # the name and the input of a partial aggregate
 
 
@@ -43,6 +50,7 @@ class Pushdown:
 
     `arguments` has the expression of each slot, which uses no field. For an IN list it is a constant tuple. The rows
     of a projection have `fields`, and the client applies `residual`, the rest of the condition, to them.
+    `since` is the cluster version from which all nodes can run the program.
     """
 
     program: bytes
@@ -52,28 +60,109 @@ class Pushdown:
     condition: Expression | None
     fields: tuple[Field, ...] = ()
     residual: Expression | None = None
+    since: int = FIRST_VERSION
 
 
 def push_scan(scan: plan.Scan) -> Pushdown | None:
-    """Return the program that filters and projects the rows of a scan, or None if there is no useful one.
+    """Return the program that filters and projects the rows or entries of a scan, or None without a useful one."""
+    scan = entry_scan(scan)
+    if not _can_project(scan):
+        return None
+    condition, fields, residual = _divide(scan)
+    if scan.index.is_primary:
+        is_useful = condition is not None or _is_narrow(scan, fields)
+    else:  # A condition on the columns of the span mostly repeats the span.
+        bounded = scan.index.key_columns[: len(scan.span.equal) + bool(scan.span.low or scan.span.high)]
+        is_useful = any(each.position not in bounded for each in nodes.referenced_fields(condition))
+    return _translate(scan, condition, fields, None, residual) if is_useful else None
+
+
+def entry_scan(scan: plan.Scan) -> plan.Scan:
+    """Return a covering scan itself, and otherwise the scan of its entries, which produces primary keys."""
+    if scan.index.is_primary or scan.is_covering:
+        return scan
+    stored = {each for each in scan.all_fields if each.position in scan.table.stored_columns(scan.index)}
+    known = (each for each in nodes.split_conjuncts(scan.condition) if stored.issuperset(nodes.referenced_fields(each)))
+    key = tuple(scan.all_fields[each] for each in scan.table.primary_key)
+    return replace(scan, fields=key, condition=nodes.conjoin(*known))
+
+
+def _can_project(scan: plan.Scan) -> bool:
+    if _has_many_spans(scan) or scan.is_point or scan.reverse or scan.key_sources:
+        return False
+    return scan.index.is_primary or (
+        scan.is_covering and not (scan.index_expressions or scan.table.buckets(scan.index))
+    )
+
+
+def _divide(scan: plan.Scan) -> tuple[Expression | None, tuple[Field, ...], Expression | None]:
+    """Return the condition and the outputs of a scan's projection, and the rest of its condition.
 
     Only leading conjuncts are pushed down, so that each conjunct is evaluated for the same rows as without pushdown.
-    A secondary index is left out, because the client must see the keys to order long entries.
     """
-    if _has_many_spans(scan) or scan.is_point or scan.reverse or scan.key_sources or not scan.index.is_primary:
-        return None
     conjuncts = nodes.split_conjuncts(scan.condition)
     pushed = tuple(takewhile(_is_pushable, conjuncts))
     residual = nodes.conjoin(*conjuncts[len(pushed) :])
-    fields = tuple(dict.fromkeys((*scan.fields, *merge_fields(scan), *nodes.referenced_fields(residual))))
-    if not pushed and not _is_narrow(scan, fields):
+    fields = (*scan.fields, *merge_fields(scan), *nodes.referenced_fields(residual))
+    if not scan.index.is_primary:  # The client needs whole entries to notice long ones.
+        fields = tuple(scan.all_fields[each] for each in scan.table.stored_columns(scan.index))
+    return nodes.conjoin(*pushed), tuple(dict.fromkeys(fields)), residual
+
+
+def sorted_scan(node: plan.Sort) -> plan.Scan | None:
+    """Return the scan below a sort, if at most a projection lies between them."""
+    source = node.source.source if isinstance(node.source, plan.Project) else node.source
+    return source if isinstance(source, plan.Scan) else None
+
+
+def push_top(node: plan.Sort) -> Pushdown | None:
+    """Return the program with which each range returns only its first rows to a sort with a limit, or None.
+
+    The ranges must evaluate all that could fail or have an effect for the rows that they drop.
+    """
+    scan, limit = sorted_scan(node), node.limit_hint
+    if scan is None or limit is None or node.presorted or not node.keys or not _can_project(scan):
         return None
-    return _translate(scan, nodes.conjoin(*pushed), fields, None, residual)
+    values = node.source.expressions if isinstance(node.source, plan.Project) else scan.fields
+    keys = [values[node.source.fields.index(each.field)] for each in node.keys]
+    condition, fields, residual = _divide(scan)
+    if residual is not None or not all(map(_is_pushable, keys)):
+        return None
+    if not all(isinstance(each, Field) or _is_argument(each) or each in keys for each in values):
+        return None
+    order = tuple(Direction(each.descending, each.nulls_first) for each in node.keys)
+    pushdown = _translate(scan, condition, (*fields, *keys, limit), None, None, order)
+    return pushdown and replace(pushdown, fields=fields)
+
+
+def push_join(node: plan.Join) -> Pushdown | None:
+    """Return the projection of a hash join's left scan if `with_join_keys` can add a filter to it, or else None."""
+    scan = node.left
+    if node.lookup or node.kind not in ("inner", "semi") or not isinstance(scan, plan.Scan) or not _can_project(scan):
+        return None
+    if not node.left_keys or not all(isinstance(each, Field) for each in node.left_keys):
+        return None
+    kind = node.left_keys[0].type
+    condition, fields, residual = _divide(scan)
+    if residual is not None or kind not in _JOIN_KEY_TYPES or kind is not node.right_keys[0].type:
+        return None
+    return _translate(scan, condition, fields, None, None)
+
+
+def with_join_keys(scan: plan.Scan, key: Expression, values: Sequence[Value]) -> Pushdown | None:
+    """Return the program of `push_join` for only the rows whose `key` is among one or more values."""
+    # The length of a list is part of a program. Rounding it up lets the nodes reuse what they have compiled.
+    padding = min(1 << (len(values) - 1).bit_length(), LIST_VALUES_MAX) - len(values)
+    items = [Constant(each, key.type) for each in (*values, *[values[0]] * padding)]
+    condition, fields, _ = _divide(scan)
+    member = Operation("in", (key, *items), Type.BOOLEAN, key.nullable)
+    return _translate(scan, nodes.conjoin(condition, member), fields, None, None)
 
 
 def merge_fields(scan: plan.Scan) -> tuple[Field, ...]:
-    """Return the fields by which the client merges the rows of a table's buckets, if it has any."""
-    return tuple(scan.all_fields[each] for each in scan.table.primary_key) if scan.table.bucket_count else ()
+    """Return the fields by which the client merges the rows of a table's buckets, if it scans any."""
+    has_buckets = scan.index.is_primary and scan.table.bucket_count
+    return tuple(scan.all_fields[each] for each in scan.table.primary_key) if has_buckets else ()
 
 
 def _has_many_spans(scan: plan.Scan) -> bool:
@@ -118,6 +207,7 @@ def _is_argument(expression: Expression) -> bool:
 def _is_pushable(expression: Expression) -> bool:
     if not isinstance(expression, Operation) or _is_argument(expression):
         return expression.type is not Type.ANY and not expression.type.element
+    expression = _portable(expression)
     name, operands = expression.name, expression.arguments
     if name == "in":
         is_uniform = len({each.type for each in operands[1:]}) == 1 and len(operands) - 1 <= LIST_VALUES_MAX
@@ -127,6 +217,26 @@ def _is_pushable(expression: Expression) -> bool:
     # The node must choose the very function that the client would call.
     allowed = None if expression.volatile else build_operation(program_name(expression), operands, expression.type)
     return allowed is not None and allowed.function is expression.function and all(map(_is_pushable, operands))
+
+
+def _portable(call: Operation) -> Operation:
+    """Return PostgreSQL's `date_trunc` in the form that a program has, and any other operation as it is."""
+    if call.name != "date_trunc":
+        return call
+    from argosy.sql.functions.pg_library.fields import truncate, truncate_at_offset, truncate_in
+
+    if call.function is truncate_in:
+        offset = Operation("offset", call.arguments[:1], Type.INTEGER, False, _fixed_offset)
+        return replace(call, name=TRUNCATION, arguments=(offset, *call.arguments[1:]), function=truncate_at_offset)
+    return replace(call, name=TRUNCATION) if call.function is truncate else call
+
+
+def _fixed_offset(zone: tzinfo) -> int:
+    """Return a zone's seconds east of UTC. An error keeps the scan in the client, as nodes may have other rules."""
+    offset = zone.utcoffset(None)
+    if offset is None or offset.microseconds:
+        raise SqlError("0A000", "the offset of the time zone is not fixed")
+    return offset // timedelta(seconds=1)
 
 
 def _is_short_pattern(pattern: Expression) -> bool:
@@ -142,6 +252,7 @@ def _translate(
     outputs: Sequence[Expression],
     partials: Sequence[Partial] | None,
     residual: Expression | None,
+    order: tuple[Direction, ...] = (),
 ) -> Pushdown | None:
     """Return the program for pushable expressions, or None if it exceeds a limit."""
     results = (*outputs, *(argument for _, argument in partials or () if argument))
@@ -158,7 +269,9 @@ def _translate(
     )
     names = None if partials is None else tuple(COUNT_ROWS if each is None else name for name, each in partials)
     slots = tuple(writer.slots)
-    program = Program(PROGRAM_VERSION, layout.types, older, slots, tuple(writer.nodes), condition is not None, names)
+    program = Program(
+        PROGRAM_VERSION, layout.types, older, slots, tuple(writer.nodes), condition is not None, names, order
+    )
     try:
         types = check_program(program).result_types
     except Declined:
@@ -166,7 +279,8 @@ def _translate(
     body, fields = encode_program(program), tuple(each for each in outputs if isinstance(each, Field))
     if len(body) > PROGRAM_BYTES_MAX:
         return None
-    return Pushdown(body, slots, tuple(writer.arguments), types, condition, fields, residual)
+    since = PLANES_VERSION if order or any(each.name == TRUNCATION for each in writer.nodes) else FIRST_VERSION
+    return Pushdown(body, slots, tuple(writer.arguments), types, condition, fields, residual, since)
 
 
 class _NodeWriter:
@@ -194,6 +308,7 @@ class _NodeWriter:
             self.write(tested)
             self.nodes.append(Node(MEMBER, 2, Type.BOOLEAN))
         else:
+            expression = _portable(expression)
             for each in expression.arguments:
                 self.write(each)
             self.nodes.append(Node(program_name(expression), len(expression.arguments), expression.type))

@@ -1,7 +1,7 @@
 """The fields of dates, times and intervals: `extract`, `date_part` and `date_trunc`."""
 
 from collections.abc import Callable, Iterator
-from datetime import date, datetime, time, timedelta, tzinfo
+from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from functools import partial
 
@@ -108,7 +108,8 @@ def _converted(convert: Callable[[Number], Value], read: Callable[..., Number], 
     return convert(read(*arguments))
 
 
-def _truncate(word: str, value: datetime) -> datetime:
+def truncate(word: str, value: datetime) -> datetime:
+    """Return the start of the unit that holds a TIMESTAMP."""
     unit = _unit(word)
     if unit not in interval.UNITS:
         raise SqlError("22023", f'unit "{unit}" not recognized for type timestamp')
@@ -121,12 +122,17 @@ def _truncate(word: str, value: datetime) -> datetime:
     return value if unit == "microsecond" else date_time.date_trunc(unit, value)
 
 
-def _truncate_in(zone: tzinfo, word: str, value: datetime) -> datetime:
+def truncate_in(zone: tzinfo, word: str, value: datetime) -> datetime:
     """Truncate the local time. A unit below a day keeps the offset, which matters in an hour that is repeated."""
     local = to_local(zone, value)
-    truncated = _truncate(word, local)
+    truncated = truncate(word, local)
     keeps_offset = interval.UNITS[_unit(word)][2] and not isinstance(value, Infinity)
     return value - (local - truncated) if keeps_offset else from_local(zone, truncated)
+
+
+def truncate_at_offset(seconds: int, word: str, value: datetime) -> datetime:
+    """Truncate in the zone that is always so many seconds east of UTC."""
+    return truncate_in(timezone(timedelta(seconds=seconds)) if seconds else UTC, word, value)
 
 
 def _truncate_interval(word: str, value: Interval) -> Interval:
@@ -155,13 +161,13 @@ FUNCTIONS = (
     in_postgres(
         "date_part", "text date", "float8", lambda unit, value: float(_of_timestamp(unit, to_timestamp(value)))
     ),
-    in_postgres("date_trunc", "text timestamp", "timestamp", _truncate),
-    in_postgres("date_trunc", "text timestamptz", "timestamptz", _truncate_in, context="zone"),
+    in_postgres("date_trunc", "text timestamp", "timestamp", truncate),
+    in_postgres("date_trunc", "text timestamptz", "timestamptz", truncate_in, context="zone"),
     in_postgres("date_trunc", "text interval", "interval", _truncate_interval),
     in_postgres(
         "date_trunc",
         "text timestamptz text",
         "timestamptz",
-        lambda unit, value, zone: _truncate_in(find_zone(zone), unit, value),
+        lambda unit, value, zone: truncate_in(find_zone(zone), unit, value),
     ),
 )

@@ -10,7 +10,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPLAIN_RANGES_MAX, EXPLAIN_SPANS_MAX
 from argosy.sql.base.rows import Value
-from argosy.sql.executor.pushed.translation import Pushdown, push_aggregation, push_scan
+from argosy.sql.executor.pushed.translation import Pushdown, push_aggregation, push_scan, push_top, sorted_scan
 from argosy.sql.executor.scan import SpanEvaluator
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.planner import plan
@@ -44,7 +44,7 @@ def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequ
     """
     descriptions: dict[int, str] = {}
     lookup_scans: set[int] = set()
-    aggregations: dict[int, str] = {}
+    reductions: dict[int, str] = {}
     stack: list[plan.Root] = [prepared.root, *(each.query for each in prepared.init_plans)]
     while stack:
         node = stack.pop()
@@ -52,7 +52,9 @@ def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequ
         if isinstance(node, plan.Join) and node.lookup:
             lookup_scans.add(id(node.right))
         if isinstance(node, plan.GroupBy) and (pushdown := push_aggregation(node)) is not None:
-            aggregations[id(node.source)] = _describe_pushdown(pushdown, "partial aggregates")
+            reductions[id(node.source)] = _describe_pushdown(pushdown, "partial aggregates")
+        if isinstance(node, plan.Sort) and (pushdown := push_top(node)) is not None:
+            reductions[id(sorted_scan(node))] = _describe_pushdown(pushdown, "first rows")
         if isinstance(node, plan.Scan):
             qualifier = "some of " if node.key_sources or id(node) in lookup_scans else ""
             try:
@@ -61,9 +63,7 @@ def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequ
                 qualifier, bounds = "some of ", [(node.prefix, prefix_end(node.prefix))]
             descriptions[id(node)] = qualifier + (yield from _describe_ranges(bounds, database))
             if id(node) not in lookup_scans:
-                descriptions[id(node)] += aggregations.get(id(node)) or _describe_pushdown(
-                    push_scan(node), "projection"
-                )
+                descriptions[id(node)] += reductions.get(id(node)) or _describe_pushdown(push_scan(node), "projection")
     return descriptions
 
 

@@ -109,7 +109,9 @@ def test_pgbench_does_not_retry_at_read_committed():
 @needs_postgres
 def test_bulk_statements_are_compared():
     ratios = {row["operation"]: row["time_ratio"] for row in bench("sql-bulk", "--rows", "1000") if "ratio" in row}
-    assert list(ratios) == ["sql-bulk-copy", "sql-bulk-create-index", "sql-bulk-count", "sql-bulk-delete"]
+    assert list(ratios)[:4] == ["sql-bulk-copy", "sql-bulk-create-index", "sql-bulk-count", "sql-bulk-delete"]
+    scans, forms = ("filtered-count", "grouped-sum", "top-20"), ("first", "repeated", "beside-updates")
+    assert list(ratios)[4:] == [f"sql-bulk-{scan}-{form}" for scan in scans for form in forms]
     assert all(ratios.values())
 
 

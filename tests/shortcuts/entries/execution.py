@@ -69,6 +69,18 @@ SHORTCUTS = (
         declining("sql.executor.pushed.translation:push_aggregation"),
     ),
     Shortcut(
+        "pushed-top-rows",
+        "The first rows of an order are among the first rows of each part.",
+        "SELECT * FROM lineitem ORDER BY l_extendedprice DESC LIMIT 20",
+        declining("sql.executor.pushed.translation:push_top"),
+    ),
+    Shortcut(
+        "pushed-join-keys",
+        "A left row without a partner has no effect on an inner join or a semi-join.",
+        "SELECT l_comment, n_name FROM lineitem JOIN nation ON l_linenumber = n_regionkey + 7",
+        declining("sql.executor.pushed.translation:push_join"),
+    ),
+    Shortcut(
         "early-locks",
         "The first row that a statement reads is the one that it locks.",
         "tpcb-like",

@@ -16,6 +16,7 @@ from tests.shortcuts.hooks import (
 )
 
 MVCC = "ranges.state.mvcc:MvccStorage"
+BLOCKS = "txn.evaluation.blocks"
 TOPOLOGY = "ranges.placement.scheduler.topology:Topology"
 TOPOLOGY_ENTRIES = {
     f"{TOPOLOGY}.path": lambda topology, node: (topology._paths, node),
@@ -55,13 +56,32 @@ def _audit_unchanged(hook, original, mvcc, first, last, ts):
     return original(mvcc, first, last, ts)
 
 
-def _audit_counted(hook, original, machine, first, last, *arguments):
-    mvcc = machine.mvcc
-    position = encode_key(first)
-    while position < encode_key(last) and (span := mvcc.first_counted(position, encode_key(last))):
-        hook.compare(([], span.values), (_written_after(mvcc, span), _count_values(mvcc, span)), span)
-        position = span.last
-    return original(machine, first, last, *arguments)
+def _visible_values(hook, mvcc, first, last, read_ts) -> list[bytes]:
+    """Return the values of a span by one lookup for each key. No intent may block them."""
+    found = [mvcc.get(prefix, read_ts) for prefix, _, _ in mvcc.scan_keys(encode_key(first), encode_key(last))]
+    hook.compare([], [intent for intent, _ in found if intent is not None], (first, last, read_ts))
+    return [value for _, value in found if value is not None]
+
+
+def _audit_count(hook, original, machine, first, last, read_ts):
+    count, scan = original(machine, first, last, read_ts)
+    if scan.intent is None:
+        hook.compare(count, len(_visible_values(hook, machine.mvcc, first, scan.resume_key or last, read_ts)), first)
+    return count, scan
+
+
+def _audit_slice(hook, original, reader):
+    scan = original(reader)
+    if scan.decoded is not None or (reader.columns == () and scan.intent is None):
+        span = reader.first, scan.resume_key or reader.last, reader.read_ts
+        values = _visible_values(hook, reader.machine.mvcc, *span)
+        hook.compare(scan.count, len(values), span)
+        for column, cached in zip(reader.columns, scan.decoded.columns if scan.decoded else (), strict=True):
+            # Unlike `decode`, this shares no equal values.
+            fresh = column.convert([each for (each,) in column.source.read([(b"", each) for each in values], ())])
+            if repr(cached) != repr(tuple(fresh)):
+                hook.compare(cached, tuple(fresh), span)
+    return scan
 
 
 def _audit_refreshed(hook, original, mvcc, start, end, start_ts, read_ts, txn_id, limit):
@@ -106,14 +126,12 @@ SHORTCUTS = (
         around(f"{MVCC}.scan_changed", _audit_unchanged),
     ),
     Shortcut(
-        "counted-spans",
-        "Every write or clearing removes the count of its span.",
-        "counts",
-        together(
-            never("txn.evaluation.values:scan_values", "mvcc.first_counted(start, end)"),
-            never("txn.evaluation.values:count_span", "machine.mvcc.first_counted(position, end)"),
-        ),
-        together(*(around(f"txn.evaluation.values:{each}", _audit_counted) for each in ("scan_values", "count_span"))),
+        "blocks",
+        "Every write marks its key in its block, and a clearing or a new span removes blocks.",
+        "repeated-scans",
+        together(always(f"{BLOCKS}:SliceReader.read", "columns is None"), declining(f"{BLOCKS}:_known_count")),
+        together(around(f"{BLOCKS}:SliceReader.read", _audit_slice), around(f"{BLOCKS}:count_span", _audit_count)),
+        ("ranges.state.blocks:BlockCache",),
     ),
     Shortcut(
         "refreshed-spans",

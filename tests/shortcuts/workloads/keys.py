@@ -32,10 +32,6 @@ def long_scans(lab):
     return lambda: len(list(lab.db.scan(lab.stored[0], lab.stored[8_000])))
 
 
-def counts(lab):
-    return lambda: lab.db.count(lab.stored[0], lab.stored[8_000])
-
-
 def long_keys(lab):
     keys = lab.store(b"long/" * 200, 400)
     return lambda: list(map(lab.db.get, keys))

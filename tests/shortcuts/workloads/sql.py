@@ -42,6 +42,11 @@ def tpch(lab):
     return lambda: [len(lab.run(each)) for each in QUERIES]
 
 
+def repeated_scans(lab):
+    text = "SELECT l_shipmode, sum(l_quantity) FROM lineitem WHERE l_linenumber > 1 GROUP BY 1 ORDER BY 1"
+    return lambda: (lab.tpch(text), lab.tpch(text), lab.db.count(lab.stored[0], lab.stored[8_000]))
+
+
 def embedded_selects(lab):
     _create(lab.pg, "points", 50)
     return lambda: [lab.run("SELECT name FROM points WHERE id = ?", (each,)) for each in range(50)]

@@ -23,6 +23,8 @@ QUERIES = (
     "SELECT k FROM t WHERE n > 1 AND s || 'x' LIKE '%2x'",
     "SELECT k FROM t WHERE n = (SELECT max(n) FROM t) LIMIT 3",
     "SELECT added, twice, count(*) FROM t WHERE added > 'a' AND twice <> 4 GROUP BY 1, 2",
+    "SELECT * FROM t ORDER BY n DESC NULLS FIRST, d LIMIT 2 OFFSET 1",
+    "SELECT s, added FROM t WHERE n > 1 ORDER BY p * -1 LIMIT 2",
 )
 
 
@@ -68,8 +70,8 @@ def parts(monkeypatch):
 
 def without_pushdown(action, text):
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(builder, "push_scan", lambda node: None)
-        patch.setattr(builder, "push_aggregation", lambda node: None)
+        for name in ("push_scan", "push_aggregation", "push_top", "push_join"):
+            patch.setattr(builder, name, lambda node: None)
         return action(text + " ")  # The space keeps the plan apart in the cache.
 
 
@@ -125,6 +127,8 @@ def test_rows_that_the_filter_dropped_are_in_the_read_set(run):
     "text",
     [
         "SELECT k FROM t WHERE 1 / (k - 50) > 0",
+        "SELECT 1 / (k - 50) FROM t ORDER BY r LIMIT 1",
+        "SELECT k FROM t ORDER BY 1 / (k - 50) LIMIT 1",
         "SELECT sum(k * 4611686018427387904) FROM t",
         "SELECT sum(k + 4611686018427387904) FROM t",
         "SELECT count(*) FROM t WHERE k % 2 = (SELECT k FROM t)",
@@ -166,6 +170,7 @@ def test_unpublished_rows_are_read_by_the_client(run):
         ("SELECT k FROM t WHERE substring(s, 'a+') = 'a'", "projection)"),
         ("SELECT k FROM t WHERE s SIMILAR TO 'a+'", "projection)"),
         ("SELECT k FROM t WHERE r > random()", "projection)"),
+        ("SELECT * FROM t ORDER BY n LIMIT 2", "first rows)"),
         ("SELECT * FROM t", ""),
     ],
 )

@@ -2,7 +2,7 @@
 
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.evaluation import read
-from argosy.txn.evaluation.values import count_span
+from argosy.txn.evaluation.blocks import count_span
 
 FIRST, LAST, TXN = USER_SPACE, USER_SPACE + b"z", b"t" * 16
 

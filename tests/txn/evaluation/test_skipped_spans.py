@@ -9,7 +9,7 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state import span_cache
 from argosy.ranges.state.mvcc import MvccStorage
-from argosy.txn.evaluation import read, values
+from argosy.txn.evaluation import blocks, read
 from argosy.txn.evaluation.values import scan_values
 from argosy.txn.requests.read import ScanRequest
 from tests.ranges.support.fakes import standalone_range
@@ -57,7 +57,7 @@ def count(machine, first, last, read_ts, limit):
     """Return the number of values or the intent in the way, and the number of keys that were visited."""
     total = visited = 0
     while first is not None:
-        page = scan_values(machine, first, last, read_ts, limit, 1 << 20, False)
+        page = blocks.SliceReader(machine, first, last, read_ts, limit, 1 << 20, ()).read()
         assert len(page.values) <= limit
         first, total, visited = page.resume_key, total + len(page.values), visited + page.keys_scanned
         if page.intent is not None:
@@ -75,8 +75,8 @@ def test_count_of_large_values_is_bounded_by_their_bytes_and_remembered():
 
 @pytest.mark.parametrize("seed", range(6))
 def test_counts_agree_with_scans_that_skip_nothing(monkeypatch, seed):
-    for module in (read, values):
-        monkeypatch.setattr(module, "UNCHANGED_KEYS_MIN", 2)
+    monkeypatch.setattr(read, "UNCHANGED_KEYS_MIN", 2)
+    monkeypatch.setattr(blocks, "BLOCK_KEYS_MIN", 2)
     rng, machine, plain = Random(seed), standalone_range(FIRST, LAST), standalone_range(FIRST, LAST)
     plain.mvcc.view = machine.mvcc.view
     for ts in range(1, 400):

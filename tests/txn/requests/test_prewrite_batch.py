@@ -12,7 +12,7 @@ from argosy.node.protocol.versions import PLANES_VERSION, VersionGate
 from argosy.node.replica.proposal_batch import build_entries
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.state.mvcc import MvccStorage
-from argosy.ranges.state.state_machine import ClusterKnowledge, RangeStateMachine
+from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol import replies
 from argosy.txn.requests.resolve import ResolveIntents
 from argosy.txn.requests.write import Prewrite, PrewriteBatch
@@ -91,7 +91,7 @@ def test_invalid_batch_encoding_is_malformed(fields: Any) -> None:
 
 def leader_with_intent(cluster_version):
     machine = make_leader()
-    machine._cluster = ClusterKnowledge(VersionGate(version=cluster_version), int, {})
+    machine._cluster = machine._cluster._replace(versions=VersionGate(version=cluster_version), owing_leaders={})
     apply_admitted(machine, admitted(machine, prewrite(TXN_1, KEY)))
     return machine
 

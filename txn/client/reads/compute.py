@@ -35,11 +35,12 @@ class SpanComputation:
     2. Requests are sent in rounds, one per lane, and only during `next`. An abandoned computation needs no cleanup.
     3. Each round adds a lane, so a caller that stops early has caused little work in vain.
     4. Once `is_pushed` is false, the caller gets rows. A node's refusal clears it, and so may the caller.
+    5. The caller may replace `program` and `arguments`, and then gets results of either for a while.
     """
 
     def __init__(self, transaction: KvTransaction, start: bytes, end: bytes, program: bytes, arguments: bytes) -> None:
         self._transaction = transaction
-        self._program, self._arguments = program, arguments
+        self.program, self.arguments = program, arguments
         self._position, self._end = transaction.range_bound(start), transaction.range_bound(end)
         self._lanes: list[_Lane] = []
         self._rounds = 0
@@ -123,7 +124,7 @@ class SpanComputation:
         if first == last:
             return
         slices = 1 if few or self._is_local(first) else COMPUTE_SLICES_MAX
-        make_query = partial(ComputeRequest, first, last, self._program, self._arguments, limit, slices)
+        make_query = partial(ComputeRequest, first, last, self.program, self.arguments, limit, slices)
         reply = yield from self._transaction.state.query(first, make_query, optional=True)
         if reply is None or reply.result is None:
             self.is_pushed = False

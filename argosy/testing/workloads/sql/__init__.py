@@ -12,7 +12,8 @@
 - `triggers`: functions and triggers that keep a ledger.
 - `waiting_code`: stored code that waits for locks while the schema changes.
 - `shards`: hash-sharded keys and their conversion.
+- `scans`: repeated scans, which the block cache serves.
 - `undo`: reads as of a time, and restored copies.
-- `connections`: the PostgreSQL sessions of the last eight, which also need the `postgres` extra.
+- `connections`: the PostgreSQL sessions of the last nine, which also need the `postgres` extra.
 - `watchers`: the copies that `table_watches` and `waiting_code` keep.
 """

@@ -12,9 +12,9 @@ from operator import attrgetter
 from typing import Final, NamedTuple, Protocol
 
 CACHE_BYTES: Final = 256 << 20  # for the decoded blocks of a node, at a scale of 1
-BARE_SHARE: Final = 1 / 16  # Blocks without rows have this much besides, so that they never displace the others.
+BARE_SHARE: Final = 0.0625  # Blocks without rows have this much besides, so that they never displace the others.
 FILLED_SHARE: Final = 0.8  # No block is filled beyond this share. The rest lets blocks grow without an eviction.
-WRITTEN_SHARE: Final = 1 / 8  # of the memory of a block's keys, for those that are written between two reads
+WRITTEN_SHARE: Final = 0.125  # of the memory of a block's keys, for those that are written between two reads
 BLOCK_OVERHEAD_BYTES: Final = 1_024
 KEY_OVERHEAD_BYTES: Final = 80
 _first = attrgetter("first")

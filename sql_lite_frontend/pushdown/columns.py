@@ -9,7 +9,7 @@ from typing import cast
 
 from argosy.ranges.state.blocks import Column
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import TEMPORAL_TYPES, Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_over_columns
@@ -109,10 +109,14 @@ class BoundSource:
 
 
 class Batch(dict[int, Values]):
-    """The columns of `row_count` rows, by the number of their source. `load` supplies each at its first use."""
+    """The columns of `row_count` rows, by the number of their source. `load` supplies each at its first use.
 
-    def __init__(self, row_count: int, load: Callable[[int], Values]) -> None:
+    `rows` has the decoded rows that the columns come from, if there are any.
+    """
+
+    def __init__(self, row_count: int, load: Callable[[int], Values], rows: Rows | None = None) -> None:
         self.row_count = row_count
+        self.rows = rows
         self._load = load
 
     def __missing__(self, number: int) -> Values:

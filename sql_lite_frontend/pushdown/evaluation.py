@@ -52,7 +52,8 @@ class CompiledProgram:
         layout = RowLayout(program.column_types, program.older)
         inputs = list(dict.fromkeys(each for _, each in aggregates if each is not None))
         sources: dict[nodes.Expression, nodes.Field] = {}
-        self.condition = checked.condition and ColumnExpression(checked.condition, sources, is_condition=True)
+        condition = checked.condition
+        self.condition = None if condition is None else ColumnExpression(condition, sources, is_condition=True)
         self.sort_keys = [ColumnExpression(each, sources) for each in checked.sort_keys]
         self.scanned = len(sources) if program.order else None
         self.outputs = [ColumnExpression(each, sources) for each in checked.outputs]
@@ -145,9 +146,11 @@ class _Run:
         def load(number: int) -> Values:
             return sources[number].convert(list(map(itemgetter(fields.index(sources[number].source.stored)), rows)))
 
-        return Batch(len(rows), load)
+        return Batch(len(rows), load, rows)
 
     def _project(self, batch: Batch) -> Rows:
+        if batch.rows is not None and self._compiled.checked.outputs == self._compiled.output_fields:
+            return batch.rows
         columns = [each.evaluate(batch, self._arguments) for each in self._compiled.outputs]
         return list(zip(*columns, strict=True)) if columns else [()] * batch.row_count
 

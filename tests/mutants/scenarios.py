@@ -16,6 +16,7 @@ from tests.simulator import (
 )
 from tests.simulator.faults import test_grants, test_relays
 from tests.simulator.storage import test_collection, test_many_spans, test_ownership, test_sampling, test_slow_reads
+from tests.txn.evaluation import test_blocks
 from tests.txn.gc import test_survey
 from tests.txn.watch.test_structures import test_buffer_delivers_each_change_once_whatever_the_replies as run_replies
 
@@ -26,6 +27,7 @@ SCENARIOS |= test_ownership.SCENARIOS | outage_scenarios.SCENARIOS | deadline_sc
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
 SCENARIOS["many-spans"] = test_many_spans.run_spans
 SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
+SCENARIOS["blocks"] = test_blocks.test_blocks_agree_with_scans_that_skip_nothing
 SCENARIOS["gets"] = test_gets.run_gets
 SCENARIOS["grants"] = test_grants.run_grants
 SCENARIOS["relays"] = test_relays.run_with_relays

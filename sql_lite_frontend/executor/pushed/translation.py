@@ -2,13 +2,11 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import timedelta, tzinfo
 from itertools import takewhile
 from math import prod
 
 from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
@@ -90,9 +88,19 @@ def entry_scan(scan: plan.Scan) -> plan.Scan:
 def _can_project(scan: plan.Scan) -> bool:
     if _has_many_spans(scan) or scan.is_point or scan.reverse or scan.key_sources:
         return False
-    return scan.index.is_primary or (
-        scan.is_covering and not (scan.index_expressions or scan.table.buckets(scan.index))
-    )
+    if scan.index.is_primary:
+        return True
+    stored = scan.table.stored_columns(scan.index)
+    return scan.is_covering and _is_contiguous(scan) and not scan.index_expressions and len(set(stored)) == len(stored)
+
+
+def _is_contiguous(scan: plan.Scan) -> bool:
+    return scan.span.is_single and scan.table.buckets(scan.index) is None
+
+
+def _can_reduce(scan: plan.Scan) -> bool:
+    """Return whether a scan can have a program for its parent, without more round trips than it has anyway."""
+    return _can_project(scan) and (_is_contiguous(scan) or push_scan(scan) is not None)
 
 
 def _divide(scan: plan.Scan) -> tuple[Expression | None, tuple[Field, ...], Expression | None]:
@@ -121,7 +129,7 @@ def push_top(node: plan.Sort) -> Pushdown | None:
     The ranges must evaluate all that could fail or have an effect for the rows that they drop.
     """
     scan, limit = sorted_scan(node), node.limit_hint
-    if scan is None or limit is None or node.presorted or not node.keys or not _can_project(scan):
+    if scan is None or limit is None or node.presorted or not node.keys or not _can_reduce(scan):
         return None
     values = node.source.expressions if isinstance(node.source, plan.Project) else scan.fields
     keys = [values[node.source.fields.index(each.field)] for each in node.keys]
@@ -138,7 +146,7 @@ def push_top(node: plan.Sort) -> Pushdown | None:
 def push_join(node: plan.Join) -> Pushdown | None:
     """Return the projection of a hash join's left scan if `with_join_keys` can add a filter to it, or else None."""
     scan = node.left
-    if node.lookup or node.kind not in ("inner", "semi") or not isinstance(scan, plan.Scan) or not _can_project(scan):
+    if node.lookup or node.kind not in ("inner", "semi") or not isinstance(scan, plan.Scan) or not _can_reduce(scan):
         return None
     if not node.left_keys or not all(isinstance(each, Field) for each in node.left_keys):
         return None
@@ -223,20 +231,12 @@ def _portable(call: Operation) -> Operation:
     """Return PostgreSQL's `date_trunc` in the form that a program has, and any other operation as it is."""
     if call.name != "date_trunc":
         return call
-    from argosy.sql.functions.pg_library.fields import truncate, truncate_at_offset, truncate_in
+    from argosy.sql.functions.pg_library.fields import fixed_offset, truncate, truncate_at_offset, truncate_in
 
-    if call.function is truncate_in:
-        offset = Operation("offset", call.arguments[:1], Type.INTEGER, False, _fixed_offset)
+    if call.function is truncate_in:  # Nodes may differ in the rules of a zone, so they get only fixed offsets.
+        offset = Operation("offset", call.arguments[:1], Type.INTEGER, False, fixed_offset)
         return replace(call, name=TRUNCATION, arguments=(offset, *call.arguments[1:]), function=truncate_at_offset)
     return replace(call, name=TRUNCATION) if call.function is truncate else call
-
-
-def _fixed_offset(zone: tzinfo) -> int:
-    """Return a zone's seconds east of UTC. An error keeps the scan in the client, as nodes may have other rules."""
-    offset = zone.utcoffset(None)
-    if offset is None or offset.microseconds:
-        raise SqlError("0A000", "the offset of the time zone is not fixed")
-    return offset // timedelta(seconds=1)
 
 
 def _is_short_pattern(pattern: Expression) -> bool:

@@ -130,6 +130,14 @@ def truncate_in(zone: tzinfo, word: str, value: datetime) -> datetime:
     return value - (local - truncated) if keeps_offset else from_local(zone, truncated)
 
 
+def fixed_offset(zone: tzinfo) -> int:
+    """Return a zone's seconds east of UTC. Raises 0A000 if they depend on the date."""
+    offset = zone.utcoffset(None)
+    if offset is None or offset.microseconds:
+        raise SqlError("0A000", "the offset of the time zone is not fixed")
+    return offset // timedelta(seconds=1)
+
+
 def truncate_at_offset(seconds: int, word: str, value: datetime) -> datetime:
     """Truncate in the zone that is always so many seconds east of UTC."""
     return truncate_in(timezone(timedelta(seconds=seconds)) if seconds else UTC, word, value)

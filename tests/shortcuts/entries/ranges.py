@@ -131,7 +131,7 @@ SHORTCUTS = (
         "repeated-scans",
         together(always(f"{BLOCKS}:SliceReader.read", "columns is None"), declining(f"{BLOCKS}:_known_count")),
         together(around(f"{BLOCKS}:SliceReader.read", _audit_slice), around(f"{BLOCKS}:count_span", _audit_count)),
-        ("ranges.state.blocks:BlockCache",),
+        ("ranges.state.blocks:BlockCache", "ranges.state.state_machine:ClusterKnowledge.block_cache"),
     ),
     Shortcut(
         "refreshed-spans",

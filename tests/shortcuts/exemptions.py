@@ -16,6 +16,7 @@ EXEMPTIONS = {
         gateway.http.console.feed:Document.plain node.storage.state.verify:StateVerifier.has_long_keys
         sql.base.settings:Settings.path_inputs sql.executor.pushed.operators:PushedPlan.__init__
         sql.executor.query.join_fallback:build_bounded_lookups sql.planner.routines.functions:Function.program
+        sql.pushdown.columns:ColumnExpression._function sql.pushdown.columns:Source.read
         sql.storage.privileges:Access.roles sql.storage.privileges:Access.user
         sql.storage.row_decoder:compile_decoder sql.system.catalog:CatalogObjects._groups
         sql.system.catalog:CatalogObjects._named sql.system.catalog:CatalogObjects.all_owners

@@ -136,7 +136,12 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/testing/sim/real_log_store.py",
     ),
     "multiprocessing": (),
-    "concurrent": ("argosy/backup/create.py", "argosy/backup/restore.py", "argosy/testing/asyncio_loop.py"),
+    "concurrent": (
+        "argosy/backup/create.py",
+        "argosy/backup/restore.py",
+        "argosy/testing/asyncio_loop.py",
+        "bench/scenarios/sql_bulk.py",
+    ),
     "asyncio": ("node/drivers/asyncio.py", "argosy/runtime/aio/asyncio.py", "argosy/testing/asyncio_*.py", "bench/*"),
     "subprocess": (
         "node/storage/state/export_client.py",

@@ -41,6 +41,7 @@ from argosy.ranges.placement.protocol.outage import GetKnownRules
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, RelayLimits
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
+from argosy.ranges.state.blocks import BlockCache
 from argosy.ranges.state.state_machine import ClusterKnowledge, RangeState, RangeStateMachine
 from argosy.ranges.state.statistics import EMPTY_SUMMARY
 from argosy.runtime.addresses import SavedAddresses
@@ -136,7 +137,7 @@ def build_store(
     locks = LockEndpoint(lambda: store, router.range_cache.nodes, lease_keeper)
     versions = versions or VersionGate()
     outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
-    make_range = _range_factory(router, resolver, locks, versions, outage)
+    make_range = _range_factory(router, resolver, locks, versions, outage, scale)
     leader_task = _leader_task(controller, tracker, router)
 
     def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
@@ -170,7 +171,12 @@ def _lease_keeper(
 
 
 def _range_factory(
-    router: Router, resolver: IntentResolver, locks: LockEndpoint, versions: VersionGate, outage: OutageService
+    router: Router,
+    resolver: IntentResolver,
+    locks: LockEndpoint,
+    versions: VersionGate,
+    outage: OutageService,
+    scale: float,
 ) -> Callable[[int, StateStorePort, bytes], RangeStateMachine]:
     """Return the function that creates a range from its group id, rows and state. All ranges share the rest."""
     return partial(
@@ -179,7 +185,7 @@ def _range_factory(
         get_timestamps=router.get_timestamps,
         leader_observer=locks,
         large_txn_agent=resolver.large,
-        cluster=ClusterKnowledge(versions, lambda: router.min_start_ts, outage.owing_leaders),
+        cluster=ClusterKnowledge(versions, lambda: router.min_start_ts, outage.owing_leaders, BlockCache(scale)),
     )
 
 

@@ -133,7 +133,7 @@ class ClusterKnowledge(NamedTuple):
     versions: VersionGate
     min_start_ts: Callable[[], int]
     owing_leaders: dict[int, RangeLeaderState]
-    block_cache: BlockCache = BlockCache()
+    block_cache: BlockCache
 
 
 NO_KNOWLEDGE: Final = ClusterKnowledge(VersionGate(), int, {}, BlockCache())

@@ -17,7 +17,7 @@ from argosy.ranges.base.sql_layout import COUNTER_INDEX_ID, CatalogPart, catalog
 from argosy.ranges.placement.protocol.messages import FullDatabase
 from argosy.txn.access.database_sizes import QUICK, database_names, measure_database
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import OPERATION_ERRORS
+from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.requests.write import Prewrite
 
 _COUNTER_INDEX: Final = encode_ids(COUNTER_INDEX_ID)
@@ -52,7 +52,7 @@ def find_full_databases(snapshot: KvTransaction, earlier: Iterable[FullDatabase]
     limits = {each: limit for each, limit in zip(names, map(decode_limit, stored), strict=True) if limit.size}
     full = {each.id: each for each in earlier if each.id in limits}
     for database_id, limit in limits.items():
-        with suppress(*OPERATION_ERRORS):
+        with suppress(ArgosyError):
             size, tables = yield from measure_database(snapshot, database_id, QUICK)
             if limit.is_exceeded != (size > limit.size):  # The error of a small sample must not change the state.
                 size, tables = yield from measure_database(snapshot, database_id)

@@ -11,7 +11,7 @@ from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.messages import FullDatabase
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.errors import OPERATION_ERRORS
+from argosy.txn.protocol.errors import ArgosyError
 
 MEASURE_SECONDS: Final = 10.0
 
@@ -30,7 +30,7 @@ def monitor_sizes(router: Router, catalog: ClusterCatalog, term: int) -> Coro[No
         is_enforced = catalog.versions.version >= SHARING_VERSION and not catalog.is_restoring
         if is_enforced and (read_ts != confirmed_ts or leader.full_databases):
             snapshot = database.read_at(read_ts)
-            with suppress(*OPERATION_ERRORS):
+            with suppress(ArgosyError):
                 leader.full_databases = yield from find_full_databases(snapshot, leader.full_databases or ())
                 confirmed_ts = measured_ts
                 measured_ts = read_ts

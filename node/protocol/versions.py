@@ -29,6 +29,7 @@ SHARDED_KEYS_VERSION: Final = 13  # the one that has hash-sharded primary keys a
 # without columns, `json_populate_record`, and `version` in Argosy's dialect.
 TABLE_FEATURES_VERSION: Final = 13
 DEADLINES_VERSION: Final = 14  # the one that stores the deadlines of TTL leases
+TRIGRAMS_VERSION: Final = 14  # the one whose trigram indexes have entries
 PLANES_VERSION: Final = 14  # the one whose placement driver grows, and whose nodes answer while that is down
 SHARING_VERSION: Final = 14  # the one that has size limits, maximum timeouts and built-in roles
 VERSION_MAX: Final = 65_535

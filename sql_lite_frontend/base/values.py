@@ -171,6 +171,21 @@ def _compile_like(like: str, escape: str, ignore_case: bool) -> re.Pattern[str]:
     return re.compile(regex, re.DOTALL | re.IGNORECASE if ignore_case else re.DOTALL)
 
 
+def like_literals(pattern: str, escape: str = "") -> list[str]:
+    """Return the texts before, between and after the wildcards of a LIKE pattern. Raises as `like` does."""
+    like("", pattern, escape)
+    literals: list[list[str]] = [[]]
+    chars = iter(pattern)
+    for char in chars:
+        if char == escape:
+            literals[-1].append(next(chars))
+        elif char in "%_":
+            literals.append([])
+        else:
+            literals[-1].append(char)
+    return list(map("".join, literals))
+
+
 def like(value: str, pattern: str, escape: str = "", ignore_case: bool = False) -> bool:
     """Return whether `value` matches a LIKE pattern."""
     if len(escape) > 1:

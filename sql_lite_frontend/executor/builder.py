@@ -31,7 +31,15 @@ from argosy.sql.executor.query.recursion import build_recursive, build_series, b
 from argosy.sql.executor.query.row_locks import build_lock
 from argosy.sql.executor.query.sets import build_lateral, build_project_set
 from argosy.sql.executor.query.single_rows import input_for
-from argosy.sql.executor.scan import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
+from argosy.sql.executor.scan import (
+    PointPlan,
+    SpanEvaluator,
+    build_gate,
+    build_map,
+    build_scan,
+    build_values,
+    compile_bulk_values,
+)
 from argosy.sql.executor.subquery import build_apply
 from argosy.sql.executor.system.scan import build_system_scan
 from argosy.sql.executor.window.operator import build_window
@@ -310,7 +318,9 @@ def _build_over_source(node: plan.Unary, source: OperatorFactory, instrument: In
     match node:
         case plan.ProjectSet():
             return build_project_set(node, source)
-        case plan.Filter() | plan.Project():
+        case plan.Filter():
+            return build_gate(build_map(input_for(node, source), compile_map(node)), node.condition)
+        case plan.Project():
             return build_map(input_for(node, source), compile_map(node))
         case plan.GroupBy() | plan.Distinct() if node.order:
             return build_ordered_groups(node, source)

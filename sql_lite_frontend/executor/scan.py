@@ -14,6 +14,7 @@ from operator import call
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.datatypes.keys import NULL
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import (
     BATCH_ROWS,
     KEYS_MAX,
@@ -33,9 +34,11 @@ from argosy.sql.expression.nodes import (
     Constant,
     Expression,
     Field,
+    Operation,
     Parameter,
     calls_table_function,
     conjoin,
+    one_time_part,
     split_conjuncts,
 )
 from argosy.sql.planner import plan
@@ -129,6 +132,30 @@ def _compile_entry_decoder(
     return compile_decoder(layout, [entry_fields[each] for each in fields], entry_condition)
 
 
+def compile_gate(condition: Expression | None) -> Callable[[Sequence[Value]], bool] | None:
+    """Return the test whether a condition can pass any row for given parameters, or None if it always can."""
+    part = one_time_part(condition)
+    if part is None:
+        return None
+    evaluate = compile_scalar(part)
+
+    def is_open(params: Sequence[Value]) -> bool:
+        try:
+            return bool(evaluate(params))
+        except SqlError:  # The statement fails only if it evaluates the condition for a row.
+            return True
+
+    return is_open
+
+
+def build_gate(source: OperatorFactory, condition: Expression) -> OperatorFactory:
+    """Return a factory that does not start `source` if the condition can pass none of its rows."""
+    is_open = compile_gate(condition)
+    if is_open is None:
+        return source
+    return lambda execution: source(execution) if is_open(execution.params) else InMemoryScan(iter(()))
+
+
 class SpanEvaluator:
     """A plan's span, compiled to compute key bounds from the parameters."""
 
@@ -144,6 +171,7 @@ class SpanEvaluator:
         self._lists = [
             [compile_scalar(each) for each in values if plan.is_subquery_values(each)] for values in span.equal
         ]
+        self._is_open = compile_gate(scan.condition)
         self._has_list = span.has_subquery
         self._nulls = [[NULL] if plan.NULL in values else [] for values in span.equal]
         self._low = None if span.low is None else _compile_bound(span.low, False)
@@ -170,6 +198,8 @@ class SpanEvaluator:
 
     def bounds(self, params: Sequence[Value]) -> list[tuple[bytes, bytes]]:
         """Return the start and end key of each logical span to read. A range condition excludes NULL."""
+        if self._is_open is not None and not self._is_open(params):
+            return []
         low = (b"" if self._high is None else prefix_end(NULL)) if self._low is None else self._low(params)
         high = MAX_BYTE if self._high is None or low is None else self._high(params)
         if low is None or high is None:
@@ -197,10 +227,11 @@ def _compile_bound(bound: plan.Bound, is_high: bool) -> Callable[[Sequence[Value
     if bound == plan.ABOVE_NULL:
         return lambda params: prefix_end(NULL)
     first, further = compile_scalar(bound.value), [compile_scalar(each) for each in bound.further]
+    is_optional = isinstance(bound.value, Operation) and bound.value.name == plan.PREFIX_END
 
     def encode(params: Sequence[Value]) -> bytes | None:
         if (value := first(params)) is None:
-            return None
+            return MAX_BYTE if is_optional else None
         key = encode_value(value)
         for function in further:
             if (value := function(params)) is None:

@@ -1,18 +1,18 @@
 """The recognition and the construction of simple conditions."""
 
-import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
+from argosy.sql.base.values import like_literals
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts
 from argosy.sql.optimizer.visitor import is_bound_by
 from argosy.sql.planner import plan
 
 COMMUTED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
-LIKE_WILDCARD = re.compile("[%_]")
-CHARS_WITHOUT_SUCCESSOR = ("\ud7ff", "\U0010ffff")  # The next code point is not a valid character.
+CHARS_WITHOUT_SUCCESSOR = "\ud7ff\U0010ffff"  # The next code point is not a valid character.
 _TOTAL_FUNCTIONS = frozenset(("+", "-", "*", "->", "length", "to_TEXT"))  # They can at most overflow.
 
 KeyPair = tuple[Expression, Expression]  # the operands of an equality on the left and on the right side of a join
@@ -40,14 +40,34 @@ def like_bounds(conjunct: Expression) -> list[Comparison]:
     """Return the bounds that a LIKE prefix implies: `a LIKE 'ab%'` gives `a >= 'ab'` and `a < 'ac'`."""
     if not isinstance(conjunct, Operation) or conjunct.name != "like":
         return []
-    operand, pattern, *escape = conjunct.arguments
-    if escape or operand.type is not Type.TEXT or not isinstance(pattern, Constant) or not pattern.value:
+    operand, pattern = conjunct.arguments[0], conjunct.arguments[1:]
+    if any(each.type is not Type.TEXT for each in conjunct.arguments) or nodes.referenced_fields(*pattern):
         return []
-    prefix = LIKE_WILDCARD.split(pattern.value, maxsplit=1)[0]
-    if not prefix or prefix[-1] in CHARS_WITHOUT_SUCCESSOR:
-        return []
-    bounds = {">=": prefix, "<": prefix[:-1] + chr(ord(prefix[-1]) + 1)}
-    return [Comparison(operand, name, Constant(end, Type.TEXT)) for name, end in bounds.items()]
+    texts = [each.value for each in pattern if isinstance(each, Constant)]
+    low: Expression = Operation(plan.PREFIX, pattern, Type.TEXT, True, _prefix)
+    high: Expression = Operation(plan.PREFIX_END, pattern, Type.TEXT, True, _prefix_end)
+    if len(texts) == len(pattern):
+        if None in texts or _prefix_end(*texts) is None:
+            return []
+        low, high = Constant(_prefix(*texts), Type.TEXT), Constant(_prefix_end(*texts), Type.TEXT)
+    return [] if nodes.is_volatile(conjunct) else [Comparison(operand, ">=", low), Comparison(operand, "<", high)]
+
+
+def is_pattern_bound(value: Expression) -> bool:
+    """Return whether a bound comes from a LIKE pattern that is not constant."""
+    return isinstance(value, Operation) and value.function in (_prefix, _prefix_end)
+
+
+def _prefix(pattern: str, escape: str = "") -> str:
+    try:
+        return like_literals(pattern, escape)[0]
+    except SqlError:  # The first row reports it.
+        return ""
+
+
+def _prefix_end(pattern: str, escape: str = "") -> str | None:
+    prefix = _prefix(pattern, escape).rstrip(CHARS_WITHOUT_SUCCESSOR)
+    return prefix[:-1] + chr(ord(prefix[-1]) + 1) if prefix else None
 
 
 def fixed_values(condition: Expression | None) -> dict[Expression, Expression]:

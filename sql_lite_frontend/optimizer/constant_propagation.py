@@ -1,4 +1,4 @@
-"""The rule that copies a predicate on one column to the columns that an inner join makes equal to it."""
+"""The rule that copies a predicate on one column to the columns that an inner join or a semi-join makes equal to it."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -6,10 +6,10 @@ from itertools import chain
 
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation, conjoin, split_conjuncts
-from argosy.sql.optimizer.visitor import transform_up
+from argosy.sql.optimizer.visitor import is_bound_by, transform_up
 from argosy.sql.planner import plan
 
-PROPAGATED_OPERATORS = ("=", "<", "<=", ">", ">=", "in")
+PROPAGATED_OPERATORS = ("=", "<", "<=", ">", ">=", "in", "= any")
 
 
 def propagate_constants(root: plan.Node) -> plan.Node:
@@ -18,9 +18,9 @@ def propagate_constants(root: plan.Node) -> plan.Node:
 
 
 def _propagate(node: plan.Filter | plan.Join) -> plan.Node:
-    if isinstance(node, plan.Join) and node.kind != "inner":
+    if isinstance(node, plan.Join) and node.kind not in ("inner", "semi"):
         return node
-    known = dict.fromkeys(_known_conjuncts(node))
+    known = dict.fromkeys(_matching_conjuncts(node))
     pairs = [pair for conjunct in known if (pair := equated_fields(conjunct)) is not None]
     derived: list[Expression] = []
     # The loop also visits the predicates that it derives, so they propagate transitively.
@@ -39,11 +39,25 @@ def _propagate(node: plan.Filter | plan.Join) -> plan.Node:
 def _known_conjuncts(node: plan.Node) -> Iterator[Expression]:
     """Yield the conjuncts that filters and inner joins guarantee for all rows of `node`."""
     if isinstance(node, plan.Filter) or (isinstance(node, plan.Join) and node.kind == "inner"):
-        yield from split_conjuncts(node.condition)
-        for each in plan.children(node):
-            yield from _known_conjuncts(each)
+        yield from _matching_conjuncts(node)
     elif isinstance(node, plan.Join) and not node.full:
         yield from _known_conjuncts(node.left)
+        if node.kind == "semi":
+            yield from (each for each in split_conjuncts(node.condition) if is_bound_by(each, node.left))
+    elif isinstance(node, plan.Project):
+        pairs = zip(node.expressions, node.fields, strict=True)
+        renamed = {value: field for value, field in pairs if isinstance(value, Field) and value.type is field.type}
+        for conjunct in _known_conjuncts(node.source):
+            fields = list(nodes.referenced_fields(conjunct))
+            if len(fields) == 1 and fields[0] in renamed:
+                yield from filter(None, [_transfer_predicate(conjunct, fields[0], renamed[fields[0]])])
+
+
+def _matching_conjuncts(node: plan.Filter | plan.Join) -> Iterator[Expression]:
+    """Yield the conjuncts that hold for the rows, or the pairs of rows, that pass the condition of `node`."""
+    yield from split_conjuncts(node.condition)
+    for each in plan.children(node):
+        yield from _known_conjuncts(each)
 
 
 def implied_for_matches(join: plan.Join, conjuncts: Iterable[Expression]) -> list[Expression]:
@@ -64,6 +78,11 @@ def equated_fields(conjunct: Expression) -> tuple[Field, Field] | None:
 
 def _transfer_predicate(conjunct: Expression, field: Field, other: Field) -> Expression | None:
     """Rewrite a comparison of one of two equal fields with constants to use the other field, or return None."""
+    if isinstance(conjunct, Operation) and conjunct.name == "or":  # A list of parameters has this form.
+        branches = [branch for each in conjunct.arguments if (branch := _transfer_predicate(each, field, other))]
+        if len(branches) < len(conjunct.arguments) or len(nodes.referenced_fields(conjunct)) > 1:
+            return None
+        return replace(conjunct, arguments=tuple(branches), nullable=any(each.nullable for each in branches))
     if not isinstance(conjunct, Operation) or conjunct.name not in PROPAGATED_OPERATORS or nodes.is_volatile(conjunct):
         return None
     (old, *other_fields) = nodes.referenced_fields(conjunct) or (None,)
@@ -71,4 +90,5 @@ def _transfer_predicate(conjunct: Expression, field: Field, other: Field) -> Exp
         return None
     new = other if old is field else field
     arguments = tuple(new if each is old else each for each in conjunct.arguments)
-    return replace(conjunct, arguments=arguments, nullable=any(each.nullable for each in arguments))
+    nullable = not conjunct.strict or any(each.nullable for each in arguments)
+    return replace(conjunct, arguments=arguments, nullable=nullable)

@@ -16,8 +16,10 @@ from argosy.sql.optimizer.constant_propagation import implied_for_matches
 from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import is_bound_by, original_value, transform_up
 from argosy.sql.planner import plan
+from argosy.sql.planner.stored.indexes import bind_index_expressions
 
 COPIED_KEYS_MAX = 64  # A condition with more uses of computed group keys stays, or each grouping could multiply it.
+TRUE = Constant(True, Type.BOOLEAN)
 Conjuncts = tuple[Expression, ...]
 
 
@@ -52,11 +54,25 @@ def fold(expression: Expression) -> Expression:
     arguments = tuple(map(fold, expression.arguments))
     folded = expression if all(map(is_, arguments, expression.arguments)) else replace(expression, arguments=arguments)
     if folded.volatile or not all(isinstance(each, Constant) for each in folded.arguments):
-        return folded
+        return _fold_logic(folded) if folded.name in ("and", "or") and folded.function is None else folded
     try:
         return Constant(compile_scalar(folded)(()), folded.type)
     except SqlError:
         return folded
+
+
+def _fold_logic(logic: Operation) -> Expression:
+    """Remove the operands TRUE and FALSE from an AND or an OR. One that decides the result replaces all others."""
+    decisive = Constant(logic.name == "or", Type.BOOLEAN)
+    if decisive in logic.arguments and not nodes.is_volatile(logic):
+        return decisive
+    neutral = Constant(not decisive.value, Type.BOOLEAN)
+    operands = tuple(each for each in logic.arguments if each != neutral)
+    if len(operands) == len(logic.arguments):
+        return logic
+    return (
+        operands[0] if len(operands) == 1 and operands[0].type is Type.BOOLEAN else replace(logic, arguments=operands)
+    )
 
 
 def push_filters(root: plan.Node) -> plan.Node:
@@ -127,6 +143,7 @@ def _fixed_queries(node: plan.Node) -> dict[Expression, Expression]:
 
 def push_conjuncts(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
     """Return `node` filtered by `conjuncts`, each of which is evaluated as early as possible."""
+    conjuncts = tuple(each for each in conjuncts if each != TRUE)
     if not conjuncts:
         return node
     movable, pinned = split_movable(conjuncts)
@@ -145,7 +162,7 @@ def push_conjuncts(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
         case plan.Distinct() | plan.Sort() | plan.Lock(limit=None, offset=None):
             return replace(node, source=push_conjuncts(node.source, conjuncts))
         case plan.Project():
-            return _push_through(node, conjuncts, trivial_outputs(node))
+            return _push_through(node, conjuncts, trivial_outputs(node) | _indexed_outputs(node, conjuncts))
         case plan.GroupBy() if node.keys:
             keys = zip(node.fields, node.keys, strict=False)
             return _push_through(node, conjuncts, {field: key for field, key in keys if not nodes.is_volatile(key)})
@@ -156,6 +173,27 @@ def push_conjuncts(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
         case plan.SetOperation():
             return _push_into_operands(node, conjuncts)
     return plan.with_filter(node, conjoin(*conjuncts))
+
+
+def _indexed_outputs(node: plan.Project, conjuncts: Conjuncts) -> dict[Expression, Expression]:
+    """Return the tested outputs that an index holds. Any other might fail for a row that its query has filtered out."""
+    tested = nodes.referenced_fields(*conjuncts)
+    pairs = zip(node.fields, node.expressions, strict=True)
+    return {
+        field: value
+        for field, value in pairs
+        if field in tested and isinstance(value, Operation) and _is_indexed(value, node.source)
+    }
+
+
+def _is_indexed(value: Expression, node: plan.Node) -> bool:
+    match node:
+        case plan.Scan():
+            complete = (each for each in node.table.indexes if not (each.predicate or each.building or each.is_inert))
+            return any(value in map(fold, bind_index_expressions(each, node.all_fields)) for each in complete)
+        case plan.Project():
+            return _is_indexed(nodes.substitute(value, trivial_outputs(node).get), node.source)
+    return any(_is_indexed(value, each) for each in plan.children(node) if is_bound_by(value, each))
 
 
 def _push_into_join(node: plan.Join, conjuncts: Conjuncts) -> plan.Node:

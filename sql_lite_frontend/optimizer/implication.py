@@ -16,7 +16,7 @@ COMPARISONS = {
     ">": operator.gt,
     ">=": operator.ge,
 }
-STRICT_TESTS = (*COMPARISONS, "like", "@>", "<@", "&&", "?", "?|", "?&", "@@")
+STRICT_TESTS = (*COMPARISONS, "like", "ilike", "@>", "<@", "&&", "?", "?|", "?&", "@@")
 COMMUTED = {"=": "=", "<>": "<>", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
@@ -40,7 +40,7 @@ def _implies_term(known: Expression, wanted: Expression) -> bool:
     if _is(known, "or"):
         return all(implies(branch, wanted) for branch in _arguments(known))
     if _is(wanted, "not") and _is(test := _arguments(wanted)[0], "is_null"):
-        operands = _arguments(known) if _is(known, *STRICT_TESTS) else _arguments(known)[: _is(known, "in")]
+        operands = _arguments(known) if _is(known, *STRICT_TESTS) else _arguments(known)[: _is(known, "in", "= any")]
         return _arguments(test)[0] in operands
     return _implies_comparison(known, wanted)
 

@@ -4,6 +4,8 @@ from collections.abc import Callable, Sequence
 from math import prod
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.base.values import ilike, like, like_literals
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Operation, split_conjuncts
 from argosy.sql.optimizer.filter_pushdown import fold
@@ -35,9 +37,14 @@ def inverted_lookups(scan: plan.Scan) -> list[plan.InvertedLookup]:
 
 def _term_test(conjunct: Expression, index: Index, keys: Sequence[Expression]) -> plan.TermTest | None:
     """Return the conjunct as a test of one of the index's keys, or None if it is not one."""
-    if not isinstance(conjunct, Operation) or len(conjunct.arguments) != 2 or nodes.is_volatile(conjunct):
+    if not isinstance(conjunct, Operation) or nodes.is_volatile(conjunct):
         return None
-    tested, operand = conjunct.arguments
+    arguments = conjunct.arguments
+    if conjunct.function in (like, ilike):
+        arguments = arguments[0], fold(Operation("literals of", arguments[1:], Type.TEXT, True, _without_escapes))
+    if len(arguments) != 2:
+        return None
+    tested, operand = arguments
     operator = OPERATORS_OF_FUNCTIONS.get(conjunct.name, conjunct.name)
     if operator in COMMUTED and nodes.referenced_fields(operand):
         tested, operand = operand, tested
@@ -50,6 +57,11 @@ def _term_test(conjunct: Expression, index: Index, keys: Sequence[Expression]) -
         if name and operator in OPERATOR_CLASSES[name].queries and keys[offset] == tested:
             return plan.TermTest(offset, operator, operand)
     return None
+
+
+def _without_escapes(pattern: str, escape: str = "") -> str:
+    """Return a pattern with only the wildcard `%`, which matches all that the given one does."""
+    return "%".join(like_literals(pattern, escape))
 
 
 def lookup_share(

@@ -64,17 +64,17 @@ def keeps_each_row_once(join: plan.Join) -> bool:
     """Return whether a join has exactly one row for each left row, and no effects."""
     pairs, _ = split_join_keys(split_conjuncts(join.condition), join.right)
     keys = {right for left, right in pairs if left.type is right.type}
-    return join.kind == "left" and _is_unique(join.right, keys) and not plan.is_volatile((join.right, join.condition))
+    return join.kind == "left" and is_unique(join.right, keys) and not plan.is_volatile((join.right, join.condition))
 
 
-def _is_unique(node: plan.Node, keys: Set[Expression]) -> bool:
+def is_unique(node: plan.Node, keys: Set[Expression]) -> bool:
     """Return whether at most one row has any given values, other than NULL, for `keys`."""
     match node:
         case plan.Scan():
             return node.has_unique_key(keys | fixed_values(node.condition).keys())
         case plan.Project():
             pairs = zip(node.fields, node.expressions, strict=True)
-            return _is_unique(node.source, {value for field, value in pairs if field in keys})
+            return is_unique(node.source, {value for field, value in pairs if field in keys})
         case plan.GroupBy():
             return keys >= set(node.fields[: len(node.keys)])
         case plan.Distinct():
@@ -82,5 +82,5 @@ def _is_unique(node: plan.Node, keys: Set[Expression]) -> bool:
         case plan.DistinctOn():
             return keys >= set(node.keys)
         case plan.Filter() | plan.Sort() | plan.Limit():
-            return _is_unique(node.source, keys)
+            return is_unique(node.source, keys)
     return False

@@ -1,4 +1,4 @@
-"""The rule that turns EXISTS, IN and their negations into semi-joins and anti-joins.
+"""The rule that turns EXISTS, IN and their negations into semi-joins and anti-joins, and LATERAL into a join.
 
 It applies to a conjunct of a filter, where NULL and false have the same effect. The subquery must not be volatile, and
 may use the outer row only in conditions that can move up into the join. A join evaluates the subquery's expressions
@@ -13,7 +13,8 @@ from typing import NamedTuple
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, conjoin, split_conjuncts
 from argosy.sql.optimizer.conditions import can_reject, equality, split_join_keys
-from argosy.sql.optimizer.filter_pushdown import fold
+from argosy.sql.optimizer.filter_pushdown import fold, push_filters
+from argosy.sql.optimizer.outer_joins import is_unique
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 
@@ -34,7 +35,8 @@ def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node]) -> p
     Those stay where they are in any part of the plan that runs repeatedly.
     """
     if isinstance(node, plan.Correlated):
-        return replace(node, source=join_subqueries(node.source, uncorrelated), query=join_subqueries(node.query, {}))
+        node = replace(node, source=join_subqueries(node.source, uncorrelated), query=join_subqueries(node.query, {}))
+        return (isinstance(node, plan.Lateral) and _flatten(node)) or node
     if isinstance(node, plan.Project):
         return _project_from(node, join_subqueries(node.source, uncorrelated))
     node = map_children(
@@ -79,7 +81,7 @@ def _as_test(conjunct: Expression, is_negated: bool = False) -> _Test | None:
 
 
 def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node]) -> plan.Node | None:
-    """Return `source` with a join in place of the test, or None if there is no join with a key."""
+    """Return `source` with a join in place of the test, or None if there is no useful one."""
     applies: list[plan.Apply] = []
     while isinstance(source, plan.Apply):
         applies.append(source)
@@ -95,21 +97,47 @@ def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node])
     if test.is_negated and any(each.nullable for each in comparisons):  # NULL matches too, which no join key does.
         return None
     right, pulled = _pull_up(_as_set(query) if test.operands else _without_outputs(query), outer)
-    if own and any(map(can_reject, plan.operations_in((right, *pulled)))):
+    conjuncts = [_with_outer_values(each, outer) for each in (*pulled, *comparisons)]
+    kind = _join_kind(test, right, conjuncts)
+    if kind is None or plan.uses_parameters(right, outer):
         return None
-    conjuncts = [
-        nodes.substitute(each, lambda part: outer.get(part.position) if isinstance(part, Parameter) else None)
-        for each in (*pulled, *comparisons)
-    ]
-    if plan.uses_parameters(right, outer) or not split_join_keys(conjuncts, right)[0]:
+    moved = pulled[1:] if kind == "inner" else pulled  # With one right row, the first sees the same rows as before.
+    if own and any(map(can_reject, plan.operations_in((right, *moved)))):
         return None
     if not nodes.referenced_fields(*conjuncts).keys() <= {*source.fields, *right.fields}:
         return None
     right = join_subqueries(right, uncorrelated) if own and uncorrelated else right
-    source = plan.Join(source, right, "anti" if test.is_negated else "semi", conjoin(*conjuncts))
+    source = plan.Join(source, right, kind, conjoin(*conjuncts))
     for each in reversed(applies):
         source = source if each is own else replace(each, source=source)
     return source
+
+
+def _join_kind(test: _Test, right: plan.Node, conjuncts: list[Expression]) -> plan.JoinKind | None:
+    """Return the join for a test. Without a key, a single right row can still lead to an index, such as a GIN index."""
+    if split_join_keys(conjuncts, right)[0]:
+        return "anti" if test.is_negated else "semi"
+    is_joined = any(not nodes.referenced_fields(each).keys().isdisjoint(right.fields) for each in conjuncts[:1])
+    return "inner" if is_joined and not test.is_negated and is_unique(push_filters(right), set()) else None
+
+
+def _flatten(node: plan.Lateral) -> plan.Node | None:
+    """Return a join with a key in place of a lateral query that only filters and projects, or else None."""
+    query = node.query
+    if plan.is_volatile(node) or plan.work_tables_read(query) or plan.contains(query, plan.SystemScan):
+        return None
+    outer = dict(zip(node.positions, node.arguments, strict=True))
+    right, pulled = _pull_up(query, outer)
+    if plan.uses_parameters(right, outer) or any(map(can_reject, plan.operations_in((right, *pulled)))):
+        return None
+    conjuncts = [_with_outer_values(each, outer) for each in pulled]
+    if _is_sorted(node.source) or _is_sorted(query) or not split_join_keys(conjuncts, right)[0]:
+        return None
+    return plan.Join(node.source, right, "left" if node.outer else "inner", conjoin(*conjuncts))
+
+
+def _with_outer_values(conjunct: Expression, outer: Mapping[int, Expression]) -> Expression:
+    return nodes.substitute(conjunct, lambda part: outer.get(part.position) if isinstance(part, Parameter) else None)
 
 
 def _as_set(query: plan.Node) -> plan.Node:

@@ -5,9 +5,10 @@ from dataclasses import dataclass, field
 from enum import IntEnum, auto
 from typing import Any
 
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.ast import Explain, Parameter
@@ -108,6 +109,7 @@ class CachedStatement:
     is_verbatim: bool = False
     only_version: bytes | None = None  # Under any other catalog version, execution raises `OtherVersion`.
     for_client: bool = True  # Otherwise stored code gets the rows, and they must not be converted for display.
+    packed: "PackedList | None" = None  # the statement that runs in this one's place
     kind: Kind = field(init=False)
     identity: Hashable = field(init=False)
 
@@ -122,6 +124,19 @@ class CachedStatement:
         if isinstance(self.statement, Explain) and not self.statement.analyze and not params:
             return ()
         return self.param_spec.to_positional(params)
+
+
+@dataclass(frozen=True, slots=True)
+class PackedList:
+    """A statement in which one array stands for the parameters at `positions` of another."""
+
+    parsed: CachedStatement
+    positions: range
+
+    def pack(self, params: Row) -> Row:
+        """Return the values for this statement, given those for the other."""
+        start, stop = self.positions.start, self.positions.stop
+        return (*params[:start], Array(params[start:stop]), *params[stop:])
 
 
 def _is_sequence(params: object) -> bool:

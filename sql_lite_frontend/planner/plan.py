@@ -25,6 +25,8 @@ NULL = Constant(None, Type.NULL)  # As a value of a span, it selects the rows in
 # The name of the operation that represents all values of an IN subquery, or all elements of an array, in a span.
 NORMALIZED = "normalized"  # the operation that applies `DataType.normalizer`
 SUBQUERY_VALUES = "all of"
+PREFIX = "prefix of"  # the lower bound from a LIKE pattern that is not constant
+PREFIX_END = "end of prefix of"  # its upper bound, whose NULL means that there is none
 
 
 @dataclass(frozen=True, slots=True)

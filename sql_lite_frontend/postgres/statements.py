@@ -1,6 +1,7 @@
 """Prepared statements. They are planned before any parameter has a value, which gives their types."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from weakref import ref
 
@@ -17,6 +18,7 @@ from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.statement import Planned, Statement
 from argosy.sql.parser.utility.postgres_ast import DeclareCursor
 from argosy.sql.postgres.errors import result_type_changed
+from argosy.sql.postgres.lists import pack_list, unpacked_types
 from argosy.sql.session.planning import PLANNED_STATEMENTS, plan_ahead, with_inferred_types
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
@@ -103,8 +105,17 @@ def describe_plan(prepared: Prepared, engine: EngineResources, state: Transactio
     parsed, schema = prepared.parsed, (yield from state.current_schema())
     statement = planned_part(parsed.statement)
     planned = parsed if statement is parsed.statement else replace(parsed, statement=statement)
-    compiled = yield from plan_ahead(planned, schema, state)
-    prepared.parsed = with_inferred_types(parsed, compiled)
+    compiled = None
+    if planned is parsed and (packed := pack_list(parsed)):
+        with suppress(SqlError):  # The statement as it is written either works, or gives the better message.
+            compiled = yield from plan_ahead(packed.parsed, schema, state)
+            packed = replace(packed, parsed=with_inferred_types(packed.parsed, compiled))
+            prepared.parsed = replace(
+                parsed, param_types=unpacked_types(packed, prepared.parameter_types), packed=packed
+            )
+    if compiled is None:
+        compiled = yield from plan_ahead(planned, schema, state)
+        prepared.parsed = with_inferred_types(parsed, compiled)
     if statement is parsed.statement and (compiled.prepared.columns or isinstance(statement, ast.Query)):
         prepared.columns, prepared.column_types = compiled.prepared.columns, compiled.column_types
 

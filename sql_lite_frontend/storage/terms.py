@@ -10,7 +10,7 @@ from hashlib import blake2b
 from itertools import product, zip_longest
 from typing import NamedTuple
 
-from argosy.node.protocol.versions import PLANS_VERSION, TEXT_SEARCH_VERSION
+from argosy.node.protocol.versions import PLANS_VERSION, TEXT_SEARCH_VERSION, TRIGRAMS_VERSION
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.keys import END, encode_bytes, encode_integer, encode_string
@@ -27,6 +27,8 @@ TERM_HEAD_BYTES = 64  # A longer term keeps this many bytes, followed by a diges
 TERM_DIGEST_BYTES = 8
 DISJUNCTION_TERMS_MAX = 64  # The sets for an OR end when they have this many terms, each of which costs a read.
 _PREFIX_MARK = b"\xff"  # In a query of lexemes, it follows a prefix. UTF-8 does not have this byte.
+PATTERN_TRIGRAMS_MAX = 16  # More of a pattern's trigrams would cost more reads than they save.
+_TEXT_EDGE = "\0"
 _EMPTY_ARRAY = b""
 _KEY_TAG = b"?"  # No encoded value starts with this byte.
 
@@ -42,6 +44,7 @@ class OperatorClass(NamedTuple):
     queries: Mapping[str, Callable[[Value], TermQuery]]
     since: int = PLANS_VERSION  # the cluster version from which an index can have its terms
     has_prefixes: bool = False
+    is_default: bool = True
 
 
 def _shorten(term: bytes) -> bytes:
@@ -115,6 +118,23 @@ def _join_queries(node: queries.Connective, left: TermQuery, right: TermQuery) -
     return sets
 
 
+def _trigrams(text: str) -> list[bytes]:
+    """Return each run of three characters. All characters that ILIKE takes for equal have one form."""
+    folded = text.lower() if text.isascii() else "".join([each.lower()[0].upper()[0].lower()[0] for each in text])
+    runs = dict.fromkeys([folded[start : start + 3] for start in range(len(folded) - 2)])
+    return [each.encode(errors="surrogatepass") for each in runs]
+
+
+def _with_edges(text: str) -> str:
+    return 2 * _TEXT_EDGE + text + _TEXT_EDGE
+
+
+def _pattern_query(pattern: str) -> TermQuery:
+    """Require the trigrams of a pattern in which each `%`, and nothing else, is a wildcard."""
+    trigrams = [trigram for literal in _with_edges(pattern).split("%") for trigram in _trigrams(literal)]
+    return _all_of(trigrams[:: -1 - len(trigrams) // PATTERN_TRIGRAMS_MAX])
+
+
 # The first class that accepts a type is its default.
 OPERATOR_CLASSES = {
     "array_ops": OperatorClass(
@@ -148,6 +168,13 @@ OPERATOR_CLASSES = {
         has_prefixes=True,
         since=TEXT_SEARCH_VERSION,
     ),
+    "gin_trgm_ops": OperatorClass(
+        accepts=lambda kind: kind is Type.TEXT,
+        terms=lambda text: _trigrams(_with_edges(text)),
+        queries={"like": _pattern_query, "ilike": _pattern_query},
+        since=TRIGRAMS_VERSION,
+        is_default=False,
+    ),
 }
 
 
@@ -158,14 +185,16 @@ def supported_classes(table: Table, index: Index) -> tuple[str, ...]:
     classes = []
     for position, declared in zip_longest(index.columns, index.operator_classes):
         kind = table.key_column(index, position).type
-        names = (name for name, each in OPERATOR_CLASSES.items() if each.accepts(kind))
+        names = (
+            name for name, each in OPERATOR_CLASSES.items() if each.accepts(kind) and (declared or each.is_default)
+        )
         classes.append(next((name for name in names if not declared or name == declared), ""))
     return tuple(classes) if any(classes) else ()
 
 
 def is_unbuilt(table: Table, index: Index) -> bool:
-    """Return whether a GIN index has no entries, although REINDEX could give it some."""
-    return index.is_inert and bool(supported_classes(table, index))
+    """Return whether a key of a GIN index has no entries, although REINDEX could give it some."""
+    return supported_classes(table, index) not in ((), index.term_classes)
 
 
 def _stored_terms(offset: int, terms: Iterable[bytes]) -> set[bytes]:

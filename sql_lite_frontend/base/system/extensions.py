@@ -21,7 +21,7 @@ TRIGRAM_THRESHOLDS = {
 }
 EXTENSIONS = {
     "pg_stat_statements": Extension(16393, "1.11", "statistics of statements in all nodes", OPERATIONS_VERSION),
-    "pg_trgm": Extension(16394, "1.6", "similarity of texts, without indexes", APPLICATIONS_VERSION),
+    "pg_trgm": Extension(16394, "1.6", "similarity of texts, and indexes for LIKE", APPLICATIONS_VERSION),
     "pgcrypto": Extension(16390, "1.3", "digest, hmac, gen_random_bytes and gen_random_uuid"),
     "plpgsql": Extension(16391, "1.0", "PL/pgSQL procedural language"),
     "uuid-ossp": Extension(16392, "1.1", "UUIDs of versions 3, 4 and 5"),

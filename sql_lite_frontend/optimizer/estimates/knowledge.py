@@ -69,6 +69,16 @@ class Knowledge:
             self.measures[key] = partial(_evaluate, rows, list(map(_reader, operands)))
         return None if self._values is None else self.measures[key](self._values)
 
+    def is_set(self, value: Expression) -> bool | None:
+        """Return whether a value that uses no field is neither NULL nor false, or None if that is not known."""
+        rows = self.measure(bool, (value,), lambda each: UNKNOWN_TABLE.rows * bool(each))
+        return None if rows is None else bool(rows)
+
+    def can_pass(self, condition: Expression | None) -> bool:
+        """Return False if the present values make a condition fail for every row, as they may `$1 IS NULL`."""
+        part = nodes.one_time_part(condition)
+        return part is None or self.is_set(part) is not False
+
     def _is_known_at_start(self, expression: Expression) -> bool:
         return not nodes.is_volatile(expression) and not any(
             isinstance(each, Field)

@@ -100,7 +100,7 @@ class Selectivity:
         for conjunct in conjuncts:
             comparison = as_comparison(conjunct)
             is_bound = comparison is not None and comparison.operator != "="
-            bounds = [comparison] if comparison and is_bound else like_bounds(conjunct)
+            bounds = [comparison] if comparison and is_bound else self._like_bounds(conjunct)
             for each in bounds:
                 ranges.setdefault(each.operand, {}).setdefault(each.operator[0], each)
             if not bounds:
@@ -109,6 +109,10 @@ class Selectivity:
             low, high = (each and plan.Bound(each.value, "=" in each.operator) for each in map(ends.get, "><"))
             share *= self.between(operand, low, high)
         return share
+
+    def _like_bounds(self, conjunct: Expression) -> list[Comparison]:
+        bounds = like_bounds(conjunct)
+        return bounds if bounds and self._knowledge.is_set(bounds[-1].value) else []
 
     def _of(self, condition: Expression) -> float:
         if not nodes.referenced_fields(condition):
@@ -120,7 +124,9 @@ class Selectivity:
             case "and" | "is_true":
                 return self.of_all(condition.arguments)
             case "or":
-                return 1 - prod(1 - self.of_all((each,)) for each in condition.arguments)
+                return 1 - prod(
+                    1 - self.of_all((each,)) for each in condition.arguments if self._knowledge.can_pass(each)
+                )
             case "not" | "is_false":
                 return 1 - self.of_all((first,))
             case "is_null":

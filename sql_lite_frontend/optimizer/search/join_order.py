@@ -89,7 +89,7 @@ class _OrderSearch:
                 if candidate.cost.at(share) < rival.cost.at(share) - NEGLIGIBLE_WORK:
                     best[candidate.joined] = candidate
             plans = list(best.values())
-        return [Path(each.build(), each.cost) for each in plans]
+        return [Path(plan.with_filter(each.build(), conjoin(*self._graph.constant)), each.cost) for each in plans]
 
     def _start(self, number: int) -> _Partial | None:
         graph = self._graph
@@ -101,7 +101,7 @@ class _OrderSearch:
         if node is None or not goal.uses_only(node.fields) or not (path := self._search.sorted_early(node, goal)):
             return None
         own = graph.conditions(0, number)[0] if first.kind == "inner" else ()
-        build = partial(plan.with_filter, path.node, conjoin(*graph.constant, *own))
+        build = partial(plan.with_filter, path.node, conjoin(*own))
         return _Partial(1 << number, self._search.estimator.rows(node), path.cost, build)
 
     def _extend(self, left: _Partial) -> Iterator[_Partial]:

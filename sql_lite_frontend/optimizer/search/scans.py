@@ -9,8 +9,8 @@ from argosy.sql.base.limits import KEYS_MAX, SPANS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import fixed_values, is_null, negation
-from argosy.sql.optimizer.disjunctions import branches_of
+from argosy.sql.optimizer.conditions import as_comparison, fixed_values, is_null, is_pattern_bound, negation
+from argosy.sql.optimizer.disjunctions import Branches, branches_of
 from argosy.sql.optimizer.estimates import cost
 from argosy.sql.optimizer.estimates.cost import Cost
 from argosy.sql.optimizer.estimates.rows import Estimator
@@ -25,6 +25,7 @@ from argosy.sql.planner.stored.indexes import bind_index_predicate
 from argosy.sql.storage.descriptors import Index
 
 UNION_BRANCHES_MAX = 256
+SHORT_LIST_VALUES = 8
 FIRST_PAGE_MARGIN = 1.2
 
 
@@ -40,7 +41,7 @@ def scan_paths(search: Search, scan: plan.Scan, goal: Goal) -> Iterator[Path]:
     """Yield the ways to read the rows of a scan in the order of `goal`."""
     candidates = []
     for index in usable_indexes(scan):
-        candidate = constrain(scan, index)
+        candidate = _without_idle_bounds(search, constrain(scan, index))
         if candidate.is_point and candidate.span.is_single:  # Nothing is better, and one row has every order.
             yield Path(candidate, Cost(first=cost.ROUND_TRIP * (1 if candidate.is_covering else 2)))
             return
@@ -58,6 +59,17 @@ def scan_paths(search: Search, scan: plan.Scan, goal: Goal) -> Iterator[Path]:
         for keys in _key_sets(search, scan):
             work = Cost(first=2 * cost.ROUND_TRIP + keys.work, rest=keys.rows * fetch_cost(search.estimator, scan))
             yield Path(replace(whole, key_sources=keys.sources), work)
+
+
+def _without_idle_bounds(search: Search, scan: plan.Scan) -> plan.Scan:
+    """Return a scan without the bounds from a LIKE pattern whose present value has no prefix."""
+    span = scan.span
+    for side, bound in ("low", span.low), ("high", span.high):
+        if bound and is_pattern_bound(bound.value):
+            search.has_chosen = True
+            if not search.estimator.knowledge.is_set(bound.value):
+                span = replace(span, low=None) if side == "low" else replace(span, high=None)
+    return scan if span is scan.span else replace(scan, span=span)
 
 
 def _expecting(node: plan.Node, entries: float) -> plan.Node:
@@ -193,16 +205,30 @@ def _key_sets(search: Search, scan: plan.Scan) -> Iterator[_Keys]:
     disjunctions = [branches for each in conjuncts if len(branches := branches_of(each)) > 1]
     others = [each for each in conjuncts if len(branches_of(each)) == 1]
     for branches in disjunctions:
-        if len(branches) > UNION_BRANCHES_MAX:
+        if len(branches) > UNION_BRANCHES_MAX or _is_list(branches):
             continue
         parts = []
         for branch in branches:
-            if (part := _cheapest_keys(search, replace(scan, condition=conjoin(*branch, *others)))) is None:
+            source = replace(scan, condition=conjoin(*branch, *others))
+            if nodes.one_time_part(conjoin(*branch)):
+                search.has_chosen = True  # Other values of the parameters may need another plan.
+            if not search.estimator.knowledge.can_pass(conjoin(*branch)):
+                parts.append(_Keys((source,), rows=0.0, work=0.0))  # It reads the table only if it has to.
+                continue
+            if (part := _cheapest_keys(search, source)) is None:
                 break
             parts.append(part)
         else:
             sources = tuple(source for each in parts for source in each.sources)
             yield _Keys(sources, sum(each.rows for each in parts), sum(each.work for each in parts))
+
+
+def _is_list(branches: Branches) -> bool:
+    """Return whether an OR is a long list of values for one column, which becomes the spans of one scan."""
+    if len(branches) <= SHORT_LIST_VALUES or any(len(each) > 1 for each in branches):
+        return False
+    tests = {comparison and comparison[:2] for comparison in (as_comparison(each) for (each,) in branches)}
+    return len(tests) == 1 and any(each and each[1] == "=" for each in tests)
 
 
 def _cheapest_keys(search: Search, scan: plan.Scan) -> _Keys | None:
@@ -211,7 +237,7 @@ def _cheapest_keys(search: Search, scan: plan.Scan) -> _Keys | None:
     search.effort += 1
     candidates = list(_key_sets(search, scan))
     for index in usable_indexes(scan):
-        source = constrain(scan, index)
+        source = _without_idle_bounds(search, constrain(scan, index))
         if not source.span.is_full or index.predicate:
             entries = _entries(search.estimator, source)
             candidates.append(entries._replace(work=entries.work + entries.rows * cost.ROW))

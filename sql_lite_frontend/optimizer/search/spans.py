@@ -7,7 +7,7 @@ predicate.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from decimal import Decimal
-from itertools import chain
+from itertools import chain, takewhile
 from math import prod
 
 from argosy.sql.base.arrays import Array
@@ -22,7 +22,7 @@ from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import InSet, unwrap_subquery_result
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import as_comparison, is_null, like_bounds, negation
+from argosy.sql.optimizer.conditions import as_comparison, is_null, is_pattern_bound, like_bounds, negation
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.implication import implies
 from argosy.sql.planner import plan
@@ -190,8 +190,8 @@ def _equality_values(conjunct: Expression, field: Field) -> tuple[Expression, ..
     if not isinstance(conjunct, Operation):
         return ()
     if conjunct.name == "or":
-        branch_values = [_equality_values(each, field) for each in conjunct.arguments]
-        return tuple(chain.from_iterable(branch_values)) if all(branch_values) else ()
+        branch_values = list(takewhile(bool, (_equality_values(each, field) for each in conjunct.arguments)))
+        return tuple(chain.from_iterable(branch_values)) if len(branch_values) == len(conjunct.arguments) else ()
     if conjunct.name == "=":
         return tuple(value for _, value, _ in _comparisons((conjunct,), field))
     return _listed_values(conjunct, field) if conjunct.arguments and conjunct.arguments[0] is field else ()
@@ -246,7 +246,8 @@ def _comparisons(conjuncts: Iterable[Expression], field: Field) -> list[tuple[st
         for operand, name, exact in filter(None, (as_comparison(conjunct), *like_bounds(conjunct))):
             if operand is field and (value := _coerce_to_field(exact, field)) is not None:
                 comparisons.append((name if value is exact else name[0] + "=" * (name != "="), value, conjunct))
-    return comparisons
+    # A pattern that is not constant may give no bound at all, so any other comparison is better.
+    return sorted(comparisons, key=lambda each: is_pattern_bound(each[1]))
 
 
 def _coerce_to_field(value: Expression, field: Field) -> Expression | None:

@@ -1,5 +1,6 @@
 """Binding of `value operator ANY (array)` and `value operator ALL (array)`."""
 
+from dataclasses import replace
 from functools import partial
 
 from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
@@ -7,7 +8,8 @@ from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, named_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
 from argosy.sql.functions.arrays.elements import equals_any, quantify
 from argosy.sql.planner.arrays.operands import computed_once, element_of, map_elements, to_function
 from argosy.sql.planner.binding.argosy_operations import COMPARISONS
@@ -61,6 +63,20 @@ def _membership(value: Expression, array: Expression, site: Site) -> Expression:
     return Operation("= any", operands, Type.BOOLEAN, True, equals_any, strict=False)
 
 
+def _in_array(args: Arguments, site: Site) -> Expression:
+    """Bind a list of which one item is left, whose parameter holds an array (sql_lite_frontend/postgres/lists.py)."""
+    column, item = args
+    match bind_postgres_call("in", (column, item, item), replace(site, name="in")):
+        case Operation("or", (Operation("=", (value, converted)), _)) if not converted.type.element:
+            listed = {each for each in nodes.walk(converted) if isinstance(each, Parameter) and not each.name}
+            if len(listed) == 1 and not (parameter := listed.pop()).type.element and not nodes.is_volatile(converted):
+                element = Field("", parameter.type, True, declared=parameter.declared)
+                body = nodes.substitute(converted, lambda part: element if part == parameter else None)
+                array = map_elements(Parameter(parameter.position, parameter.type.array, False), element, body)
+                return Operation("= any", (value, computed_once(array)), Type.BOOLEAN, True, equals_any, strict=False)
+    raise SqlError("0A000", "cached plan must not change the type of an IN list", hint="prepare the statement again")
+
+
 def _quantified(args: Arguments, site: Site) -> Expression:
     name, (operator, quantifier) = site.name, site.name.split()
     site = Site("=" if name == "<> all" else operator, site.location, site.source)
@@ -79,6 +95,7 @@ def _quantified(args: Arguments, site: Site) -> Expression:
 
 
 FUNCTIONS = (
+    form(_in_array, "in array"),
     form(_quantified, *(f"{operator} {quantifier}" for operator in OPERATORS for quantifier in ("any", "all"))),
     form(_quantified, "@@ any", "@@ all", since=TEXT_SEARCH_VERSION),
 )

@@ -25,8 +25,10 @@ def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[In
         raise SqlError("0A000", f"a {index.method} index cannot be hash-sharded", hint="leave out bucket_count")
     yield from require_storable(context, index)
     if classes := supported_classes(table, index):
-        can_build = yield from has_cluster_version(context.transaction.database, _terms_version(classes), 0.0)
-        return replace(index, term_classes=classes if can_build else ())
+        for name in filter(None, classes):
+            if not (yield from has_cluster_version(context.transaction.database, OPERATOR_CLASSES[name].since, 0.0)):
+                classes = tuple("" if each == name else each for each in classes)
+        return replace(index, term_classes=classes if any(classes) else ())
     if index.method:
         return replace(index, term_classes=())
     if not (context.rules.normalizes_keys or index.normalized):

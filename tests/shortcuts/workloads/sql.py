@@ -3,6 +3,7 @@
 import json
 import sys
 from io import StringIO
+from itertools import cycle
 from types import SimpleNamespace
 
 import pytest
@@ -54,6 +55,18 @@ def embedded_selects(lab):
 
 def literal_selects(lab):
     return lambda: [lab.tpch(f"SELECT n_name FROM nation WHERE n_nationkey = -{next(lab.numbers)}") for _ in range(10)]
+
+
+def new_lists(lab):
+    """Run queries whose IN lists differ in length."""
+    lengths = cycle(range(100, 500))
+
+    def query():
+        keys = range(1, next(lengths))
+        listed = ", ".join(f"${each}" for each in keys)
+        return lab.tpch(f"SELECT count(*) FROM nation WHERE n_nationkey IN ({listed})", *keys)
+
+    return query
 
 
 def new_statements(lab):

@@ -22,7 +22,7 @@ def scan_line(run, text):
         ("é%", ">= 'é' and k < 'ê'"),
         ("%b", None),
         ("", None),
-        ("a\ud7ff%", None),
+        ("a\ud7ff%", r">= 'a\ud7ff' and k < 'b'"),
         ("\U0010ffff%", None),
     ],
 )
@@ -33,6 +33,7 @@ def test_like_prefix_becomes_a_span(run, pattern, condition):
     text = f"SELECT k FROM s WHERE k LIKE '{pattern}'"
     assert scan_line(run, text) == ("scan s [all]" if condition is None else f"scan s [k {condition}]")
     assert run(text) == run("SELECT k FROM s WHERE k LIKE ?", (pattern,))
+    assert run(text) == run("SELECT k FROM s WHERE k || '' LIKE ?", (pattern,))
 
 
 def test_update_and_delete_use_an_index(table):

@@ -38,6 +38,7 @@ RESERVED_NAMES = frozenset(
         "or",
         "not",
         "in",
+        "in array",
         "case",
         "array",
         "subscript",

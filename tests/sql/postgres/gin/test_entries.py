@@ -125,7 +125,7 @@ def test_an_index_from_an_earlier_version_waits_for_reindex(pg, run, lookups, at
 
 
 def test_another_operator_class_is_only_recorded(pg, run):
-    pg("CREATE TABLE t (s text); CREATE INDEX i ON t USING gin (s gin_trgm_ops); INSERT INTO t VALUES ('a')")
+    pg("CREATE TABLE t (s text); CREATE INDEX i ON t USING gin (s); INSERT INTO t VALUES ('a')")
     pg("REINDEX TABLE t")
     assert ["only recorded" in each for each in pg.notices()] == [True]
     assert run.verify_indexes("t") == {"i": 0}

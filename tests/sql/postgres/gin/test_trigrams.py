@@ -1,0 +1,43 @@
+"""A trigram index finds every row that LIKE or ILIKE matches."""
+
+import re
+import sys
+from random import Random
+
+from argosy.node.protocol.versions import TRIGRAMS_VERSION
+from argosy.sql.storage.terms import OPERATOR_CLASSES
+
+
+def test_random_patterns_agree_with_a_scan(pg, run, lookups):
+    rng = Random(1)
+    texts = ["".join(rng.choices("aAb%_\\ßẞİiσςΣ", k=rng.randrange(7))) for _ in range(60)]
+    pg("CREATE TABLE t (id serial PRIMARY KEY, s varchar(9)); CREATE INDEX i ON t USING gin (s gin_trgm_ops)")
+    for each in [*texts, None]:
+        pg("INSERT INTO t (s) VALUES ($1)", each)
+    found = 0
+    for text in texts:
+        pattern = "".join(rng.choice(["%", "_", *[f"\\{each}", f"\\{each.swapcase()[0]}"] * 3]) for each in text)
+        for test in "LIKE $1", "ILIKE $1", "ILIKE $1 ESCAPE ''":
+            rows = pg(f"SELECT id FROM t WHERE s {test} ORDER BY id", pattern)
+            assert rows == pg(f"SELECT id FROM t WHERE s || '' {test} ORDER BY id", pattern), (test, pattern)
+            found += len(rows)
+    assert found > len(texts) and len(lookups) == 3 * len(texts)
+    assert run.verify_indexes("t")["i"] > len(texts)
+
+
+def test_characters_that_match_have_the_same_terms():
+    terms = OPERATOR_CLASSES["gin_trgm_ops"].terms
+    cased = "".join(each for each in map(chr, range(sys.maxunicode)) if each.lower() != each or each.upper() != each)
+    for each in cased:
+        assert all(terms(other) == terms(each) for other in re.findall(each, cased, re.IGNORECASE)), each
+
+
+def test_a_key_without_entries_is_not_read_until_it_is_built(pg, lookups, at_version):
+    with at_version(TRIGRAMS_VERSION - 1):
+        pg("CREATE TABLE t (s text, a int[]); CREATE INDEX i ON t USING gin (s gin_trgm_ops, a)")
+    pg("INSERT INTO t VALUES ('word', '{1}')")
+    search, unbuilt = "SELECT count(*) FROM t WHERE s LIKE '%ord'", "SELECT count(*) FROM pg_index WHERE indcheckxmin"
+    assert (pg.value(search), lookups, pg.value(unbuilt)) == (1, [], 1)
+    assert (pg.value("SELECT count(*) FROM t WHERE a @> '{1}'"), lookups) == (1, ["i"])
+    pg("REINDEX INDEX i")
+    assert (pg.value(search), lookups, pg.value(unbuilt)) == (1, ["i", "i"], 0)

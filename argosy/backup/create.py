@@ -72,8 +72,9 @@ def _add(database: KvDatabase, repository: Repository, staging: Staging, options
     backup_id = os.urandom(16).hex()
     hold = GcHold(database, backup_id)
     yield staging.open
-    previous: Manifest | None
-    number, previous = yield partial(_find_previous, repository, database.router.cluster.hex(), options.full)
+    find_previous = partial(_find_previous, repository, database.router.cluster.hex(), options.full)
+    found: tuple[int, Manifest | None] = yield find_previous
+    number, previous = found
     if previous is not None and not options.full and previous.timestamp == database.context.read_only_ts:
         return previous  # No writer has opened the directory since.
     try:

@@ -138,12 +138,11 @@ def build_store(
     versions = versions or VersionGate()
     outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
     make_range = _range_factory(router, resolver, locks, versions, outage, scale)
-    leader_task = _leader_task(controller, tracker, router)
 
-    def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
+    def make_machine(group_id: int, state: bytes, view: StateStorePort) -> StateMachine:
         if group_id != PD_GROUP_ID:
-            return make_range(group_id, view, replica_state)
-        catalog = ClusterCatalog(view, replica_state, leader_task, identity.node, wall_clock)
+            return make_range(group_id, view, state)
+        catalog = ClusterCatalog(view, state, _leader_task(controller, tracker, router), identity.node, wall_clock)
         return _configure_catalog(catalog, lambda: store, router, retention, silent_seconds, cold_seconds, relay_limits)
 
     services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}

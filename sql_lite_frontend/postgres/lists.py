@@ -86,7 +86,8 @@ def _common_type(types: tuple[TypeInfo, ...]) -> TypeInfo | None:
 
 def _shared_text(text: str, listed: list[ast.Parameter], remaining: list[ast.Parameter]) -> str:
     """Return the text under which the plan is cached, or an empty one. No statement has it, because it has a NUL."""
-    pieces, position = [], 0
+    pieces: list[str] = []
+    position = 0
     for each in sorted(set(remaining), key=lambda parameter: parameter.location):
         is_list = each == listed[0]
         written = _PARAMETER.match(text, (listed[-1] if is_list else each).location)

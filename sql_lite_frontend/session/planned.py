@@ -46,7 +46,8 @@ def execute_planned(
     A query of code that is not volatile reads through the `reader` of its caller.
     """
     if parsed.packed is not None:
-        parsed, params = parsed.packed.parsed, parsed.packed.pack(params)
+        params = parsed.packed.pack(params)
+        parsed = parsed.packed.parsed
     transaction = state.transaction
     cache_key = plan_key(parsed, params, state.session.settings)
     if not (transaction.loading or reader) and (pinned := state.catalog.pinned_schema(transaction.state)):

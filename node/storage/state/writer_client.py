@@ -143,7 +143,8 @@ class WriterClient:
         if not self._started:
             self._await_start(wait)
         self._set_blocking(wait)
-        alive = self._write()
+        self._write()  # A writer that has exited may have reported why, so its responses are read in any case.
+        alive = True
         while alive:
             try:
                 received = os.read(self._read_fd, READ_BYTES)
@@ -205,24 +206,21 @@ class WriterClient:
             self.unacked_bytes -= len(data)
             self.mapped_bytes -= len(data) if isinstance(data, memoryview) else 0
 
-    def _write(self) -> bool:
-        """Write as much queued data as the pipe takes. Returns False if the writer has exited."""
+    def _write(self) -> None:
+        """Write as much queued data as the pipe takes."""
         outgoing = self._outgoing
         while outgoing:
             buffers = [outgoing[position] for position in range(min(len(outgoing), BUFFERS_PER_WRITE))]
             try:
                 written = os.writev(self._write_fd, buffers)
-            except BlockingIOError:
-                return True
-            except BrokenPipeError:
-                return False
+            except (BlockingIOError, BrokenPipeError):
+                return
             while written:
                 first = outgoing.popleft()
                 if written < len(first):
                     outgoing.appendleft(memoryview(first)[written:])
                     break
                 written -= len(first)
-        return True
 
     def _restart(self) -> None:
         self._stop_writer()

@@ -6,8 +6,10 @@ from itertools import takewhile
 from math import prod
 
 from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
-from argosy.sql.base.rows import Value
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
@@ -37,6 +39,7 @@ from argosy.txn.protocol.programs import Declined
 
 # The partial aggregates from which each aggregate is computed.
 PARTIAL_AGGREGATES = {name: each.pushdown for name, each in PLANNED_AGGREGATES.items() if each.pushdown}
+ARRAY_VALUES_MAX = 256  # A program fixes the length of a list, so a shorter array is padded.
 PUSHED_SPANS_MAX = 8
 _JOIN_KEY_TYPES = (Type.INTEGER, Type.TEXT, Type.BLOB, Type.DATE, Uuid.storage)
 Partial = tuple[str, Expression | None]  # the name and the input of a partial aggregate
@@ -220,11 +223,20 @@ def _is_pushable(expression: Expression) -> bool:
     if name == "in":
         is_uniform = len({each.type for each in operands[1:]}) == 1 and len(operands) - 1 <= LIST_VALUES_MAX
         return is_uniform and all(isinstance(each, Constant) for each in operands[1:]) and _is_pushable(operands[0])
+    if name == "= any":
+        return operands[1].type.element is operands[0].type and _is_argument(operands[1]) and _is_pushable(operands[0])
     if name in LIKE_FUNCTIONS and not all(map(_is_short_pattern, operands[1:])):
         return False
     # The node must choose the very function that the client would call.
     allowed = None if expression.volatile else build_operation(program_name(expression), operands, expression.type)
     return allowed is not None and allowed.function is expression.function and all(map(_is_pushable, operands))
+
+
+def _as_list(array: Array | None) -> Row:
+    """Return an array as a program's list. The error for one that does not fit leaves the scan to the client."""
+    if array is None or not 0 < len(array.items) <= ARRAY_VALUES_MAX or None in array.members:
+        raise SqlError("0A000", "the ranges cannot search this array")
+    return (*array.items, *array.items[:1] * (ARRAY_VALUES_MAX - len(array.items)))
 
 
 def _portable(call: Operation) -> Operation:
@@ -305,6 +317,12 @@ class _NodeWriter:
             tested, *items = expression.arguments
             values = Constant(tuple(each.value for each in items if isinstance(each, Constant)), items[0].type)
             self._write_argument(values, Slot(values.type, False, len(items)))
+            self.write(tested)
+            self.nodes.append(Node(MEMBER, 2, Type.BOOLEAN))
+        elif expression.name == "= any":
+            tested, array = expression.arguments
+            listed = Operation("listed", (array,), tested.type, False, _as_list, strict=False)
+            self._write_argument(listed, Slot(tested.type, False, ARRAY_VALUES_MAX))
             self.write(tested)
             self.nodes.append(Node(MEMBER, 2, Type.BOOLEAN))
         else:

@@ -87,7 +87,7 @@ CLIENT_REQUESTS = {
     *("ExportVersions", "GetTimeline", "SetRestoreMarker"),
 }
 NODE_REQUESTS = {
-    *("CheckpointLeases", "ResumeLeases", "TakeOverLocks"),
+    *("CheckpointLeases", "ResumeLeases", "StoreDeadlines", "TakeOverLocks"),
     *("PollQuestion", "AnswerQuestion"),
     *("PushTxn", "AwaitLargeTxn", "FindIntents", "EndLargeTxn"),
     *(

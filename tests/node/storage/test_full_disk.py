@@ -164,7 +164,7 @@ def test_writer_commits_in_order_once_space_is_free(committer: StateCommitter, t
         assert stored_rows(committer) == {}
     assert committer.handle((WriterCommand.RETRY,)) == [(WriterResponse.COMMITTED, 2), (WriterResponse.COMMITTED, 4)]
     assert stored_rows(committer) == {b"at": b"\1" + bytes(LARGE), b"bt": b"\1y"}
-    assert committer._trees.read_replica_states() == {1: (2, b"m")}
+    assert committer.trees.read_replica_states() == {1: (2, b"m")}
     assert committer.handle((WriterCommand.RETRY,)) == []
 
 
@@ -178,7 +178,7 @@ def test_restore_completes_once_space_is_free(committer: StateCommitter, tmp_pat
         assert stored_rows(committer) == {b"bt": b"\1old"}
     assert committer.handle((WriterCommand.RETRY,)) == [(WriterResponse.COMMITTED, 3), (WriterResponse.COMMITTED, 4)]
     assert stored_rows(committer) == {b"ct": b"\1" + bytes(LARGE)}
-    assert committer._trees.read_replica_states() == {1: (9, b"new"), 2: (0, b"tombstone")}
+    assert committer.trees.read_replica_states() == {1: (9, b"new"), 2: (0, b"tombstone")}
     assert committer.handle((WriterCommand.RESTORE, 5, 1, 10, b"newer", b"b", b"e", (), 0)) == [
         (WriterResponse.COMMITTED, 5)
     ]

@@ -54,11 +54,11 @@ STATEMENTS = {
     "indexed expression": "SELECT * FROM reply r JOIN post p ON lower(p.title) = r.body WHERE r.author = 7",
     "OR": "SELECT * FROM post WHERE author = 7 OR day = 70",
     "OR with a constant": "SELECT * FROM post WHERE author = 7 OR 1 = 0",
-    "indexed column of a view": "SELECT * FROM (SELECT id, lower(title) AS t FROM (SELECT * FROM post) a) b WHERE t = 't7'",
+    "column of a view": "SELECT * FROM (SELECT id, lower(title) AS t FROM (SELECT * FROM post) a) b WHERE t = 't7'",
     "prefix with an escape": "SELECT * FROM post WHERE lower(title) LIKE 't!123%' ESCAPE '!'",
     "constant through EXISTS": """SELECT * FROM post p WHERE EXISTS (SELECT 1 FROM reply r WHERE r.id = p.author
         AND r.id = 900) ORDER BY day DESC LIMIT 1""",
-    "constant through IN": "SELECT * FROM post WHERE author IN (SELECT id FROM reply WHERE id = 900) ORDER BY day LIMIT 1",
+    "constant in IN": "SELECT * FROM post WHERE author IN (SELECT id FROM reply WHERE id = 900) ORDER BY day LIMIT 1",
     "EXISTS of one row": "SELECT * FROM post WHERE EXISTS (SELECT 1 FROM reply r WHERE r.id = 9 AND day < r.author)",
     "UPDATE": "UPDATE reply SET body = '' WHERE post IN (SELECT id FROM post WHERE state = 'done' AND author = 7)",
     "DELETE": "DELETE FROM reply WHERE author = 7 OR post = 70",

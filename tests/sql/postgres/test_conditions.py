@@ -89,3 +89,10 @@ def test_a_packed_list_means_the_same(table, monkeypatch):
             patch.setattr(lists, "SHORT_LIST_ITEMS", 100)
             assert outcome(*arguments) == (False, *packed), column
         assert is_packed == (column != "a")
+
+
+def test_the_ranges_search_an_array(table):
+    text = "SELECT count(*) FROM t WHERE v <> ALL ($1)"
+    arrays = "{1,2}", "{}", "{1,NULL}", None, str(set(range(300)))
+    assert [table.value(text, each) for each in arrays] == [598, 600, 0, 0, 301]
+    assert "pushed down: filter" in str(table(f"EXPLAIN {text}", "{1}"))

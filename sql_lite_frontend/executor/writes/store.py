@@ -7,6 +7,7 @@ from operator import methodcaller
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import WORK_PER_STEP
 from argosy.sql.executor.locks import (
     StaleSnapshot,
     announce_write,
@@ -223,10 +224,15 @@ class RowStore:
                 require_room(transaction, acquired)
             self._is_stale = True
         elif added:
-            pairs = zip(transaction.keyspace.range_keys(added), added, strict=True)
-            absent = {each: key for each, key in pairs if acquired.exists.get(each) is False}
-            written = transaction.state.find_writes(absent)
-            self.known_absent.update(map(absent.__getitem__, absent.keys() - written.keys()))
+            new_keys = list(filter(added.__contains__, keys))  # in order, for writes that have spilled
+            for start in range(0, len(new_keys), WORK_PER_STEP):
+                if start:
+                    yield from self._state.workspace.pace(0)
+                part = new_keys[start : start + WORK_PER_STEP]
+                pairs = zip(transaction.keyspace.range_keys(part), part, strict=True)
+                absent = {each: key for each, key in pairs if acquired.exists.get(each) is False}
+                written = transaction.state.find_writes(absent)
+                self.known_absent.update(map(absent.__getitem__, absent.keys() - written.keys()))
 
     def _resolve_conditional_deletes(self) -> Coro[None]:
         """Cancel the conditional deletes whose stored entry belongs to another row."""

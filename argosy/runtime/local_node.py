@@ -202,7 +202,8 @@ class LocalNode:
         log_store = LogStore(directory.log_path, self.event_loop.notify, read_only=options.read_only)
         self._closers.append(log_store.close)
         self._start_store(directory, stored, log_store, options, settings)
-        if settings.is_embedded and not self._other_voters() and {node for node, _ in stored.routes} <= {stored.node}:
+        known_nodes = {node for node, _ in stored.routes + stored.peers} | self._other_voters()
+        if settings.is_embedded and known_nodes <= {stored.node}:
             self._catch_up()
         self._closers.append(transport.disconnect_all)  # This runs first; the flush can be slow.
 

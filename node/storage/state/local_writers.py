@@ -1,11 +1,13 @@
 """The writers of an embedded node that need no child process."""
 
 import fcntl
+import logging
 from math import inf
 from pathlib import Path
 from typing import Final
 
 from argosy.node.base.errors import DirectoryInUse, DiskError
+from argosy.node.base.fork import fork_lock
 from argosy.node.storage.disk.integrity import ensure_environment_id
 from argosy.node.storage.disk.lmdb_environment import convert_format
 from argosy.node.storage.disk.suspect_marker import is_suspect
@@ -26,14 +28,16 @@ NO_PIPES: Final = -1, -1
 class InlineWriter(WriterClient):
     """A writer that commits in the node's own thread, until there is enough work to start the process.
 
-    The process then takes over as it would from one that has died. The frames that are not committed are sent again.
+    The process then takes over as it would from one that has died. If it cannot, as after the program has given up its
+    privileges, the commits stay in the thread. Either way, the frames that are not committed are executed again.
     """
 
     def _open(self) -> None:
         convert_format(self._path, TREES)
-        committer = StateCommitter(self._path, self.map_bytes, self._memory_scale)
-        self._committer: StateCommitter | None = committer
-        self._start_process_at = inf
+        self._committer: StateCommitter | None = StateCommitter(self._path, self.map_bytes, self._memory_scale)
+        self._has_process = False
+        self._may_start_process = True
+        self._due_at = inf
 
     def open_trees(self) -> StateTrees:
         """Return the committer's trees, because a process can open an environment only once."""
@@ -45,33 +49,63 @@ class InlineWriter(WriterClient):
         committer, now = self._committer, self._clock.now()
         if committer is None:
             return super().poll(wait)
-        self._start_process_at = min(self._start_process_at, now + COMMIT_DUE_SECONDS) if self._unacked else inf
-        if not wait and (self.unacked_bytes > INLINE_BYTES_MAX or now >= self._start_process_at):
-            self._start()
-            committer.detach()
-            self._committer = None
-            return []
+        self._due_at = min(self._due_at, now + COMMIT_DUE_SECONDS) if self._unacked else inf
+        is_busy = not wait and (self.unacked_bytes > INLINE_BYTES_MAX or now >= self._due_at)
+        if self._has_process or (is_busy and self._may_start_process):
+            try:
+                return self._hand_over(committer, wait)
+            except (OSError, DiskError) as error:
+                self._keep_inline(error)
         responses: list[WriterFrame] = [] if self._hello_received else [(WriterResponse.HELLO, committer.sequence)]
         while self._outgoing:
             for command in PipeFrameDecoder().feed(bytes(self._outgoing.popleft())):
                 responses += committer.handle(command)
         for response in responses:
             self._on_response(response)
+        if now >= self._due_at:
+            self._due_at = inf
+            responses.append((WriterResponse.COMMIT_DUE,))
         return responses
+
+    def _hand_over(self, committer: StateCommitter, wait: bool) -> list[WriterFrame]:
+        """Start the process, or poll it. Its HELLO ends the committer."""
+        if not self._has_process:
+            if fork_lock.acquire(blocking=False):  # A child that is forked now would keep the new pipes open.
+                try:
+                    self._start()
+                    self._has_process = True
+                finally:
+                    fork_lock.release()
+            return []
+        responses = super().poll(wait)
+        if self._hello_received:
+            committer.detach()
+            self._committer = None
+        elif responses:
+            raise DiskError(responses[0][1])
+        return responses
+
+    def _keep_inline(self, error: Exception) -> None:
+        logging.getLogger("argosy").warning("writes are slower, because there is no writer process: %s", error)
+        if self._has_process:
+            self._stop_writer()
+        self._has_process = self._may_start_process = False
 
     def filenos(self) -> tuple[int, int]:
         """Return the descriptors of the pipes, once there are any."""
-        return super().filenos() if self._committer is None else NO_PIPES
+        return super().filenos() if self._has_process else NO_PIPES
 
-    def _stop_writer(self) -> None:
+    def close(self) -> None:
+        """Stop the process or the committer, and drop the frames that are not committed."""
+        if self._has_process:
+            self._stop_writer()
         if self._committer is not None:
             self._committer.close()
-        elif not self._lock.closed:
-            super()._stop_writer()
+        self._lock.close()
 
     def close_in_child(self) -> None:
         """Drop the environment without closing it, as the state store does."""
-        if self._committer is None and not self._lock.closed:
+        if self._has_process:
             super().close_in_child()
         self._committer = None
         self._lock.close()

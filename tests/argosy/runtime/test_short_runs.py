@@ -2,6 +2,7 @@
 
 import os
 import random
+import shutil
 import signal
 import subprocess
 import sys
@@ -127,6 +128,20 @@ def test_a_writer_process_starts_only_for_much_work(next_run, monkeypatch, inlin
     with next_run() as db:
         assert dict(db.scan()) == expected
     assert len(starts) == (inline_bytes < 1 << 30)
+
+
+@pytest.mark.parametrize("executable", ["/nonexistent/python", shutil.which("false")])
+def test_commits_stay_inline_if_the_process_cannot_start(next_run, monkeypatch, caplog, executable):
+    monkeypatch.setattr(local_writers, "INLINE_BYTES_MAX", 100_000)
+    with next_run() as db:
+        monkeypatch.setattr(sys, "executable", executable)
+        for _ in range(20):
+            rewrite_keys(db)
+        expected = list(db.scan())
+    monkeypatch.undo()
+    with next_run() as db:
+        assert list(db.scan()) == expected
+    assert "there is no writer process" in caplog.text
 
 
 CRON_JOB = """

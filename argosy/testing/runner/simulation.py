@@ -20,6 +20,7 @@ from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raft.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.raftstore.store import Store
+from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.messages import SetLeaderPreferences
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, RelayLimits
@@ -61,10 +62,10 @@ from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.contention.lock_messages import LockKeys
 from argosy.txn.contention.room import LockLimits
 from argosy.txn.coordinator.intent_resolver import IntentResolver
-from argosy.txn.gc.collector import CHECK_SECONDS, DEFERRED_SAFE_POINTS_MAX
+from argosy.txn.gc.collector import CHECK_SECONDS, DEFERRED_SAFE_POINTS_MAX, led_ranges
 from argosy.txn.gc.safe_point import SafePointTracker
-from argosy.txn.gc.worker import GcWorker
-from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, TXN_LIVENESS_SECONDS, Retention
+from argosy.txn.gc.worker import PAGE_PAUSE_SECONDS, GcWorker
+from argosy.txn.protocol.config import INTENT_SCAN_KEYS_MAX, OPERATION_TIMEOUT_SECONDS, TXN_LIVENESS_SECONDS, Retention
 
 CLUSTER_ID = b"simulated world."
 THINK_SECONDS = (0.15, 0.15, 0.03)  # mean time between a client's operations; short in some runs
@@ -293,7 +294,10 @@ class Simulation:
     def _collect_garbage(self) -> int:
         """Raise the safe point as often as deferred garbage needs, and wait for the nodes. Returns the first one."""
         router, nodes = self.admin_client.client.router, self.cluster.nodes
-        gc_ts: int = self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
+        # A pass pauses after each page of its scan for intents, and tiny limits make thousands of pages.
+        rows_max = sum([each.size for node in nodes if node.up for each in led_ranges(node.store)]) // TXN_ID_BYTES
+        pass_seconds = GC_TIMEOUT_SECONDS + PAGE_PAUSE_SECONDS * (rows_max // INTENT_SCAN_KEYS_MAX)
+        gc_ts: int = self._run_until_done("the final GC", pass_seconds, run_full_gc(router))
         find_deferred = partial(ranges_with_deferred_garbage, nodes, gc_ts)
         waited: Counter[int] = Counter()  # by range, because one that gets garbage by a merge starts its own count
         while True:
@@ -303,7 +307,7 @@ class Simulation:
             if all(waited[each] > DEFERRED_SAFE_POINTS_MAX for each in deferred):
                 break
             self.world.run(CHECK_SECONDS)
-            self._run_until_done("a further GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
+            self._run_until_done("a further GC", pass_seconds, run_full_gc(router))
         self.world.run(GC_TIMEOUT_SECONDS, lambda: is_collected(nodes, gc_ts))
         return gc_ts
 

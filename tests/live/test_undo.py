@@ -40,7 +40,7 @@ def test_the_guide_recovers_a_table(tmp_path, monkeypatch, rows, nodes):
             connection.executemany("INSERT INTO orders (customer, note) VALUES (?, ?)", values)
             connection.execute("COMMIT")
             expected = connection.execute(SUMMARY).fetchall()
-            assert len(GUIDE) == 2
+            assert len(GUIDE) == 3
             for section in GUIDE:
                 output = follow(section, time_with_all_writes(connection.database))
                 assert f"restored {rows} rows from the history as of 2" in output.replace(",", "")

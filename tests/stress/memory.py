@@ -82,6 +82,8 @@ def bulk_sql(connection: psycopg.Connection, rows: int) -> None:
     connection.execute(f"INSERT INTO bulk SELECT n, md5(n::text) FROM generate_series(1, {rows}) n")
     assert connection.execute("UPDATE bulk SET note = md5(note) WHERE id % 5 = 0").rowcount == rows // 5
     assert connection.execute("SELECT count(DISTINCT note || id) FROM bulk").fetchone() == (rows,)
+    for _ in range(2):  # The block cache is then full during the later phases.
+        assert connection.execute("SELECT count(note), max(id) FROM bulk").fetchone() == (rows, rows)
 
 
 def flood(address: str, size: int, count: int) -> None:

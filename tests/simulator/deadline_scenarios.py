@@ -12,6 +12,7 @@ from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import record_range_key
 from argosy.txn.leases.requests import StoreDeadlines
+from argosy.txn.leases.table import CHECKPOINT_SECONDS
 
 RIGHT_TIME = 1.8e9
 DAY = 86_400
@@ -83,9 +84,10 @@ def survive_reboots(seed):
     with open_cluster(3, seed) as (cluster, db, nodes):
         lease = db.lease(200, keep_alive=False)
         lease.keep_alive()
-        cluster.run_for(70)
+        cluster.run_for(140)
+        before = remaining(db, lease)  # A slow network can change the leader before the first checkpoint.
         restart(cluster, nodes, 1)
-        assert remaining(db, lease) < 150
+        assert remaining(db, lease) < before + CHECKPOINT_SECONDS + 5 < 200
 
 
 def count_while_closed(seed):
@@ -104,7 +106,10 @@ def count_while_closed(seed):
             node.boot, node.wall_offset = rng.randbytes(8), wall_before
             restart(cluster, [node], 0.1)
             idle, renewed = db.lease(100, keep_alive=False), db.lease(100, keep_alive=False)
-            cluster.run_for(20)
+            cluster.run_for(10)
+            if seed % 2:  # The renewal then meets an inherited checkpoint.
+                restart(cluster, [node], 0.1)
+            cluster.run_for(10)
             renewed.keep_alive()
             node.boot, node.wall_offset = rng.randbytes(8) if boots else node.boot, wall_after
             restart(cluster, [node], 30)

@@ -229,7 +229,8 @@ class LocalNode:
         self.event_loop.run_alone(catch_up(self.read_only))
         if self.read_only:
             return
-        if was_killed:
+        # On a full disk, a failed flush would release the ballast before any delete needs it.
+        if was_killed and not self._state_store.space.write_stall_reason():
             self._cut_logs()
         self._closers.append(lambda: self._cut_logs() if self._may_flush else None)
 

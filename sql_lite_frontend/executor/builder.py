@@ -43,6 +43,7 @@ from argosy.sql.executor.scan import (
 from argosy.sql.executor.subquery import build_apply
 from argosy.sql.executor.system.scan import build_system_scan
 from argosy.sql.executor.window.operator import build_window
+from argosy.sql.executor.writes.merge import MergePlan
 from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.expression.nodes import Expression, Parameter, split_conjuncts, walk
 from argosy.sql.optimizer.estimates.knowledge import Knowledge
@@ -57,6 +58,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import to_inner_result, to_result
 from argosy.sql.planner.context import PlanContext, RoutineBinder, StatementPlan, Tables
 from argosy.sql.planner.dml import DmlPlanner
+from argosy.sql.planner.merge import MergePlanner
 from argosy.sql.planner.query.outputs import with_result_types
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.with_writes import plan_with_writes
@@ -130,6 +132,8 @@ def _plan_statement(statement: Planned, context: PlanContext, for_client: bool) 
     if isinstance(statement, ast.Query):
         query = with_result_types(plan_query(context, statement, None), convert)
         return StatementPlan(query.root, query.columns)
+    if isinstance(statement, ast.Merge):
+        return StatementPlan(MergePlanner(statement, context).build(), ())
     return DmlPlanner(context, convert).build(statement)
 
 
@@ -144,9 +148,11 @@ def _uninstrumented(_: plan.Node, factory: OperatorFactory) -> OperatorFactory:
 def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninstrumented) -> Executable:
     """Compile a plan. `instrument` can wrap the operator factory of each node."""
 
-    def build(part: plan.Root) -> tuple[OperatorFactory, WritePlan | None]:
+    def build(part: plan.Root) -> tuple[OperatorFactory, WritePlan | MergePlan | None]:
         factory = build_operator(part.source if isinstance(part, plan.Write) else part, instrument)
-        return factory, WritePlan(part) if isinstance(part, plan.Write) else None
+        if isinstance(part, plan.Merge):
+            return factory, MergePlan(part)
+        return factory, WritePlan(part) if isinstance(part, plan.RowWrite) else None
 
     init_plans = tuple(
         CompiledInitPlan(each.kind, each.position, plan.is_volatile(each.query), *build(each.query))

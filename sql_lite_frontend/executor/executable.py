@@ -23,6 +23,7 @@ from argosy.sql.executor.subquery import collect_result, evaluate_subquery
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
 from argosy.sql.executor.writes.command import Command
+from argosy.sql.executor.writes.merge import MergePlan
 from argosy.sql.executor.writes.queue import EventRunner
 from argosy.sql.executor.writes.statement import Outcome, WritePlan
 from argosy.sql.expression.compiler import ParamRows
@@ -43,7 +44,7 @@ class CompiledInitPlan:
     position: int
     is_volatile: bool
     factory: OperatorFactory
-    writer: WritePlan | None = None
+    writer: WritePlan | MergePlan | None = None
 
 
 @dataclass(slots=True)
@@ -64,7 +65,7 @@ class Executable:
     prepared: plan.PreparedPlan
     factory: OperatorFactory
     init_plans: tuple[CompiledInitPlan, ...] = ()
-    writer: WritePlan | None = None
+    writer: WritePlan | MergePlan | None = None
     bulk_rows: Callable[[ParamRows], Rows] | None = None
     bulk_batches: Callable[[ParamRows], Iterator[Rows]] | None = None
     column_types: tuple[TypeInfo, ...] = ()

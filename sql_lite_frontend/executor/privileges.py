@@ -183,7 +183,7 @@ def check_default(column: Column, sequence: Sequence, access: Access) -> None:
 def _needs(statement: object) -> Iterator[tuple[str, str]]:
     """Yield each name in a statement with a privilege. Any use other than as the target of a write needs SELECT."""
     names = [each.name for each in find_nodes(statement, ast.TableName)]
-    writes: list[ast.Write] = [
+    writes: list[ast.Insert | ast.Update | ast.Delete] = [
         *find_nodes(statement, ast.Insert),
         *find_nodes(statement, ast.Update),
         *find_nodes(statement, ast.Delete),
@@ -196,7 +196,7 @@ def _needs(statement: object) -> Iterator[tuple[str, str]]:
         yield from ((name, p.UPDATE) for name in locked_names(select))
 
 
-def _write_privileges(write: ast.Write) -> str:
+def _write_privileges(write: ast.Insert | ast.Update | ast.Delete) -> str:
     """Return the privileges that a write needs on its target. They include SELECT if it may read a column."""
     read: list[object] = [write.returning]
     if isinstance(write, ast.Insert):

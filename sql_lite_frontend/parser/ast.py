@@ -482,14 +482,33 @@ class Delete:
     others: Select | None = None
 
 
-Write = Insert | Update | Delete
+@dataclass(frozen=True, slots=True)
+class MergeClause:
+    """A WHEN clause of MERGE. Its `action` names the target, and is None for DO NOTHING."""
+
+    is_matched: bool
+    condition: Expression | None
+    action: Insert | Update | Delete | None
+
+
+@dataclass(frozen=True, slots=True)
+class Merge:
+    """A MERGE statement. `others` is a query whose FROM clause is its USING clause."""
+
+    table: TableName
+    others: Select
+    condition: Expression
+    clauses: tuple[MergeClause, ...]
+
+
+Write = Insert | Update | Delete | Merge
 
 
 @dataclass(frozen=True, slots=True)
 class WithWrites:
     """A query or a write whose WITH clause has other writes. A `WorkTable` of the same name reads their RETURNING."""
 
-    writes: tuple[tuple[str, Write], ...]
+    writes: tuple[tuple[str, Insert | Update | Delete], ...]
     statement: Query | Write
 
 

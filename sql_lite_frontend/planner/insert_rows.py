@@ -52,8 +52,8 @@ class InsertRows:
         """The columns in which the planned rows can have a NULL that stands for a generated value."""
         return tuple(self._generated.values())
 
-    def build(self) -> plan.Values | plan.Project:
-        """Return the plan that produces the rows."""
+    def build(self, clause: ClauseBinder | None = None) -> plan.Values | plan.Project:
+        """Return the plan that produces the rows. With a `clause`, their values can use its columns."""
         statement = self._statement
         if statement.query is not None:
             query, location = self._context.plan_query(self._context, statement.query, None), statement.table.location
@@ -62,9 +62,11 @@ class InsertRows:
             row = self._full_row(dict(zip(self._given, query.values, strict=True)), location)
             return plan.Project(query.root, row, output_fields(row))
         self._given = target_positions(statement, self._table, len(statement.rows[0]))
-        clause, rows = ClauseBinder(self._context, Scope()), []
-        if self._rules.converts_values_by_column and len(statement.rows) >= UNIFORM_ROWS_MIN:
-            return self._by_column(clause)
+        if clause is None:
+            clause = ClauseBinder(self._context, Scope())
+            if self._rules.converts_values_by_column and len(statement.rows) >= UNIFORM_ROWS_MIN:
+                return self._by_column(clause)
+        rows = []
         for cells in statement.rows:
             location = cells[0].location if cells else -1
             self._check_width(len(cells), location)

@@ -764,13 +764,28 @@ class Delete:
         return self.table.indexes
 
 
+@dataclass(frozen=True, slots=True)
+class Merge:
+    """A MERGE. Its source has one column, which is NULL for a row that causes no change.
+
+    Any other value is a tuple: a position in `actions`, followed by a source row for that write. The sources of the
+    actions are empty, and only describe those rows.
+    """
+
+    table: Table
+    source: "Node"
+    actions: tuple[Insert | Update | Delete, ...]
+    returning: None = None
+
+
 Leaf = Scan | Values | SystemScan | Series | WorkTable
 CachedScan = Materialize | AdaptiveScan
 Unary = Project | Filter | Sort | Limit | Lock | GroupBy | Window | Distinct | DistinctOn | ProjectSet | CachedScan
 Binary = Join | SetOperation | Recursive
 Correlated = Apply | Lateral
 Node = Leaf | Unary | Binary | Correlated  # the nodes that produce rows
-Write = Insert | Update | Delete
+RowWrite = Insert | Update | Delete
+Write = RowWrite | Merge
 Root = Node | Write
 
 

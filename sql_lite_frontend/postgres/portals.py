@@ -20,7 +20,9 @@ T = TypeVar("T")
 PREPARED_MAX, PREPARED_BYTES_MAX = 10_000, 8 << 20  # per session; the size is that of their texts
 PORTALS_MAX, PORTAL_BYTES_MAX = 256, 32 << 20  # per session; the size is that of their texts and parameters
 ATTACHED_PORTALS_MAX = 4  # Each may hold the memory of its sorts and joins, so further ones move to temporary files.
-COUNTED_TAGS = {"INSERT": "INSERT 0"} | {each: each for each in ("SELECT", "UPDATE", "DELETE", "FETCH", "MOVE", "COPY")}
+COUNTED_TAGS = {"INSERT": "INSERT 0"} | {
+    each: each for each in ("SELECT", "UPDATE", "DELETE", "MERGE", "FETCH", "MOVE", "COPY")
+}
 
 
 class Portal:

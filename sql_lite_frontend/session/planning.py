@@ -46,7 +46,7 @@ from argosy.sql.planner.stored.views import expand_views, load_views, parse_view
 from argosy.sql.statements.schema.spelling import with_stored_names
 from argosy.sql.storage.catalog import PlanKey, Schema, View
 
-PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete | ast.WithWrites
+PLANNED_STATEMENTS = ast.Query | ast.Write | ast.WithWrites
 VARIANTS_MAX = 16  # plans of one statement
 VARIANT_CHARS_MAX = 16 << 10  # their number times the length of the statement
 

@@ -1,5 +1,6 @@
 """The one path by which statements write rows. docs/internals/write-path.md states its rules, S1 to S10.
 
+merge.py        MERGE
 statement.py    INSERT, UPDATE and DELETE: from the rows of a plan to the row operation, and RETURNING
 upsert.py       ON CONFLICT and REPLACE
 queue.py        the processing of a statement's events

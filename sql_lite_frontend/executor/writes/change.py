@@ -21,7 +21,7 @@ class RowChange:
     insert has no old values, and a delete no new row. `assigned` has the ids of the columns that count for UPDATE OF.
     """
 
-    def __init__(self, table: Table, change: plan.Write | plan.OnConflictUpdate) -> None:
+    def __init__(self, table: Table, change: plan.RowWrite | plan.OnConflictUpdate) -> None:
         self.table = table
         self.old_positions = () if isinstance(change, plan.Insert) else change.old_positions
         self.has_deferrable_keys = any(each.deferral for each in change.indexes)

@@ -36,12 +36,12 @@ class Outcome(NamedTuple):
 class WritePlan:
     """The root node of a write plan, compiled once. One that `draws_values` may take them from a counter."""
 
-    def __init__(self, root: plan.Write) -> None:
+    def __init__(self, root: plan.RowWrite) -> None:
         table = self._table = root.table
         self.generated: tuple[plan.GeneratedValue, ...] = ()
         self.conflicts: Conflicts | None = None
-        self._change = RowChange(table, root)
-        self._changes = [self._change]
+        self.change = RowChange(table, root)
+        self._changes = [self.change]
         self._returning: BatchFunction | None = None
         self._other_columns = 0
         if root.returning is not None:
@@ -50,7 +50,7 @@ class WritePlan:
         if isinstance(root, plan.Insert):
             self.generated = root.generated
             if root.conflict is not None:
-                self.conflicts = Conflicts(self._change, root.conflict)
+                self.conflicts = Conflicts(self.change, root.conflict)
                 self._changes += filter(None, [self.conflicts.update])
         # A statement that starts again can lose such values unnoticed, unlike those of a sequence.
         self.draws_only_hidden_keys = table.has_hidden_key and all(each.is_row_key for each in self.generated)
@@ -71,7 +71,7 @@ class WritePlan:
     def execute(self, source: Operator, execution: ExecutionContext, command: Command) -> Coro[Outcome]:
         """Write all rows of `source`. Their events are left in the command's queue."""
         state = command.state
-        generators = (yield from self._open_counters(command)) if self.draws_values else []
+        generators = (yield from self.open_counters(command)) if self.draws_values else []
         if self._replaces:
             return (yield from self._replace(source, generators, execution, command))
         operation = RowOperation(command, self._changes, self._frees_keys)
@@ -107,17 +107,18 @@ class WritePlan:
         yield from operation.close()
         return self._outcome(command, count, returned, operation.last_inserted)
 
-    def _open_counters(self, command: Command) -> Coro[list[KeyGenerator]]:
+    def open_counters(self, command: Command) -> Coro[list[KeyGenerator]]:
+        """Return the generators of the values that an insert leaves out, and retire the keys that a delete frees."""
         if self._retires_keys:
             yield from retire_keys(self._table, command.schema, command.state)
         return [KeyGenerator(self._table, each, command.schema, command.state) for each in self.generated]
 
     def _write_rows(self, operation: RowOperation, rows: Rows, seen: KeyMap | None, _: Sequence[Value]) -> Coro[Rows]:
         """Write source rows that are distinct."""
-        batch = yield from operation.prepare(self._change, rows)
-        yield from operation.store(self._change, batch)
+        batch = yield from operation.prepare(self.change, rows)
+        yield from operation.store(self.change, batch)
         if seen is not None:
-            seen.update(dict.fromkeys(self._change.encoder.old_keys(batch.old_rows)))
+            seen.update(dict.fromkeys(self.change.encoder.old_keys(batch.old_rows)))
         if self._other_columns and batch.new_rows:
             return [new + old[-self._other_columns :] for old, new in zip(*batch, strict=True)]
         return batch.new_rows or batch.old_rows
@@ -135,7 +136,7 @@ class WritePlan:
 
     def _split_matches(self, rows: Rows, seen: KeyMap) -> tuple[Rows, Rows]:
         """Return the first match of each row that is not written yet, and the further matches of those."""
-        keys = self._change.encoder.old_keys(rows)
+        keys = self.change.encoder.old_keys(rows)
         written = seen.find(keys)
         first: dict[bytes, Row] = {}
         further = Rows()
@@ -155,10 +156,10 @@ class WritePlan:
         rows = yield from all_rows(source, execution, "REPLACE")
         for generator in generators:
             rows = yield from generator.fill(rows, ())
-        rows = self._change.checked_rows(rows)
+        rows = self.change.checked_rows(rows)
         for part in conflicts.split_batches(rows):
             old_rows = yield from conflicts.rows_to_replace(part, command.state.transaction)
-            for change, batch in ((conflicts.delete, Batch(old_rows, [])), (self._change, Batch([], part))):
+            for change, batch in ((conflicts.delete, Batch(old_rows, [])), (self.change, Batch([], part))):
                 operation = RowOperation(command, (change,), change.frees_keys)
                 yield from operation.open()
                 yield from operation.store(change, batch)

@@ -144,6 +144,10 @@ def _verify_correlated(node: plan.Correlated) -> Fields:
 
 def _verify_write(write: plan.Write) -> Sequence[Expression]:
     source = _verify_node(write.source)
+    if isinstance(write, plan.Merge):
+        for action in write.actions:
+            _verify_write(action)
+        return ()
     columns = write.table.columns
     returning = write.returning
     if isinstance(write, plan.Insert):

@@ -1,4 +1,4 @@
-"""The translation of INSERT, UPDATE and DELETE."""
+"""The translation of INSERT, UPDATE, DELETE and MERGE."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -135,6 +135,38 @@ def _delete(translator: Translator, fields: Node) -> ast.Delete:
     return ast.Delete(table, translator.optional(fields.get("whereClause")), _returning(translator, fields), others)
 
 
+def _merge(translator: Translator, fields: Node) -> ast.Merge:
+    table = translator.table_name(fields["relation"])
+    if "returningList" in fields:
+        raise unsupported("RETURNING in MERGE", hint="use INSERT … ON CONFLICT")
+    others = ast.Select((), *from_clause(translator, [fields["sourceRelation"]]), dialect=POSTGRES)
+    condition = translator.expression(fields["joinCondition"])
+    clauses = tuple(_merge_clause(translator, each["MergeWhenClause"], table) for each in fields["mergeWhenClauses"])
+    for is_matched in (True, False):
+        conditions = [each.condition for each in clauses if each.is_matched is is_matched]
+        if None in conditions[:-1]:
+            raise SqlError("42601", "a WHEN clause cannot be reached, because an earlier one has no condition")
+    return ast.Merge(table, others, condition, clauses)
+
+
+def _merge_clause(translator: Translator, fields: Node, table: ast.TableName) -> ast.MergeClause:
+    if fields["matchKind"] == "MERGE_WHEN_NOT_MATCHED_BY_SOURCE":
+        raise unsupported("WHEN NOT MATCHED BY SOURCE", hint="use a separate UPDATE or DELETE with NOT EXISTS")
+    condition = translator.optional(fields.get("condition"))
+    action: ast.Insert | ast.Update | ast.Delete | None = None
+    match fields["commandType"]:
+        case "CMD_INSERT":
+            row = tuple(_value(translator, each) for each in fields.get("values", ()))
+            columns = tuple(_target(translator, each) for each in fields.get("targetList", ())) if row else None
+            overriding = _OVERRIDING.get(fields["override"], "")
+            action = ast.Insert(table, columns, (row,), overriding=overriding, dialect=POSTGRES)
+        case "CMD_UPDATE":
+            action = ast.Update(table, _assignments(translator, fields["targetList"]), None, dialect=POSTGRES)
+        case "CMD_DELETE":
+            action = ast.Delete(table, None)
+    return ast.MergeClause(fields["matchKind"] == "MERGE_WHEN_MATCHED", condition, action)
+
+
 def _write_rule(
     translate: Callable[[Translator, Node], ast.Write], tag: str, *known: str
 ) -> Rule[tuple[ast.Query | ast.Write, str]]:
@@ -153,12 +185,14 @@ def _select(translator: Translator, fields: Node) -> tuple[ast.Query, str]:
 
 def main_statement(translator: Translator, node: Node) -> tuple[Planned, str]:
     """Translate a statement of `RULES`, and allow writes in its WITH clause."""
-    writes: list[tuple[str, ast.Write]] = []
+    writes: list[tuple[str, ast.Insert | ast.Update | ast.Delete]] = []
 
     def add_write(name: str, write: Node) -> ast.Query:
         key = f"{name} {len(writes)}"  # A recursive query may have the same name.
         statement, _ = translator.apply(RULES, write)
         assert isinstance(statement, ast.Write), "a query in WITH is not a write"
+        if isinstance(statement, ast.Merge):
+            raise unsupported("MERGE in a WITH query", statement.table.location)
         writes.append((key, statement))
         return ast.Select((ast.SelectItem(ast.Star(""), ""),), ast.WorkTable(key, name), dialect=POSTGRES)
 
@@ -176,4 +210,5 @@ RULES: dict[str, Rule[tuple[ast.Query | ast.Write, str]]] = {
     "InsertStmt": _write_rule(_insert, "INSERT", "cols", "selectStmt", "onConflictClause", "override"),
     "UpdateStmt": _write_rule(_update, "UPDATE", "targetList", "whereClause", "fromClause"),
     "DeleteStmt": _write_rule(_delete, "DELETE", "whereClause", "usingClause"),
+    "MergeStmt": _write_rule(_merge, "MERGE", "sourceRelation", "joinCondition", "mergeWhenClauses"),
 }

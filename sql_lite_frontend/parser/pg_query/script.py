@@ -93,8 +93,6 @@ def _statement(translator: Translator, node: Node) -> Tagged:
         return _do(fields), "DO"
     if kind == "CreateRangeStmt":
         raise unsupported("CREATE TYPE … AS RANGE")
-    if kind == "MergeStmt":
-        raise unsupported("MERGE", hint="use INSERT … ON CONFLICT")
     words = [translator.text[each.start : each.end][:40].upper() for each in islice(scan(translator.text), 5)]
     length = len(list(takewhile(_LEADING_WORDS.__contains__, words))) + 1
     raise unsupported(" ".join(words[:length]), next(scan(translator.text)).start)

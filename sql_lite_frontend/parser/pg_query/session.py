@@ -214,7 +214,7 @@ def _copy(translator: Translator, fields: Node) -> Tagged:
         raise unsupported("COPY with a file on the server", hint="use STDIN or STDOUT, or \\copy in psql")
     table = translator.table_name(fields["relation"]) if "relation" in fields else None
     query = translator.apply(dml.RULES, fields["query"])[0] if "query" in fields else None
-    if query is not None and not isinstance(query, ast.Query) and not query.returning:
+    if isinstance(query, ast.Write) and (isinstance(query, ast.Merge) or not query.returning):
         raise SqlError("0A000", "COPY query must have a RETURNING clause")
     columns = tuple(ast.Column("", each, -1, POSTGRES) for each in strings(fields.get("attlist")))
     options = _options(fields.get("options"))

@@ -85,7 +85,7 @@ class FromPlanner:
         if lateral is not None and lateral.correlated:
             root: plan.Node = lateral.join(left.root, right.root, join, condition, binder.pending_applies)
         else:
-            root = _join_node(left.root, right.root, join, condition, binder)
+            root = join_node(left.root, right.root, join, condition, binder)
         return merge_columns(replace(joined, root=root), pairs, join)
 
     def _from_item(self, item: ast.FromItem, before: OuterScope | None, nullable: bool = False) -> Relation:
@@ -156,7 +156,7 @@ def _aliased(
     return Relation(plan.Project(root, tuple(columns), fields), (item.alias,), fields)
 
 
-def _join_node(
+def join_node(
     left: plan.Node, right: plan.Node, join: ast.Join, condition: Expression | None, binder: ClauseBinder
 ) -> plan.Node:
     """Return the plan of a join. A RIGHT JOIN becomes a LEFT JOIN with the sides swapped.

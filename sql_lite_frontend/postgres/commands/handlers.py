@@ -432,7 +432,7 @@ class Commands:
 
 
 def _name_target(error: SqlError, statement: Statement | None) -> None:
-    if isinstance(statement, ast.Insert | ast.Update):
+    if isinstance(statement, ast.Insert | ast.Update | ast.Merge):
         name_table(error, statement.table.name)
 
 

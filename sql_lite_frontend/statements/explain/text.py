@@ -144,7 +144,7 @@ def _format_node(node: plan.Root) -> str:
             return f"{node.operator}{' all' if node.all else ''}{_format_input_order(node.order)}"
         case plan.Insert():
             return f"insert {node.table.name}{_format_on_conflict(node)}{_format_returning(node)}"
-        case plan.Update() | plan.Delete():
+        case plan.Update() | plan.Delete() | plan.Merge():
             return f"{type(node).__name__.lower()} {node.table.name}{_format_returning(node)}"
     return _format_query_node(node)
 
@@ -199,7 +199,7 @@ def _format_on_conflict(node: plan.Insert) -> str:
     return f"{prefix}update {assignments}{where}"
 
 
-def _format_returning(node: plan.Insert | plan.Update | plan.Delete) -> str:
+def _format_returning(node: plan.Write) -> str:
     return "" if node.returning is None else f" returning {_comma_list(node.returning.expressions)}"
 
 

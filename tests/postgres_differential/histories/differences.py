@@ -37,7 +37,7 @@ LENIENCIES = (
         r'23503 update .* constraint "(\w+)"',
         r"{} FOREIGN KEY [^)]*\)[^)]*\)[^,]*SET DEFAULT",
     ),
-    Leniency("uniqueness at the end of a statement", r"UPDATE t\d SET", "23505|23P01"),
+    Leniency("uniqueness at the end of a statement", r"UPDATE t\d SET|^MERGE .*THEN (UPDATE|DELETE)", "23505|23P01"),
     Leniency("value of a domain that a trigger replaces", "", "23514 value for domain code", r"r\.v := "),
     Leniency("schema change with pending checks", "", "55006 .* pending trigger events"),
     Leniency("ON CONFLICT with a deferrable constraint", "ON CONFLICT +DO NOTHING", "55000"),

@@ -1,4 +1,4 @@
-"""INSERT, UPDATE, DELETE, WITH, COPY and DO, with stored functions in their clauses."""
+"""INSERT, UPDATE, DELETE, MERGE, WITH, COPY and DO, with stored functions in their clauses."""
 
 from tests.postgres_differential.histories.code import Code
 from tests.postgres_differential.histories.model import FIRST_KEYS, LABELS, Dice, Step, Table
@@ -20,6 +20,8 @@ class Writes:
         table = dice.choice(self._tables)
         if dice.chance(0.06):
             return self._copy(table)
+        if dice.chance(0.1):
+            return Step(self._merge(table))
         if dice.chance(0.7):
             return Step(self._write(table) + self._returning(table))
         return Step(dice.pick(self._with, self._with, self._block, self._query, self._refill)(table))
@@ -100,6 +102,29 @@ class Writes:
         )
         condition = f" WHERE {self._condition(table)}" if dice.chance(0.3) else ""
         return f"{insert} ON CONFLICT {target} DO UPDATE SET {assignments}{condition}"
+
+    def _merge(self, table: Table) -> str:
+        """Return a MERGE. Its source is a table, or numbers of which some can repeat."""
+        dice = self._dice
+        numbers = ", ".join(f"({dice.pick(dice.key(), self._number('id'))})" for _ in range(dice.randint(1, 4)))
+        other = dice.choice(self._tables)
+        source = dice.pick(f"VALUES {numbers}", f"SELECT {other.number('id')} + {dice.randrange(4)} FROM {other.name}")
+        key = table.value("id", "m.n")
+        insert = f"INSERT (id, p, a, v) VALUES ({key}, {self._cell(table, 'p')}, m.n % 5, {table.value('v', 'm.n')})"
+        changes = (
+            f"UPDATE SET a = {self._expression(table)}",
+            f"UPDATE SET p = {self._cell(table, 'p')}, b = m.n % 5",
+            f"UPDATE SET id = {table.value('id', 'm.n + 10')}",
+            "DELETE",
+            "DO NOTHING",
+        )
+        clauses = [f"MATCHED AND {self._condition(table)} THEN {dice.choice(changes)}"] * dice.randrange(2)
+        clauses += dice.sample(
+            [f"MATCHED THEN {dice.choice(changes)}", f"NOT MATCHED THEN {insert}"], dice.pick(1, 2, 2)
+        )
+        return (
+            f"MERGE INTO {table.name} USING ({source}) m (n) ON {table.name}.id = {key} WHEN {' WHEN '.join(clauses)}"
+        )
 
     def _expression(self, table: Table, can_correlate: bool = True) -> str:
         """Return a number for a row. Argosy refuses correlated subqueries in RETURNING and ON CONFLICT."""

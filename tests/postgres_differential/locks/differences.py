@@ -130,7 +130,7 @@ def tables_without_locked_rows(run, statement):
     else:
         pairs = [(each, statement) for each in _held(run, statement, TABLE_LOCK) if _is(statement, ROW_LOCK)]
     return _stops_on_postgres(statement) and any(
-        rows.ours in (NO_ROWS, WAITS, DUPLICATE) or _table(rows) != _table(lock) for lock, rows in pairs
+        rows.ours in (NO_ROWS, "MERGE 0", WAITS, DUPLICATE) or _table(rows) != _table(lock) for lock, rows in pairs
     )
 
 

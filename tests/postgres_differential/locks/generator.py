@@ -51,7 +51,7 @@ class Generator:
 
     def _kinds(self):
         kinds = [self._select, self._locking_select, self._join, self._insert, self._upsert, self._update]
-        kinds += [self._update_key, self._delete, self._lock_table, self._advisory]
+        kinds += [self._update_key, self._delete, self._merge, self._lock_table, self._advisory]
         write = self._pick(self._update, self._update_key, self._delete)
         return [write, *self._rng.sample(kinds, self._rng.randint(1, 4))]
 
@@ -108,6 +108,10 @@ class Generator:
 
     def _delete(self):
         return f"DELETE FROM {self._table()} WHERE {self._where()} RETURNING *"
+
+    def _merge(self):
+        action = self._pick("UPDATE SET v = v + 1", f"UPDATE SET u = {self._key()}", "DELETE")
+        return f"MERGE INTO {self._table()} USING (SELECT) s ON id = {self._key()} WHEN MATCHED THEN {action}"
 
     def _lock_table(self):
         return f"LOCK TABLE {self._table()} IN {self._pick(*TABLE_MODES)} MODE{self._pick('', '', ' NOWAIT')}"

@@ -60,6 +60,16 @@ def _matching_rows_query(text):
     return found and f"SELECT * FROM {found[1]}{found[2]}"
 
 
+def _without_merge(text):
+    """Return the UPDATE or DELETE that takes the same locks as a MERGE, so that the same differences apply."""
+    found = re.match(r"MERGE INTO (\w) .* ON (.*) WHEN MATCHED THEN (?:DELETE|UPDATE (.*))", text)
+    if found is None:
+        return text
+    table, condition, assignments = found.groups()
+    write = f"UPDATE {table} {assignments}" if assignments else f"DELETE FROM {table}"
+    return f"{write} WHERE {condition} RETURNING *"
+
+
 def _settle(ours):
     """Let simulated time pass until the waits no longer change."""
     while waiting := ours.waiting():
@@ -69,7 +79,7 @@ def _settle(ours):
 
 
 def _step(run, ours, theirs, name, text):
-    new = Statement(name, text, not theirs.is_in_transaction(name))
+    new = Statement(name, _without_merge(text), not theirs.is_in_transaction(name))
     for each in run.history:
         each.is_open &= theirs.is_in_transaction(each.name)
     run.history.append(new)

@@ -59,7 +59,7 @@ def test_a_syntax_error_has_its_position_in_the_whole_text():
         ("COPY t FROM STDIN WHERE a", "WHERE in COPY"),
         ("EXPLAIN (FORMAT XML) SELECT 1", "FORMAT XML"),
         ("PREPARE TRANSACTION 'a'", "PREPARE TRANSACTION"),
-        ("MERGE INTO a USING b ON true WHEN MATCHED THEN DELETE", "MERGE"),
+        ("MERGE INTO a USING b ON true WHEN MATCHED THEN DELETE RETURNING *", "RETURNING in MERGE"),
         ("create or replace aggregate f(int) (sfunc = g, stype = int)", "CREATE OR REPLACE AGGREGATE"),
     ],
 )

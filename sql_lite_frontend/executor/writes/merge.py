@@ -1,0 +1,79 @@
+"""MERGE, which passes each row to the row operation as an insert, an update or a delete."""
+
+from itertools import groupby
+from operator import itemgetter
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
+from argosy.sql.executor.operators import ExecutionContext, Operator
+from argosy.sql.executor.spill.key_map import KeyMap
+from argosy.sql.executor.writes.change import RowChange
+from argosy.sql.executor.writes.command import Command
+from argosy.sql.executor.writes.operation import RowOperation
+from argosy.sql.executor.writes.statement import Outcome, WritePlan
+from argosy.sql.planner import plan
+
+TRIGGER_ORDER = ("INSERT", "UPDATE", "DELETE")  # of BEFORE statement triggers, whatever the order of the clauses
+
+
+class MergePlan:
+    """The root node of a MERGE, compiled once. Its public attributes are those of `WritePlan`."""
+
+    conflicts = None
+    generated = ()
+    draws_only_hidden_keys = False
+
+    def __init__(self, root: plan.Merge) -> None:
+        self._actions = [WritePlan(each) for each in root.actions]
+        self._changes = [each.change for each in self._actions]
+        self._changes.sort(key=lambda change: TRIGGER_ORDER.index(change.event))
+        self.draws_values = any(each.draws_values for each in self._actions)
+        # As in PostgreSQL, a trigger for UPDATE OF a column fires for all updates if any clause sets that column.
+        assigned = [column for change in self._changes for column in change.assigned]
+        for change in self._changes:
+            change.assigned = assigned
+
+    def execute(self, source: Operator, execution: ExecutionContext, command: Command) -> Coro[Outcome]:
+        """Write the rows of `source` in their order. Their events are left in the command's queue."""
+        state = command.state
+        if not self._actions:
+            while (yield from source.next()) is not None:
+                pass
+            return Outcome(0, [])
+        generators = []
+        for action in self._actions:
+            generators.append((yield from action.open_counters(command)))
+        operation = RowOperation(command, self._changes, any(each.frees_keys for each in self._changes))
+        operation.has_terms = any(each.encoder.has_terms for each in self._changes)
+        yield from operation.open()
+        changed = KeyMap(state.transaction.database.limits)
+        count = 0
+        while (rows := (yield from source.next())) is not None:
+            for position, run in groupby([choice for (choice,) in rows if choice is not None], itemgetter(0)):
+                for batch in operation.batches([choice[1:] for choice in run]):
+                    yield from operation.keys.make_room()
+                    for generator in generators[position]:
+                        batch = yield from generator.fill(batch, operation.keys)
+                    count += yield from _write(operation, self._actions[position].change, batch, changed)
+                    yield from state.workspace.pace(len(batch))
+        yield from operation.close()
+        state.statistics.note_write(operation.table, count)
+        return Outcome(count, [])
+
+
+def _write(operation: RowOperation, change: RowChange, rows: Rows, changed: KeyMap) -> Coro[int]:
+    """Write source rows, and count those that no trigger skips. Raises 21000 for a row whose key is in `changed`."""
+    keys = change.encoder.old_keys(rows) if change.old_positions else []
+    if len(set(keys)) < len(keys):  # This is no error if a trigger skips the earlier matches.
+        count = 0
+        for row in rows:
+            count += yield from _write(operation, change, [row], changed)
+        return count
+    if changed.find(keys):
+        message = "MERGE cannot change a row twice"
+        raise SqlError("21000", message, hint="let at most one row of the source match each row of the target")
+    batch = yield from operation.prepare(change, rows)
+    yield from operation.store(change, batch)
+    changed.update(dict.fromkeys(change.encoder.old_keys(batch.old_rows)))
+    return len(batch.old_rows or batch.new_rows)

@@ -36,7 +36,7 @@ class FunctionValue(Field):
 
 
 class ImplicitField(Field):
-    """The column `tableoid` of a system table. A query can name it, but `*` leaves it out."""
+    """The column `tableoid` or `xmin` of a system table. A query can name it, but `*` leaves it out."""
 
     __slots__ = ()
 

@@ -246,7 +246,7 @@ def _push_keys(scan: plan.SystemScan, conjuncts: Conjuncts) -> plan.Node:
     rest = []
     for conjunct in conjuncts:
         for key, value in equality_operands(conjunct):
-            if isinstance(key, Field) and not nodes.referenced_fields(value):
+            if type(key) is Field and not nodes.referenced_fields(value):
                 scan = replace(scan, keys=(*scan.keys, key), values=(*scan.values, value))
                 break
         else:

@@ -80,6 +80,8 @@ class Scope:
         ]
         if not matches and not table:
             matches = [each for each in self.fields if type(each) is FunctionValue and each.table == name]
+        if len(matches) > 1:
+            matches = [each for each in matches if type(each) is not nodes.ImplicitField] or matches
         if len(matches) == 1:
             return matches[0]
         if matches:
@@ -105,6 +107,8 @@ class Scope:
         is_exact = not rules_of(column.dialect).ignores_case
         if column.table and not self.find_table(column.table if is_exact else find_spelling(column.table, self.tables)):
             return SqlError("42P01", f"{column.table} is not a table or alias in this statement", column.location)
+        if column.name == "ctid" and is_exact:
+            return SqlError("0A000", "ctid is not supported", column.location, "identify rows by their primary key")
         name = f"{column.table}.{column.name}" if column.table else column.name
         may_be_call = column.table and column.dialect is Dialect.POSTGRES  # `t.f` can mean `f(t)`.
         error = UnboundCallError if may_be_call else SqlError

@@ -24,7 +24,7 @@ from argosy.sql.storage.descriptors import (
     View,
 )
 from argosy.sql.storage.routines import Overloads, Routine, Trigger
-from argosy.sql.system.objects import NAMESPACES, Attribute, Constraint, Relation
+from argosy.sql.system.objects import FIRST_SYSTEM_ROW_TYPE_OID, NAMESPACES, Attribute, Constraint, Relation
 from argosy.sql.system.terms import Descriptor, Member, has_expression
 from argosy.sql.system.type_names import type_key
 
@@ -83,6 +83,7 @@ class ObjectGroup:
             case None:
                 self.namespaces = NAMESPACES
                 self.relations = {each.oid: each for each in _system_relations()}
+                self.row_types = {each.type_oid: each for each in self.relations.values()}
 
     def _add_enum(self, enum: EnumType) -> None:
         oid = FIRST_OBJECT_OID + enum.id
@@ -179,7 +180,8 @@ def _attributes(columns: Iterable[Column]) -> tuple[Attribute, ...]:
 
 
 def _system_relations() -> Iterator[Relation]:
-    for each in system_relations().values():
+    for type_oid, each in enumerate(system_relations().values(), FIRST_SYSTEM_ROW_TYPE_OID):
         typed = ((column, system_type(column.type_name)) for column in each.columns)
         columns = (Column(column.name, info.type, column.not_null, declared=info.declared) for column, info in typed)
-        yield Relation(each.oid, each.schema, each.name, "v" if each.is_view else "r", _attributes(columns))
+        kind = "v" if each.is_view else "r"
+        yield Relation(each.oid, each.schema, each.name, kind, _attributes(columns), type_oid=type_oid)

@@ -24,6 +24,7 @@ NAMESPACES = {PG_CATALOG: 11, PUBLIC: 2200, INFORMATION_SCHEMA: 13318}
 OWNER_OID = 10
 # The role that owns the schema `public`. With any other owner, pg_dump would write statements that change the schema.
 SCHEMA_OWNER_OID = 6171
+FIRST_SYSTEM_ROW_TYPE_OID = 11_000
 DATABASE_OID = 16384
 FIRST_ROLE_OID, FIRST_MEMBER_OID = 1 << 15, 1 << 30
 FIRST_ROW_KEY_ID = 1 << 29  # The sequences of `for_dumps` have ids that no stored object has.
@@ -51,7 +52,7 @@ class Relation:
     """A row of pg_class. `kind` is its relkind, and `source` is its descriptor, or None for a system relation.
 
     An index has the relation of its `table`. A table has `indexes` and `constraints`, and `is_referenced` if a foreign
-    key refers to it. A sequence that belongs to a column has an `owner`. A user's table or view has a row type,
+    key refers to it. A sequence that belongs to a column has an `owner`. A table or a view has a row type,
     with the OID `type_oid`. A composite type has a relation for its fields.
     """
 

@@ -42,6 +42,7 @@ pg_stat_database=12266 datid:oid datname:name numbackends:int4 xact_commit xact_
     checksum_last_failure:timestamptz blk_read_time blk_write_time session_time active_time
     idle_in_transaction_time:float8 sessions sessions_abandoned sessions_fatal sessions_killed:int8
     stats_reset:timestamptz
+pg_stat_gssapi=12253 pid:int4 gss_authenticated:bool principal:text encrypted credentials_delegated:bool
 pg_stat_replication=12227 pid:int4 usesysid:oid usename:name application_name:text client_addr:inet client_hostname:text
     client_port:int4 backend_start:timestamptz backend_xmin:xid state:text sent_lsn write_lsn flush_lsn
     replay_lsn:pg_lsn write_lag flush_lag replay_lag:interval sync_priority:int4 sync_state:text reply_time:timestamptz
@@ -67,6 +68,8 @@ pg_stat_user_tables=12161 relid:oid schemaname relname:name seq_scan:int8 last_s
 pg_stat_wal_receiver=12236 pid:int4 status:text receive_start_lsn:pg_lsn receive_start_tli:int4 written_lsn
     flushed_lsn:pg_lsn received_tli:int4 last_msg_send_time last_msg_receipt_time:timestamptz latest_end_lsn:pg_lsn
     latest_end_time:timestamptz slot_name sender_host:text sender_port:int4 conninfo:text
+pg_statio_all_indexes=12196 relid indexrelid:oid schemaname relname indexrelname:name idx_blks_read idx_blks_hit:int8
+pg_statio_all_sequences=12209 relid:oid schemaname relname:name blks_read blks_hit:int8
 pg_statio_all_tables=12170 relid:oid schemaname relname:name heap_blks_read heap_blks_hit idx_blks_read idx_blks_hit
     toast_blks_read toast_blks_hit tidx_blks_read tidx_blks_hit:int8
 pg_statio_user_indexes=12205 relid indexrelid:oid schemaname relname indexrelname:name idx_blks_read idx_blks_hit:int8

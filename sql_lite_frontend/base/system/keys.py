@@ -50,9 +50,10 @@ _KEYS = {
     "pg_indexes": dict(tablename=Key.NAME, indexname=Key.NAME, schemaname=Key.SCHEMA_NAME),
     "pg_sequences": dict(sequencename=Key.NAME, schemaname=Key.SCHEMA_NAME),
     "pg_stat_user_tables pg_stat_all_tables pg_statio_user_tables pg_statio_all_tables": _TABLE_STATISTICS,
-    "pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes": dict(
+    "pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes pg_statio_all_indexes": dict(
         _TABLE_STATISTICS, indexrelid=Key.OID, indexrelname=Key.NAME
     ),
+    "pg_statio_all_sequences": _TABLE_STATISTICS,
     "schemata": dict(schema_name=Key.SCHEMA_ITSELF),
     "tables views columns column_udt_usage": _standard("table"),
     "table_privileges role_table_grants column_privileges role_column_grants": _standard("table"),

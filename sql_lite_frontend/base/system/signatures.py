@@ -26,7 +26,7 @@ current_user() name; current_role() name; session_user() name; user() name; getp
 pg_backend_pid() int4; pg_is_in_recovery() bool; pg_my_temp_schema() oid; pg_is_other_temp_schema(oid) bool;
 pg_postmaster_start_time() timestamptz?; inet_client_addr() inet?; inet_client_port() int4?; inet_server_addr() inet?;
 inet_server_port() int4?; pg_jit_available() bool; pg_trigger_depth() int4; pg_client_encoding() name;
-pg_blocking_pids(int4) int4[]; pg_stat_clear_snapshot() void;
+pg_blocking_pids(int4) int4[]; pg_stat_clear_snapshot() void; pg_is_wal_replay_paused() bool;
 getdatabaseencoding() name; pg_encoding_to_char(int4) name; pg_char_to_encoding(name) int4;
 format_type(oid int4) text; oidvectortypes(oidvector) text; to_regtypemod(text) int4?;
 pg_get_expr(pg_node_tree oid bool?) text?; pg_get_constraintdef(oid bool?) text?; pg_get_indexdef(oid) text?;

@@ -325,6 +325,7 @@ _FUNCTIONS: dict[str, Callable[..., Value]] = {
     "system_rows": lambda _, find, *keys: find(*keys),  # As a call of the session, it can wait.
     "searched_schemas": lambda calls: calls.system.searched_oids(),
     "system_table": lambda calls, *name: calls.system.table(*name),
+    "system_xmin": lambda calls: calls.system.xmin(),
     "system_function": lambda calls, *call: calls.system.call(*call),
     "pg_notify": SessionCalls.pg_notify,
     **{name: getattr(SessionCalls, name) for name in SESSION_FUNCTIONS},

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import NoReturn, TypeVar
+from zlib import crc32
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
@@ -68,6 +69,10 @@ class StatementContext(SystemContext):
         """Return `find_rows` for a system table, or None if that table never has rows."""
         relation = system_relations()[schema, name]
         return partial(find_rows, relation, self, counts_rows=counts_rows) if name in ROW_SOURCES else None
+
+    def xmin(self) -> int:
+        """Return the `xmin` of all rows. Clients compare it to detect changes, so it follows the catalog version."""
+        return crc32(self._schema.version or b"") >> 1
 
     def call(self, name: str, *arguments: Value) -> Value:
         """Call a system function."""

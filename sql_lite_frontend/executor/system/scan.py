@@ -9,6 +9,7 @@ from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan
 from argosy.sql.expression.compiler import compile_scalar
+from argosy.sql.expression.nodes import ImplicitField
 from argosy.sql.expression.value_lists import InSet
 from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import tuple_getter
@@ -37,6 +38,7 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
     keys = tuple(each.position for each in node.keys)
     sources = [(each.column, build(each.query)) for each in node.key_sources]
     counts_rows = node.name == "pg_class" and any(each.name == "reltuples" for each in (*node.fields, *node.keys))
+    has_xmin = any(isinstance(each, ImplicitField) and each.name == "xmin" for each in node.fields)
     project = tuple_getter(tuple(each.position for each in node.fields)) if node.fields else lambda _: ()
 
     def batches(execution: ExecutionContext, among: dict[str, set[Value]]) -> Iterator[Rows]:
@@ -45,6 +47,9 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
             return
         equal = tuple(value(execution.params) for value in values)
         rows = environment(execution.params).session("system_rows", table, keys, equal, among)
+        if has_xmin:
+            xmin = environment(execution.params).session("system_xmin")
+            rows = [(*row, xmin) for row in rows]
         for start in range(0, len(rows), BATCH_ROWS):
             yield list(map(project, rows[start : start + BATCH_ROWS]))
 

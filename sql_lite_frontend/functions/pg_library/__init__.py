@@ -5,6 +5,7 @@ shared.py         access to the implementations that both dialects share
 conversions.py    the casts between types, and when each is implicit
 arithmetic.py     arithmetic operators, which ranges can evaluate too
 mathematics.py    bit operators and mathematical functions
+bits.py           the operators of bit strings
 templates.py      to_char and to_number of numbers
 hashing.py        hashtext
 strings.py        functions of text and bytea

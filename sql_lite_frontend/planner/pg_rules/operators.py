@@ -7,6 +7,7 @@ from datetime import UTC, date, datetime, timedelta
 from functools import partial
 from itertools import chain, compress
 
+from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.builtin.text import Char
 from argosy.sql.base.datatypes.definition import Mode
@@ -130,6 +131,13 @@ def _comparison(args: Arguments, site: Site) -> Expression | None:
                     bound = strict(f"widen{name}", (other,), column.type, partial(_widen, column.type, margin))
                     parts.append(_compare(name, column, bound))
     return nodes.conjoin(*parts)
+
+
+def _compare_bytes(args: Arguments, site: Site) -> Expression | None:
+    """Bind `~<~` and its like. They are the ordinary comparisons of text, because that is ordered by its bytes."""
+    if not all(is_untyped(each) or type_of(each).category == "S" for each in args):
+        return None
+    return _comparison(args, replace(site, name=site.name.strip("~")))
 
 
 def compare_fields(rows: Arguments, site: Site) -> Expression:
@@ -310,6 +318,7 @@ def _untyped_containment(args: Arguments, site: Site) -> Expression | None:
 
 FUNCTIONS = (
     form(_comparison, *COMPARISONS),
+    form(_compare_bytes, "~<~", "~<=~", "~>=~", "~>~", since=PLANES_VERSION),
     form(_distinct_from, "distinct_from"),
     form(_in, "in"),
     form(_logic, "and", "or", "not", "is_true", "is_false"),

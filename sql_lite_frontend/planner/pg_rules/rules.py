@@ -13,6 +13,7 @@ from argosy.sql.functions import builtin
 from argosy.sql.functions.aggregate import POSTGRES_AGGREGATES
 from argosy.sql.functions.json_path import functions as json_path
 from argosy.sql.functions.pg_library import (
+    bits,
     documents,
     extensions,
     fields,
@@ -50,7 +51,7 @@ from argosy.sql.storage.catalog import Column
 
 # The forms of an earlier module see a call first.
 _MODULES = (
-    builtin, documents, extensions, fields, hashing, mathematics, patterns, strings, templates, times, trigrams,
+    bits, builtin, documents, extensions, fields, hashing, mathematics, patterns, strings, templates, times, trigrams,
     json_path, text_search, system_functions, set_functions, records, connection, enums, forms,
     array_aggregate, array_operations, quantified, operators, resolution,
 )  # fmt: skip

@@ -137,7 +137,7 @@ FUNCTIONS: dict[str, Callable[..., Value]] = {
         ("current_user", "current_role", "session_user", "user", "getpgusername"), lambda context: context.backend.user
     ),
     **dict.fromkeys(("current_database", "current_catalog"), lambda context: context.backend.database),
-    **dict.fromkeys(("pg_is_in_recovery", "pg_jit_available"), _constant(False)),
+    **dict.fromkeys(("pg_is_in_recovery", "pg_is_wal_replay_paused", "pg_jit_available"), _constant(False)),
     "pg_trigger_depth": _constant(0),
     "pg_my_temp_schema": lambda context: context.objects.namespaces.get(context.path.temporary, 0),
     "pg_is_other_temp_schema": _is_other_temporary,

@@ -52,6 +52,11 @@ def _sessions(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
+def _gssapi(context: SystemContext) -> Iterator[Row]:
+    for each in _sessions(context):
+        yield dict(pid=each["pid"], gss_authenticated=False, encrypted=False, credentials_delegated=False)
+
+
 def _statements(context: SystemContext) -> Iterator[Row]:
     for each in context.statements().statements:
         mean = each.seconds / each.calls
@@ -73,6 +78,7 @@ def _statements_info(context: SystemContext) -> Iterator[Row]:
 
 ROW_SOURCES = (
     RowSource("pg_stat_activity", _sessions, Lifetime.STATEMENT),
+    RowSource("pg_stat_gssapi", _gssapi, Lifetime.STATEMENT),
     RowSource("pg_stat_statements", _statements, Lifetime.STATEMENT),
     RowSource("pg_stat_statements_info", _statements_info, Lifetime.STATEMENT),
 )

@@ -72,6 +72,11 @@ def _table_reads(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
         yield dict(relid=each.oid, schemaname=each.schema, relname=each.name)
 
 
+def _sequence_reads(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.sequences:
+        yield dict(relid=each.oid, schemaname=each.schema, relname=each.name)
+
+
 def _index_statistics(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for table in group.tables:
         for each in table.indexes:
@@ -149,7 +154,10 @@ ROW_SOURCES = (
     KeyedSource("pg_sequences", _sequences, Lifetime.STATEMENT),
     KeyedSource("pg_stat_user_tables pg_stat_all_tables", _table_statistics, Lifetime.STATEMENT),
     KeyedSource("pg_statio_user_tables pg_statio_all_tables", _table_reads),
-    KeyedSource("pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes", _index_statistics),
+    KeyedSource(
+        "pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes pg_statio_all_indexes", _index_statistics
+    ),
+    KeyedSource("pg_statio_all_sequences", _sequence_reads),
     RowSource("pg_database pg_stat_database", _databases, Lifetime.STATEMENT),
     RowSource("pg_locks", _locks, Lifetime.STATEMENT),
     RowSource("pg_settings", _settings, Lifetime.STATEMENT),

@@ -1,12 +1,14 @@
 """Tests of the DB-API driver: parameters, error classes and SQLSTATEs, connection targets and threads."""
 
 import pickle
+import re
 import subprocess
 import sys
 import threading
 import traceback
 import tracemalloc
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -137,6 +139,13 @@ def test_error_survives_pickling():
         copied = pickle.loads(pickle.dumps(error))
         assert (type(copied), str(copied), vars(copied)) == (type(error), str(error), vars(error))
         assert copied.position == (1, 4)
+
+
+def test_every_sqlstate_in_the_source_has_a_name():
+    source = "".join(each.read_text() for each in (Path(__file__).parents[3] / "sql_lite_frontend").rglob("*.py"))
+    raised = set(re.findall(r'SqlError\(\s*"(\w{5})"', source))
+    assert "23502" in raised
+    assert raised <= SQLSTATE_NAMES.keys()
 
 
 def test_every_sqlstate_has_an_error_class():

@@ -88,3 +88,11 @@ def test_a_duplicate_key_shows_its_nulls(pg):
     pg("CREATE TABLE nulls (a int, b numeric, UNIQUE NULLS NOT DISTINCT (a, b))")
     error = pg.error("INSERT INTO nulls VALUES (NULL, NULL), (NULL, NULL)")
     assert error.fields["detail"] == "Key (a, b)=(null, null) already exists."
+
+
+def test_ctid_is_refused_by_name(pg):
+    pg("CREATE TABLE plain (n int)")
+    for text in ("SELECT ctid FROM plain", "DELETE FROM plain WHERE plain.ctid = '(0,1)'"):
+        error = pg.error(text)
+        assert error.state == "0A000"
+        assert "ctid" in error.message

@@ -219,9 +219,9 @@ def sort_keys(translator: "Translator", nodes: list[Node] | None) -> tuple[ast.O
         descending, nulls = fields["sortby_dir"] == "SORTBY_DESC", fields["sortby_nulls"]
         if "useOp" in fields:
             operator = unqualified(fields["useOp"], translator.location(fields))
-            if operator not in ("<", ">"):
+            if operator not in ("<", ">", "~<~", "~>~"):
                 raise unsupported(f"ORDER BY with USING {operator}", translator.location(fields))
-            descending = operator == ">"
+            descending = ">" in operator
         if columns := _row_columns(fields["node"]):  # The row itself is never NULL.
             keys += (
                 ast.OrderByItem(each, descending, descending, POSTGRES) for each in translator.expressions(columns)

@@ -161,6 +161,11 @@ def _take_samples(
             )
 
 
+def _last_to_first(fifths: list[ResultRow], name: str) -> float | None:
+    first, last = fifths[0][name], fifths[-1][name]
+    return round(last / first, 3) if first and last is not None else None
+
+
 def _result_rows(params: EnduranceParams, recorder: Recorder, is_complete: bool) -> Iterator[ResultRow]:
     if not recorder.samples:
         return
@@ -168,15 +173,14 @@ def _result_rows(params: EnduranceParams, recorder: Recorder, is_complete: bool)
     fifths = summarize_fifths(recorder.samples)
     for number, figures in enumerate(fifths, 1):
         yield {"peer": "argosy", "operation": f"endurance, fifth {number}", "shape": shape, **figures}
-    first_rate = fifths[0]["per_second"]
-    last_rate = fifths[-1]["per_second"]
     events = Counter(each["kind"] for sample in recorder.samples for each in sample["events"] if each["succeeded"])
     yield {
         "peer": "argosy",
         "operation": "endurance",
         "shape": shape,
         "seconds": recorder.samples[-1]["at"],
-        "last_to_first_rate": round(last_rate / first_rate, 3) if first_rate and last_rate is not None else None,
+        "last_to_first_rate": _last_to_first(fifths, "per_second"),
+        "last_to_first_per_loop": _last_to_first(fifths, "per_1000_loops"),
         "backups": events["backup"],
         "restarts": events["restart"],
         "verified": is_complete and not recorder.problems,

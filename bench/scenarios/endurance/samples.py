@@ -23,7 +23,16 @@ MIB = 1 << 20
 FIFTHS = 5
 CLIENT_KINDS = ("update", "queue", "scan")
 MESSAGES_MAX = 20  # different ones, of errors and likewise of problems
-SUMMARIZED = ("per_second", *(f"{each}_p99_ms" for each in CLIENT_KINDS), "memory_mib", "disk_mib", "garbage_mib")
+LOOP_STEPS = 50_000
+SUMMARIZED = (
+    "per_second",
+    "loop_ms",
+    "per_1000_loops",
+    *(f"{each}_p99_ms" for each in CLIENT_KINDS),
+    "memory_mib",
+    "disk_mib",
+    "garbage_mib",
+)
 
 
 class Operation(NamedTuple):
@@ -78,6 +87,8 @@ class Recorder:
         counts = Counter(each.kind for each in operations if each.succeeded)
         sample: ResultRow = {"at": round(now, 2), "seconds": max(round(seconds, 3), 0.001)}
         sample["per_second"] = round(sum(counts[each] for each in CLIENT_KINDS) / seconds, 1)
+        sample["loop_ms"] = round(1000 * _time_fixed_loop(), 2)
+        sample["per_1000_loops"] = round(sample["per_second"] * sample["loop_ms"], 1)
         for kind in CLIENT_KINDS:
             latencies = sorted(each.end - each.begin for each in operations if each.kind == kind)
             sample[f"{kind}_per_second"] = round(counts[kind] / seconds, 1)
@@ -88,6 +99,15 @@ class Recorder:
         sample |= _resource_use(cluster)
         self.samples.append(sample)
         return sample
+
+
+def _time_fixed_loop() -> float:
+    """Return the CPU seconds of constant work. They follow the machine's speed, which can change during a run."""
+    started = time.thread_time()
+    cells = {}
+    for step in range(LOOP_STEPS):
+        cells[step % 4096] = str(step)
+    return time.thread_time() - started
 
 
 def _resource_use(cluster: ProcessCluster) -> ResultRow:

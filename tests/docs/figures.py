@@ -47,10 +47,10 @@ COMPARISONS = {
         ("pgbench, TPC-B-like", "pgbench", "tpcb-like", {"read_committed": True}),
         ("Derived from TPC-C, READ COMMITTED", "tpcc", "tpcc", READ_COMMITTED),
         ("Derived from TPC-C, SERIALIZABLE", "tpcc", "tpcc", SERIALIZABLE),
-        ("Rows of a COPY", "sql-bulk", "sql-bulk-copy", {}),
-        ("Rows of a CREATE INDEX", "sql-bulk", "sql-bulk-create-index", {}),
-        ("Rows of a `count(*)`", "sql-bulk", "sql-bulk-count", {}),
-        ("Rows of a table that loses a tenth to a DELETE", "sql-bulk", "sql-bulk-delete", {}),
+        ("COPY, rows loaded", "sql-bulk", "sql-bulk-copy", {}),
+        ("CREATE INDEX, rows indexed", "sql-bulk", "sql-bulk-create-index", {}),
+        ("`count(*)`, rows counted", "sql-bulk", "sql-bulk-count", {}),
+        ("DELETE of every tenth row, rows scanned", "sql-bulk", "sql-bulk-delete", {}),
     ),
     "SQLite": (
         ("Embedded gets", "embedded", "embedded-get", {}),
@@ -204,7 +204,10 @@ def latency(rows):
 def scaling(rows):
     lines = []
     labels = {"put": "Puts", "get": "Gets", "transfer": "Transfers", "ycsb-A": "YCSB A", "tpcc": "Derived from TPC-C"}
-    labels |= {"tpcc-auto": "The same, placed by the cluster", "insert": "Inserts with a serial key, likewise"}
+    labels |= {
+        "tpcc-auto": "Derived from TPC-C, automatic placement",
+        "insert": "Inserts with a serial key, automatic placement",
+    }
     for operation, label in labels.items():
         fields = {"operation": f"scaling-{operation}"}
         rates = {row["shape"]["nodes"]: row["per_second"] for row in matching(rows, "scaling", peer="argosy", **fields)}
@@ -234,7 +237,7 @@ def planes(rows):
 def many_ranges(rows):
     steps = {
         "read": "Reading every range",
-        "kill": "The same, from the kill of a node",
+        "kill": "Reading every range after a node is killed",
         "restart": "Until the restarted node has its leaders",
         "join": "Until a fourth node has its replicas",
     }
@@ -286,6 +289,7 @@ def endurance(rows):
     fifths = [find(rows, "endurance", operation=f"endurance, fifth {each}") for each in range(1, 6)]
     labels = {
         "per_second": "Operations per second",
+        "per_1000_loops": "Operations in the time of 1,000 fixed loops",
         "update_p99_ms": "p99 of an update, ms",
         "queue_p99_ms": "p99 of a queue's step, ms",
         "scan_p99_ms": "p99 of a scan, ms",
@@ -293,7 +297,7 @@ def endurance(rows):
         "disk_mib": "Disk use of all nodes, MiB",
         "garbage_mib": "Garbage of one replica, MiB",
     }
-    lines = [(label, *(number(row[name]) for row in fifths)) for name, label in labels.items()]
+    lines = [(label, *(number(row[name]) for row in fifths)) for name, label in labels.items() if name in fifths[0]]
     return table(("Fifth of the run", *"12345"), lines)
 
 

@@ -86,8 +86,8 @@ def _replace(
 def _find_lease(transaction: KvTransaction, key: bytes, version: int) -> Coro[int]:
     """Return the lease of a key's version, or 0. Raises PermissionDenied if it may be another user's.
 
-    The search has a later snapshot of its own. That can miss the lease only if the key has changed, which aborts the
-    transaction.
+    The search has a later snapshot of its own. If the key has changed by then, the result does not matter, because the
+    transaction cannot commit.
     """
     client, range_key = lease_client(transaction.database), transaction.range_key(key)
     rows = transaction.database.with_keyspace(COORDINATION_SPACE).begin()
@@ -96,6 +96,9 @@ def _find_lease(transaction: KvTransaction, key: bytes, version: int) -> Coro[in
     middle = record_key(first_id + (version >> LOGICAL_BITS))
     end = record_key(first_id + (1 << LEASE_OWNER_SHIFT) - 1)
     try:
+        _, latest_version = yield from rows.in_keyspace(range_key[:1]).get_versioned(range_key[1:])
+        if latest_version != version:
+            return 0
         for span in (start, middle), (middle, end), (end, RECORDS_END), (RECORDS_START, start):
             if lease_id := (yield from _search(rows, span, range_key, version)):
                 return lease_id

@@ -16,6 +16,7 @@ from argosy.ranges.placement.protocol.access import VALID_SECONDS, Grant, SetAcc
 from argosy.ranges.placement.protocol.messages import GetStaleTimestamp
 from argosy.txn.access import editing
 from argosy.txn.access.acting import act_as
+from argosy.txn.leases import keeping
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 from tests.txn.access.cluster_support import cluster as cluster
 from tests.txn.access.support import ROLES, RULES, change, database_of
@@ -123,6 +124,21 @@ def test_leases_belong_to_their_user(cluster, app):
     assert dict(cluster.database.scan()) == {b"app/k": b"v"}
     lease.revoke()
     assert cluster.database.count() == 0
+
+
+def test_an_add_with_a_ttl_is_retried_if_another_overtakes_it(cluster, app, monkeypatch):
+    find_lease = keeping._find_lease
+
+    def find_after_another_add(*arguments):
+        monkeypatch.setattr(keeping, "_find_lease", find_lease)
+        yield from keeping.add_keeping(app._core, b"app/calls", 1, keeping.Lifetime())
+        return (yield from find_lease(*arguments))
+
+    assert app.add("app/calls", ttl=5) == 1
+    monkeypatch.setattr(keeping, "_find_lease", find_after_another_add)
+    assert database_of(cluster, "app_writer").add("app/calls", ttl=600) == 3
+    cluster.run_for(7)
+    assert app.get("app/calls") is None
 
 
 def test_lease_from_before_enabling_ends_alone(cluster, app):

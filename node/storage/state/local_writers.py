@@ -56,6 +56,7 @@ class InlineWriter(WriterClient):
                 return self._hand_over(committer, wait)
             except (OSError, DiskError) as error:
                 self._keep_inline(error)
+                committer.discard_uncommitted()
         responses: list[WriterFrame] = [] if self._hello_received else [(WriterResponse.HELLO, committer.sequence)]
         while self._outgoing:
             for command in PipeFrameDecoder().feed(bytes(self._outgoing.popleft())):

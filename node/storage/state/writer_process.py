@@ -214,6 +214,12 @@ class StateCommitter:
         """Stop committing, and leave the environment open for its readers."""
         self._guard.close()
 
+    def discard_uncommitted(self) -> None:
+        """Forget the commands since the last commit, which the node is going to send again."""
+        self._rows, self._indexes, self._replica_states, self._buffered_sequence = {}, {}, {}, 0
+        self._restoring, self._blocked_commit = [], None
+        self._backlog.clear()
+
     def handle(self, command: tuple[Any, ...]) -> list[tuple[Any, ...]]:
         """Execute a command, or queue it while the disk is full. Returns the responses to send.
 

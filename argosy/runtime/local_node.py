@@ -116,6 +116,10 @@ def _version_gate(stored: StoredIdentity, directory: DataDir) -> VersionGate:
     return VersionGate(CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, directory.save_versions)
 
 
+def _knows_peers(stored: StoredIdentity) -> bool:
+    return any(node != stored.node for node, _ in stored.routes + stored.peers)
+
+
 def _needs_address(directory: DataDir) -> DirectoryError:
     return DirectoryError(
         f"{directory.path} belongs to a node of a multi-node cluster and needs an address; set --listen "
@@ -202,8 +206,7 @@ class LocalNode:
         log_store = LogStore(directory.log_path, self.event_loop.notify, read_only=options.read_only)
         self._closers.append(log_store.close)
         self._start_store(directory, stored, log_store, options, settings)
-        known_nodes = {node for node, _ in stored.routes + stored.peers} | self._other_voters()
-        if settings.is_embedded and known_nodes <= {stored.node}:
+        if settings.is_embedded and not _knows_peers(stored) and not self._other_voters():
             self._catch_up()
         self._closers.append(transport.disconnect_all)  # This runs first; the flush can be slow.
 
@@ -344,6 +347,11 @@ class LocalNode:
         names = [name for name, _ in options.labels]
         if (stored is None or not stored.cluster) and len(set(names)) < len(names):
             raise NodeError(f"each label can have only one value, got {', '.join(map('='.join, options.labels))}")
+        if stored is not None and options.read_only and _knows_peers(stored):
+            raise DirectoryError(
+                f"{directory.path} belongs to a node of a multi-node cluster, and cannot be opened read-only; start "
+                "the cluster and connect to it"
+            )
         if stored is not None and options.listen is None and any(node != stored.node for node, _ in stored.routes):
             raise _needs_address(directory)
         if stored is None and options.join is None:

@@ -352,6 +352,8 @@ def open_stopped_data_dir(path: str | Path, read_only: bool = False) -> DataDir:
     root = Path(path)
     try:
         lock_fd = os.open(root / "lock", (os.O_RDONLY if read_only else os.O_RDWR) | os.O_CLOEXEC)
+    except PermissionError as error:
+        raise DirectoryError(f"{root} cannot be opened: {error}; run as its owner, or ask for access") from error
     except OSError as error:
         raise DirectoryError(f"{root} is not an Argosy data directory: {error}") from error
     directory = DataDir(root, lock_fd, read_only)

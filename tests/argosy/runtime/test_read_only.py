@@ -3,6 +3,7 @@
 import subprocess
 import sys
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 from click.testing import CliRunner
@@ -10,6 +11,7 @@ from click.testing import CliRunner
 import argosy
 import argosy.dbapi
 from argosy.cli import main
+from argosy.node.storage.disk.data_dir import open_stopped_data_dir
 
 
 def fingerprint(path):
@@ -90,6 +92,13 @@ def test_readers_share_the_directory_and_exclude_writers(written):
     with pytest.raises(argosy.DirectoryError):
         argosy.open(written / "missing", read_only=True)
     assert not (written / "missing").exists()
+
+
+def test_a_node_with_a_peer_is_refused(written):
+    with closing(open_stopped_data_dir(written)) as directory:
+        directory.write_identity(replace(directory.identity, peers=((2, "127.0.0.1:0"),)))
+    with pytest.raises(argosy.DirectoryError, match="cannot be opened read-only"):
+        argosy.open(written, read_only=True)
 
 
 def test_later_writes_follow_the_timestamps_of_a_reader(written, tmp_path):

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from math import inf
 from os import PathLike
 from pathlib import Path
 
@@ -40,7 +41,7 @@ from argosy.node.transport.handshake import foreign_node_message
 from argosy.node.transport.input_budget import InputBudget
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
-from argosy.ranges.placement.protocol.config import JOIN_TOKEN_BYTES
+from argosy.ranges.placement.protocol.config import JOIN_TOKEN_BYTES, MERGE_IDLE_SECONDS
 from argosy.ranges.placement.protocol.decommission import duplicate_node_message
 from argosy.ranges.placement.protocol.messages import JoinCluster, JoinResponse
 from argosy.ranges.placement.protocol.requests import require_labels
@@ -277,6 +278,7 @@ class LocalNode:
             wall_time,
             SavedAddresses(stored.routes or ((stored.node, stored.address),), stored.peers, save_addresses),
             Retention(KEEP_EVERYTHING_SECONDS) if options.read_only else options.retention,
+            cold_seconds=inf if options.read_only else MERGE_IDLE_SECONDS,  # A merge stalls reads until it is durable.
             busy_seconds=lambda: self.event_loop.busy_seconds,
             versions=_version_gate(stored, directory),
         )

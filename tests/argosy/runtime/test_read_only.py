@@ -12,6 +12,7 @@ import argosy
 import argosy.dbapi
 from argosy.cli import main
 from argosy.node.storage.disk.data_dir import open_stopped_data_dir
+from argosy.runtime.housekeeping import local_catalog
 
 
 def fingerprint(path):
@@ -99,6 +100,20 @@ def test_a_node_with_a_peer_is_refused(written):
         directory.write_identity(replace(directory.identity, peers=((2, "127.0.0.1:0"),)))
     with pytest.raises(argosy.DirectoryError, match="cannot be opened read-only"):
         argosy.open(written, read_only=True)
+
+
+@pytest.mark.parametrize("read_only", [False, True])
+def test_only_a_writer_merges_idle_ranges(written, read_only):
+    def has_candidates_after_a_day():
+        view = local_catalog(db.runner.loop._store).refresh_view()
+        view.now += 86_400
+        return bool(list(view.idle_pairs()))
+        yield
+
+    with argosy.open(written, read_only=read_only) as db:
+        while db.status().leaderless:
+            pass
+        assert db.runner.run(has_candidates_after_a_day()) != read_only
 
 
 def test_later_writes_follow_the_timestamps_of_a_reader(written, tmp_path):

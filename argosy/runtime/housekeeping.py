@@ -100,11 +100,23 @@ def local_catalog(store: Store) -> ClusterCatalog:
     return catalog
 
 
-def finish_commits(store: Store) -> Coro[None]:
-    """Wait briefly for the intents of the last commits. The next run would have to scan their ranges to find them."""
-    yield from _until(
-        store, lambda: not any(each.mvcc.statistics.has_new_intents for each in led_ranges(store)), CLOSE_SECONDS_MAX
-    )
+def finish_commits(store: Store, is_shared: bool = False) -> Coro[None]:
+    """Wait for the intents of the last commits while their number falls. Later opens would have to search for them.
+
+    A shared node waits only briefly, because the other processes stall meanwhile.
+    """
+    fewest = _new_intent_count(store)
+    deadline = store.now + CLOSE_SECONDS_MAX
+    while fewest and store.now < deadline:
+        yield Sleep(POLL_SECONDS)
+        count = _new_intent_count(store)
+        if count < fewest and not is_shared:
+            deadline = store.now + CLOSE_SECONDS_MAX
+        fewest = min(fewest, count)
+
+
+def _new_intent_count(store: Store) -> int:
+    return sum([each.mvcc.statistics.new_intent_count for each in led_ranges(store)])
 
 
 def _until(store: Store, condition: Callable[[], bool], seconds: float) -> Coro[None]:

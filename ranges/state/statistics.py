@@ -116,9 +116,9 @@ class RangeStatistics:
         return self._is_estimate or self._base.is_estimate
 
     @property
-    def has_new_intents(self) -> bool:
-        """Whether an intent that this object has seen written is unresolved."""
-        return bool(self._intents)
+    def new_intent_count(self) -> int:
+        """The number of unresolved intents that this object has seen written."""
+        return sum(self._intents.values())
 
     def pack(self) -> bytes:
         """Return the stored form of the summary. Every applied batch stores it, so this builds no `RangeSummary`."""

@@ -36,7 +36,7 @@ class ConnectionContext:
     - `clock` returns the present time on the router's clock. `Router.now` may instead be the time of the last step.
     - `wall_clock` returns the seconds since the Unix epoch, for the due times of queue items.
     - `keep_running` makes the driver run background coroutines between the application's calls, from then on.
-    - `on_close` is work that the runtime runs before it closes the connection, last first. It must end soon.
+    - `on_close` is work that the runtime runs before it closes the connection, last first. It must not stall.
     - `read_only_ts` covers all data of a read-only directory, and is otherwise 0. No later timestamp may leave the
       process, because the next writer uses it again.
     - `leases` is the connection's `LeaseClient`, once it has one (`txn/leases/client.py`).

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 from contextlib import closing, contextmanager
+from types import SimpleNamespace
 
 import pytest
 
@@ -16,7 +17,7 @@ import argosy.dbapi
 from argosy.node.storage.state import local_writers
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
-from argosy.runtime import local_node
+from argosy.runtime import housekeeping, local_node
 from argosy.txn.gc import collector
 
 HOUR = 3_700
@@ -91,6 +92,16 @@ def test_each_run_removes_a_share_of_a_bloated_directory(tmp_path, next_run, mon
             sizes.append(sum(each.size for each in collector.led_ranges(db.runner.loop._store)))
     assert sizes[0] > sizes[1] > sizes[2] > 2 * ROWS * VALUE_BYTES > sizes[-1]
     assert file_bytes(tmp_path, "journal") < 1 << 20
+
+
+@pytest.mark.parametrize(("is_shared", "left"), [(False, 10), (True, 98)])
+def test_a_close_waits_while_intents_are_resolved(monkeypatch, is_shared, left):
+    store = SimpleNamespace(now=0.0, intents=100)
+    monkeypatch.setattr(housekeeping, "_new_intent_count", lambda store: store.intents)
+    for _ in housekeeping.finish_commits(store, is_shared):
+        store.now += housekeeping.CLOSE_SECONDS_MAX / 2
+        store.intents = max(10, store.intents - 1)
+    assert store.intents == left
 
 
 def test_an_open_splits_a_large_range(next_run):

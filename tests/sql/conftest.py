@@ -9,6 +9,7 @@ import argosy
 from argosy import dbapi
 from argosy.bench.results.environment import IS_COMPILED
 from argosy.node.protocol.versions import VERSION_MAX
+from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.lexical import quote_identifier
 from tests.sql.optimizer.checked_rules import verify_after_every_rule
 from tests.sql.support.distortion import distort_plans
@@ -64,10 +65,12 @@ def batch_size(request, monkeypatch):
 
 
 @pytest.fixture
-def distortion(request, monkeypatch):
+def distortion(request, monkeypatch, run):
     """Mislead the optimizer in the way that indirect parametrization names; None changes nothing."""
     if request.param is not None:
         distort_plans(monkeypatch, request.param, request.node.name)
+        # Sharding changes syntax trees, so the test must share none with others.
+        monkeypatch.setattr(run.engine, "_statement_cache", StatementCache())
     return request.param
 
 

@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from argosy.sql.base.cache import StatementCache
 from argosy.sql.executor import builder
 from tests.sql.optimizer.shapes import Shapes
 from tests.sql.support.distortion import DISTORTIONS, distort_plans
@@ -35,6 +36,7 @@ def outcome(run, text):
 @pytest.mark.parametrize("name", DISTORTIONS)
 def test_plan_never_changes_a_result(run, name, batch_size, monkeypatch, request):
     distort_plans(monkeypatch, name, batch_size)
+    monkeypatch.setattr(run.engine, "_statement_cache", StatementCache())  # Sharding changes syntax trees.
     for number in range(request.config.getoption("--examples") or 1):
         shapes = Shapes(Random(f"{name} {batch_size} {number}"))
         setup = list(shapes.setup())

@@ -166,7 +166,7 @@ def _can_resume(existing: Index, wanted: Index) -> bool:
     """Return whether `existing` is an unfinished build of `wanted`."""
     expressions = tuple(replace(each, declared=None) for each in existing.expressions)
     existing = replace(
-        existing, expressions=expressions, normalized=(), term_classes=(), reversed_nulls=wanted.reversed_nulls
+        existing.with_terms(()), expressions=expressions, normalized=(), reversed_nulls=wanted.reversed_nulls
     )
     return replace(wanted, id=existing.id, building=True, constraint=existing.constraint) == existing
 

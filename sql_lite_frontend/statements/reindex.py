@@ -57,7 +57,7 @@ def reindex(context: SchemaContext, statement: Reindex) -> Coro[None]:
 def _rebuild(context: SchemaContext, table: Table, indexes: Sequence[Index]) -> Coro[None]:
     if any(each.is_primary for each in indexes):  # Its entries are the rows.
         table = yield from rewrite_table(context, table, table)
-        indexes = [each for each in indexes if each.is_inert]  # The rewrite has built all others.
+        indexes = [each for each in indexes if is_unbuilt(table, each)]  # The rewrite has built all others.
     for old in indexes:
         if old.is_inert and (yield from with_key_form(context, table, old)).is_inert:
             if is_unbuilt(table, old):

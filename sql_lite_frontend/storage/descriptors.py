@@ -22,6 +22,7 @@ from argosy.node.protocol.versions import (
     ROUTINES_VERSION,
     SHARDED_KEYS_VERSION,
     TABLE_FEATURES_VERSION,
+    TRIGRAMS_VERSION,
 )
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
 from argosy.sql.base.datatypes.definition import Converter, DataType
@@ -134,6 +135,7 @@ class Index:
       UNIQUE constraint.
     - `reversed_nulls` holds the offsets in `columns` that were declared ASC NULLS FIRST or DESC NULLS LAST. Only the
       catalog shows that.
+    - `has_trigrams` repeats that `term_classes` has `gin_trgm_ops`, so that a release without it refuses the table.
     """
 
     id: int
@@ -158,6 +160,7 @@ class Index:
     bucket_count: int = field(default=0, metadata={"since": SHARDED_KEYS_VERSION})
     exclusion: str = field(default="", metadata={"since": TABLE_FEATURES_VERSION})
     reversed_nulls: tuple[int, ...] = field(default=(), metadata={"since": TABLE_FEATURES_VERSION})
+    has_trigrams: bool = field(default=False, metadata={"since": TRIGRAMS_VERSION})
 
     @property
     def is_key(self) -> bool:
@@ -173,6 +176,10 @@ class Index:
     def name_suffix(self) -> str:
         """The last word of a generated name."""
         return "excl" if self.exclusion else "key" if self.constraint else "idx"
+
+    def with_terms(self, classes: tuple[str, ...]) -> "Index":
+        """Return the index with these `term_classes`, or with none if all are empty."""
+        return replace(self, term_classes=classes if any(classes) else (), has_trigrams="gin_trgm_ops" in classes)
 
     def has_nulls_first(self, offset: int) -> bool:
         """Return whether the key at an offset in `columns` was declared to sort NULL first."""

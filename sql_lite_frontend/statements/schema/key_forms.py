@@ -28,9 +28,9 @@ def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[In
         for name in filter(None, classes):
             if not (yield from has_cluster_version(context.transaction.database, OPERATOR_CLASSES[name].since, 0.0)):
                 classes = tuple("" if each == name else each for each in classes)
-        return replace(index, term_classes=classes if any(classes) else ())
+        return index.with_terms(classes)
     if index.method:
-        return replace(index, term_classes=())
+        return index.with_terms(())
     if not (context.rules.normalizes_keys or index.normalized):
         return index
     values = bind_index_expressions(index, table_fields(table))
@@ -61,8 +61,10 @@ def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:
     table = replace(table, normalized_key=primary.normalized)
     indexes = []
     for each in table.indexes:
-        # Older clients refuse a table with a built GIN index, so TRUNCATE or a rewrite must not build one unasked.
-        indexes.append(each if each.is_inert else (yield from with_key_form(context, table, each)))
+        # Older clients may refuse a table with a built GIN key, so TRUNCATE or a rewrite must not build one unasked.
+        formed = each if each.is_inert else (yield from with_key_form(context, table, each))
+        pairs = zip(each.term_classes, formed.term_classes, strict=False)
+        indexes.append(formed.with_terms(tuple(new if old else "" for old, new in pairs)))
         if each.term_classes and indexes[-1].is_inert:
             context.state.session.warn(inert_index_warning(table, indexes[-1]))
     return replace(table, indexes=tuple(indexes))

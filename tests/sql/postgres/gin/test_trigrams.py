@@ -5,6 +5,7 @@ import sys
 from random import Random
 
 from argosy.node.protocol.versions import TRIGRAMS_VERSION
+from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.storage.terms import OPERATOR_CLASSES
 
 
@@ -41,3 +42,18 @@ def test_a_key_without_entries_is_not_read_until_it_is_built(pg, lookups, at_ver
     assert (pg.value("SELECT count(*) FROM t WHERE a @> '{1}'"), lookups) == (1, ["i"])
     pg("REINDEX INDEX i")
     assert (pg.value(search), lookups, pg.value(unbuilt)) == (1, ["i", "i"], 0)
+
+
+def test_only_reindex_builds_a_key_that_older_clients_refuse(pg, run, at_version):
+    with at_version(TRIGRAMS_VERSION - 1):
+        pg("CREATE TABLE t (s text, a int[], n int); CREATE INDEX i ON t USING gin (s gin_trgm_ops, a)")
+    for statement, is_built in [
+        ("TRUNCATE t", False),
+        ("ALTER TABLE t ALTER n TYPE text", False),
+        ("REINDEX TABLE t", True),
+        ("TRUNCATE t", True),
+    ]:
+        pg(statement)
+        assert pg.value("SELECT bool_or(indcheckxmin) FROM pg_index") != is_built, statement
+        descriptor = run.wait(run.engine.database.run(lambda transaction: transaction.get(table_key("t"))))
+        assert (b"has_trigrams" in descriptor) == is_built, statement

@@ -111,24 +111,6 @@ SHORTCUTS = (
         "SELECT attname FROM pg_class c JOIN pg_attribute ON attrelid = c.oid WHERE relname = 'orders'",
     ),
     Shortcut(
-        "one-time-conditions",
-        "A condition without fields passes all rows or none.",
-        "SELECT count(*) FROM orders WHERE 1 = 0",
-        declining("sql.executor.scan:compile_gate"),
-    ),
-    Shortcut(
-        "flattened-lateral",
-        "A correlated filter selects the same pairs as a join's condition.",
-        "SELECT count(*) FROM orders, LATERAL (SELECT FROM nation WHERE n_nationkey = o_orderkey) n",
-        declining("sql.optimizer.subqueries:_flatten"),
-    ),
-    Shortcut(
-        "packed-lists",
-        "All items of a list of parameters are bound alike.",
-        "new-lists",
-        declining("sql.postgres.lists:pack_list"),
-    ),
-    Shortcut(
         "join-removal",
         "A left join on a unique key keeps each row once.",
         "SELECT count(*) FROM orders LEFT JOIN customer ON c_custkey = o_custkey",

@@ -166,6 +166,24 @@ def _audit_shell_catalog(hook, original, cache, transaction):
 
 SHORTCUTS = (
     Shortcut(
+        "one-time-conditions",
+        "A condition without fields passes all rows or none.",
+        "SELECT count(*) FROM orders WHERE 1 = 0",
+        declining("sql.executor.scan:compile_gate"),
+    ),
+    Shortcut(
+        "flattened-lateral",
+        "A correlated filter selects the same pairs as a join's condition.",
+        "SELECT count(*) FROM orders, LATERAL (SELECT FROM nation WHERE n_nationkey = o_orderkey) n",
+        declining("sql.optimizer.subqueries:_flatten"),
+    ),
+    Shortcut(
+        "packed-lists",
+        "All items of a list of parameters are bound alike.",
+        "new-lists",
+        declining("sql.postgres.lists:pack_list"),
+    ),
+    Shortcut(
         "builtin-rows",
         "The rows of built-in objects are the same in all catalog versions.",
         "migrations",

@@ -11,7 +11,7 @@ from argosy.sql.base.types import INEXACT_TYPES, Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import equality_operands, split_movable
+from argosy.sql.optimizer.conditions import can_reject, equality_operands, split_movable
 from argosy.sql.optimizer.constant_propagation import implied_for_matches
 from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import is_bound_by, original_value, transform_up
@@ -94,6 +94,7 @@ def _push_filter(node: plan.Node) -> plan.Node:
         movable, pinned = split_movable(split_conjuncts(node.condition))
         left, right, rest = _partition_conjuncts(node, movable)
         if node.kind in ("left", "anti"):
+            right += tuple(each for each in rest if isinstance(each, Constant))  # ON FALSE needs no right rows.
             left, rest = (), (*left, *rest)
         condition = conjoin(*rest) if node.kind == "inner" else conjoin(*rest, *pinned)
         pushed = replace(
@@ -176,8 +177,12 @@ def push_conjuncts(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
 
 
 def _indexed_outputs(node: plan.Project, conjuncts: Conjuncts) -> dict[Expression, Expression]:
-    """Return the tested outputs that an index holds. Any other might fail for a row that its query has filtered out."""
-    tested = nodes.referenced_fields(*conjuncts)
+    """Return the tested outputs that an index holds, unless a test can reject a value.
+
+    Such a test, or any other output, might fail for a row that the query has filtered out.
+    """
+    rejecting = [each for each in conjuncts if any(map(can_reject, plan.operations_in(each)))]
+    tested = nodes.referenced_fields(*conjuncts).keys() - nodes.referenced_fields(*rejecting).keys()
     pairs = zip(node.fields, node.expressions, strict=True)
     return {
         field: value

@@ -29,18 +29,22 @@ class _Test(NamedTuple):
     is_negated: bool
 
 
-def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node]) -> plan.Node:
+def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node], flattens: bool = True) -> plan.Node:
     """Rewrite a plan. `uncorrelated` has the subqueries of IN that run before the statement, by position.
 
-    Those stay where they are in any part of the plan that runs repeatedly.
+    Those stay where they are in any part of the plan that runs repeatedly. `flattens` is false below a condition that
+    can reject a value, because that condition would move into a flattened LATERAL and see the rows without a partner.
     """
+    if isinstance(node, plan.Filter | plan.Join):
+        flattens = flattens and not any(map(can_reject, plan.operations_in(node.condition)))
     if isinstance(node, plan.Correlated):
-        node = replace(node, source=join_subqueries(node.source, uncorrelated), query=join_subqueries(node.query, {}))
-        return (isinstance(node, plan.Lateral) and _flatten(node)) or node
+        source = join_subqueries(node.source, uncorrelated, flattens)
+        node = replace(node, source=source, query=join_subqueries(node.query, {}))
+        return (isinstance(node, plan.Lateral) and flattens and _flatten(node)) or node
     if isinstance(node, plan.Project):
-        return _project_from(node, join_subqueries(node.source, uncorrelated))
+        return _project_from(node, join_subqueries(node.source, uncorrelated, flattens))
     node = map_children(
-        node, lambda each: join_subqueries(each, {} if isinstance(node, plan.Recursive) else uncorrelated)
+        node, lambda each: join_subqueries(each, {} if isinstance(node, plan.Recursive) else uncorrelated, flattens)
     )
     if not isinstance(node, plan.Filter) or _is_sorted(node):
         return node

@@ -29,6 +29,7 @@ def keys_read(pg, text, *values):
 def test_few_keys_are_read(table):
     for text, values, keys in [
         ("SELECT count(*) FROM t WHERE 1 = 0", (), 0),
+        ("SELECT * FROM t a LEFT JOIN t b ON 1 = 0 WHERE a.id = 1", (), 1),
         ("SELECT * FROM t a JOIN t b USING (r) WHERE $1", (False,), 0),
         ("SELECT * FROM (SELECT * FROM t ORDER BY r LIMIT 5) s WHERE NULL", (), 0),
         ("SELECT * FROM t WHERE $1::int IS NULL OR id = $1", (5,), 2),
@@ -96,3 +97,17 @@ def test_the_ranges_search_an_array(table):
     arrays = "{1,2}", "{}", "{1,NULL}", None, str(set(range(300)))
     assert [table.value(text, each) for each in arrays] == [598, 600, 0, 0, 301]
     assert "pushed down: filter" in str(table(f"EXPLAIN {text}", "{1}"))
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "(SELECT doc ->> 'ref' AS ref FROM events JOIN kinds ON kinds.id = kind) s WHERE ref::int = 5",
+        "kinds, LATERAL (SELECT doc FROM events WHERE kind = kinds.id) s WHERE (doc ->> 'ref')::int = 5",
+    ],
+)
+def test_a_cast_sees_only_the_rows_of_its_subquery(pg, source):
+    pg("CREATE TABLE kinds (id int PRIMARY KEY); INSERT INTO kinds VALUES (1)")
+    pg("CREATE TABLE events (kind int, doc jsonb); CREATE INDEX ON events ((doc ->> 'ref'))")
+    pg("""INSERT INTO events VALUES (1, '{"ref": "5"}'), (2, '{"ref": "x"}')""")
+    assert pg.value(f"SELECT count(*) FROM {source}") == 1

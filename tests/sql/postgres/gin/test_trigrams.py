@@ -5,6 +5,7 @@ import sys
 from random import Random
 
 from argosy.node.protocol.versions import TRIGRAMS_VERSION
+from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.storage.terms import OPERATOR_CLASSES
 
@@ -56,4 +57,4 @@ def test_only_reindex_builds_a_key_that_older_clients_refuse(pg, run, at_version
         pg(statement)
         assert pg.value("SELECT bool_or(indcheckxmin) FROM pg_index") != is_built, statement
         descriptor = run.wait(run.engine.database.run(lambda transaction: transaction.get(table_key("t"))))
-        assert (b"has_trigrams" in descriptor) == is_built, statement
+        assert decode_table(descriptor).indexes[0].has_trigrams == is_built, statement

@@ -8,7 +8,18 @@ import tempfile
 from pathlib import Path
 
 import argosy
-from tests.compat import dataset, dataset7, dataset8, dataset9, dataset10, dataset11, dataset12, dataset13, dataset14
+from tests.compat import (
+    dataset,
+    dataset7,
+    dataset8,
+    dataset9,
+    dataset10,
+    dataset11,
+    dataset12,
+    dataset13,
+    dataset14,
+    dataset16,
+)
 from tests.compat.cluster import NODES, Cluster
 
 HERE = Path(__file__).resolve().parent
@@ -72,6 +83,7 @@ def _embedded_session(folder: Path, killed: bool) -> None:
         dataset12.write(db)
         dataset13.write(db)
         dataset14.write(db)
+        dataset16.write(db)
         dataset.write(db)
         if killed:
             os.kill(os.getpid(), signal.SIGKILL)
@@ -95,6 +107,7 @@ def _write_cluster(folder: Path, killed: bool) -> None:
             dataset12.write(db)
             dataset13.write(db)
             dataset14.write(db)
+            dataset16.write(db)
             dataset.write(db)
             statuses = cluster.stop(*NODES, how=signal.SIGKILL if killed else signal.SIGTERM)
         assert statuses == [-signal.SIGKILL if killed else 0] * len(NODES)

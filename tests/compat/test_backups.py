@@ -7,7 +7,7 @@ import pytest
 import argosy
 from argosy import dbapi
 from tests.argosy.backup.expiring_keys_support import ttls_in_hours
-from tests.compat import dataset8, dataset9, dataset10, dataset11, dataset12, dataset13, dataset14
+from tests.compat import dataset8, dataset9, dataset10, dataset11, dataset12, dataset13, dataset14, dataset16
 from tests.compat.backups_support import FIXTURE, PASSPHRASE
 
 pytestmark = pytest.mark.quick
@@ -58,6 +58,7 @@ def test_etcd_keys_postgres_objects_and_long_keys_survive_a_restore(tmp_path):
         dataset12.write(db)
         dataset13.write(db)
         dataset14.write(db)
+        dataset16.write(db)
         db.backup(tmp_path / "backup", throttle=False)
     argosy.restore(tmp_path / "backup", tmp_path / "restored")
     with argosy.open(tmp_path / "restored") as db:
@@ -69,3 +70,4 @@ def test_etcd_keys_postgres_objects_and_long_keys_survive_a_restore(tmp_path):
         dataset12.verify(db)
         dataset13.verify(db)
         dataset14.verify(db)
+        dataset16.verify(db)

@@ -17,6 +17,7 @@ from tests.compat import (
     dataset12,
     dataset13,
     dataset14,
+    dataset16,
 )
 from tests.compat.cluster import NODES, Cluster
 
@@ -36,6 +37,8 @@ def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
     with argosy.open(folder) as db:
         if version >= dataset14.FIRST_FORMAT:
             dataset14.verify(db)
+        if version >= dataset16.FIRST_FORMAT:
+            dataset16.verify(db)
         if version >= dataset13.FIRST_FORMAT:
             dataset13.verify(db)
         if version >= dataset12.FIRST_FORMAT:
@@ -77,6 +80,8 @@ def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
         with argosy.connect(cluster.address) as db:
             if version >= dataset14.FIRST_FORMAT:
                 dataset14.verify(db)
+            if version >= dataset16.FIRST_FORMAT:
+                dataset16.verify(db)
             if version >= dataset13.FIRST_FORMAT:
                 dataset13.verify(db)
             if version >= dataset12.FIRST_FORMAT:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from functools import partial
 
+from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.text import BYTE, NAME
 from argosy.sql.base.datatypes.definition import Mode
@@ -32,7 +33,10 @@ _CATEGORIES = {
 def _system_function(name: str, arguments: str, result: str, nullable: str) -> Function:
     strict = name != "format_type"  # Its modifier may be NULL.
     compute = partial(call_system_function, name, len(arguments.split()) if strict else 1)
-    return in_postgres(name, arguments, result, compute, nullable=bool(nullable), strict=strict, context="session")
+    since = PLANES_VERSION if name == "pg_is_wal_replay_paused" else FIRST_VERSION
+    return in_postgres(
+        name, arguments, result, compute, nullable=bool(nullable), strict=strict, context="session", since=since
+    )
 
 
 def _sequence_function(args: Arguments, site: Site) -> Expression | None:

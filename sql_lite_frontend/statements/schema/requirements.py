@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, POSTGRES_VERSION
+from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
@@ -18,6 +19,7 @@ from argosy.sql.base.datatypes.user_types import Composite, Domain, TypeDescript
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.types import Type
+from argosy.sql.functions.pg_library import bits
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.binding.rules import rules_of
@@ -33,6 +35,9 @@ from argosy.sql.storage.versions import TEXT_FIELDS, needs_postgres_version, par
 
 CACHED_DESCRIPTORS = 1024
 _TEXT_FIELDS = (*TEXT_FIELDS, "condition", "default")
+
+# Earlier releases have `||` for bit strings too, as a concatenation of texts.
+_BIT_OPERATORS = {each.names: each.since for each in bits.FUNCTIONS if each.names != "||"}
 
 
 class Requirement(NamedTuple):
@@ -114,5 +119,11 @@ def _text_requirements(text: str, is_query: bool = False) -> Iterator[Requiremen
         tree = parse_view_query(text) if is_query else parse_stored_expression(text)
         for call in find_nodes(tree, ast.Call):
             yield Requirement(rules_of(call.dialect).functions.since(call.name), f"storing {call.name}", call.name)
+            if call.name in _BIT_OPERATORS and any(map(_is_bit_string, call.arguments)):
+                yield Requirement(_BIT_OPERATORS[call.name], f"storing {call.name} of bit strings")
         for cast in find_nodes(tree, ast.Cast):
             yield from _type_requirements(cast.declared or cast.type)
+
+
+def _is_bit_string(node: ast.Expression) -> bool:
+    return isinstance(node, ast.Cast | ast.Constant) and isinstance(node.declared, Bit)

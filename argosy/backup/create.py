@@ -136,7 +136,7 @@ def _write(
     settings, version = status.settings.as_dict(), status.upgrade.version
     rules = yield call_pd(database, GetAccessRules())
     periods = yield fetch_timeline(database, after, read_ts, wall_time)  # This also logs the backup for audits.
-    timeline = periods if after else ()
+    timeline = periods if after else tuple(sorted(periods, key=lambda each: each[1])[-1:])  # for `latest_time`
     streams = yield plan_streams(database)
     yield partial(staging.create_files, len(streams), *identity, base)
     try:

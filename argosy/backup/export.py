@@ -108,10 +108,10 @@ def fetch_timeline(
     """Return the known periods with timestamps in [after, read_ts], in ascending order.
 
     The oracle's samples are about a second apart, but exist only in the memory of its leader, for the last 4,096
-    seconds with activity. The samples of garbage collection fill the rest more coarsely.
+    seconds with activity. The stored periods and the samples of garbage collection fill the rest more coarsely.
     """
     reply = yield from call_pd(database, GetTimeline())
-    now = wall_clock()
+    now = max(wall_clock(), reply.wall_time)  # Either clock may have been set back.
     periods = [(round(now - start, 3), round(now - end, 3), timestamp) for start, end, timestamp in reply.periods]
     samples = yield from read_samples(database.with_keyspace(SYSTEM_SPACE))
     periods += [(each.time, each.time, each.timestamp - 1) for each in samples]

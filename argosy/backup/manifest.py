@@ -26,6 +26,7 @@ Count = Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)]
 WallTime = Annotated[float, msgspec.Meta(ge=0, le=1e11)]  # Seconds since 1970.
 # The timestamp at which the data was as it is from the first time to the second.
 Period = tuple[WallTime, WallTime, Count]
+CLOCK_STEP_SECONDS = 1.0  # The timeline is too coarse to show a smaller step.
 
 
 @public
@@ -156,6 +157,13 @@ class Manifest(msgspec.Struct, frozen=True):
         rules = AccessRules(rules.version + 1, rules.enabled or self.access_control, ordered, number, revoked).marked()
         rules.check()
         return rules
+
+    @property
+    def latest_time(self) -> float:
+        """The latest time that a write in the backup can have. It exceeds `time` if a clock was set back (rule O7)."""
+        if all(end <= self.time + CLOCK_STEP_SECONDS for _, end, _ in self.timeline):
+            return self.time
+        return max(max(start, end + CLOCK_STEP_SECONDS) for start, end, _ in self.timeline)
 
     def without_timeline(self) -> "Manifest":
         """Return a copy that is small enough to keep for every backup of a long chain."""

@@ -56,14 +56,21 @@ def _find_time(repository: Repository, at: datetime) -> tuple[int, int, float]:
     except (ValueError, OverflowError):
         time = -1.0
     later: Manifest | None = None
+    found = None
     for each in repository.intact_manifests():
         if abs(time - each.time) < 0.0011:  # Listings show whole milliseconds.
             return each.number, each.timestamp, 0.0
-        if later is not None and later.base_id == each.id and each.time < time < later.time:
+        if time < each.latest_time:
+            found = None  # The clock has been set back since, and the newer backups have this one's writes.
+        elif later is not None and later.base_id == each.id and time < later.latest_time:
             periods = [period for period in later.timeline if each.timestamp <= period[2] <= later.timestamp]
-            return later.number, *timestamp_at([(each.time, each.time, each.timestamp), *periods], time)
+            found = later.number, *timestamp_at([(each.time, each.time, each.timestamp), *periods], time)
+        if found and not each.after:  # The chain begins here.
+            break
         later = each
-    raise _not_covered(repository, at.isoformat())
+    if found is None:
+        raise _not_covered(repository, at.isoformat())
+    return found
 
 
 def timestamp_at(periods: Iterable[Period], time: float) -> tuple[int, float]:
@@ -75,7 +82,7 @@ def timestamp_at(periods: Iterable[Period], time: float) -> tuple[int, float]:
     for timestamp, start, end in sorted((timestamp, start, end) for start, end, timestamp in periods):
         if start <= time:
             found.append((timestamp, end))
-        if found and end > time:
+        if found and max(start, end) > time:
             break
     timestamp, end = max(found)
     return timestamp, max(0.0, time - end)

@@ -10,7 +10,7 @@ from argosy.node.base.intern import Interner
 from argosy.node.base.pauses import PauseMeter
 from argosy.node.protocol.messages import DropReplica
 from argosy.ranges.base.locality import locality_of
-from argosy.ranges.placement.catalog.timestamp_oracle import ClockSteps, TimestampSamples, TimestampWindow
+from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples, TimestampWindow
 from argosy.ranges.placement.metadata.format import NodeRecord
 from argosy.ranges.placement.protocol.config import (
     FIRST_STORE_LABEL,
@@ -44,13 +44,14 @@ class CatalogLeaderState:
       node would never repeat what the late one had undone.
     """
 
-    def __init__(self, term: int, upper_bound: int, silent_seconds: dict[int, float]) -> None:
+    def __init__(
+        self, term: int, upper_bound: int, silent_seconds: dict[int, float], wall_clock: Callable[[], float] = float
+    ) -> None:
         self.term = term
         self.window = TimestampWindow(upper_bound)
-        self.timestamp_samples = TimestampSamples()
+        self.timestamp_samples = TimestampSamples(wall_clock)
         self.next_period_at = float("-inf")  # The first allocation from this time on stores an idle period (rule O6).
         self.unsent_period: StoreIdlePeriod | None = None
-        self.clock_steps = ClockSteps()
         self.full_databases: tuple[FullDatabase, ...] | None = None
         self.connectivity = Connectivity()
         self.timestamp_relays: dict[int, int] = {}  # node -> its relay

@@ -34,7 +34,6 @@ from argosy.ranges.placement.catalog.timeline import (
     STORE_INTERVAL_SECONDS,
     Timeline,
     find_period,
-    periods_by_wall_clock,
     propose_period,
     stored_form,
 )
@@ -219,7 +218,9 @@ class ClusterCatalog:
 
     def on_become_leader(self, term: int) -> None:
         """Create the leader state. Its timestamp window starts above those of all earlier leaders (rule O1)."""
-        self.leader_state = CatalogLeaderState(term, self._storage.upper_bound(), self.inherited_silence)
+        self.leader_state = CatalogLeaderState(
+            term, self._storage.upper_bound(), self.inherited_silence, self.wall_clock
+        )
         self.cluster_view.update_stats(PD_GROUP_ID, RangeStats(term, self._node, 0, 0))
 
     def on_step_down(self) -> None:
@@ -468,7 +469,8 @@ class ClusterCatalog:
         assert self.leader_state is not None, "only the leader serves queries"
         if self.now >= self.leader_state.next_period_at and self.versions.version >= TIMELINE_VERSION:
             self.leader_state.next_period_at = self.now + STORE_INTERVAL_SECONDS
-            self.leader_state.unsent_period = stored_form(self._present_period(self.leader_state), self.wall_clock())
+            wall_time = self.leader_state.timestamp_samples.latest_wall_time(self.now)
+            self.leader_state.unsent_period = stored_form(self._present_period(self.leader_state), wall_time)
         first = self.leader_state.allocate_timestamps(message.count, self.now)
         return Wait(WINDOW_TOKEN) if first is None else Answer(TimestampsResponse(first, self.gc_bounds.min_start_ts))
 
@@ -491,16 +493,16 @@ class ClusterCatalog:
     def _get_past_timestamp(self, message: GetPastTimestamp) -> Answer:
         assert self.leader_state is not None, "only the leader serves queries"
         present = self._present_period(self.leader_state)
-        past = self.timeline.past(self.leader_state, self.now, self.wall_clock())
+        wall_time = self.wall_clock()
         safe_point = self.gc_bounds.min_start_ts
-        found = None
+        if message.time_of_day is not None:
+            periods = self.timeline.dated(self.leader_state, self.now, present, wall_time, safe_point)
+            found = next((each for each in reversed(periods) if each.start <= message.time_of_day), periods[0])
+            return Answer(found.aged(message.time_of_day))
+        past = self.timeline.past(self.leader_state, self.now, wall_time, safe_point)
         if message.below_ts:
-            found = next((each for each in past if each.read_ts < message.below_ts), present)
-        elif message.is_time_of_day:
-            found = self.timeline.before_clock_step(
-                message.seconds, present, self.leader_state, self.now, self.wall_clock(), safe_point
-            )
-        return Answer(found or find_period(message.seconds, present, past, safe_point))
+            return Answer(next((each for each in past if each.read_ts < message.below_ts), present))
+        return Answer(find_period(message.seconds, present, past, safe_point))
 
     def _get_stale_timestamp(self, message: GetStaleTimestamp) -> Answer:
         assert self.leader_state is not None, "only the leader serves queries"
@@ -512,7 +514,11 @@ class ClusterCatalog:
 
     def _get_timeline(self, _: GetTimeline) -> Answer:
         assert self.leader_state is not None, "only the leader serves queries"
-        return Answer(TimelineResponse(tuple(periods_by_wall_clock(self.leader_state, self.now, self.wall_clock()))))
+        present = self._present_period(self.leader_state)
+        wall_time = self.wall_clock()
+        periods = self.timeline.dated(self.leader_state, self.now, present, wall_time, self.gc_bounds.safe_point)
+        ages = tuple((wall_time - each.start, wall_time - each.end, each.read_ts) for each in periods[:-1])
+        return Answer(TimelineResponse(ages, wall_time))
 
     def _get_routes(self, message: GetRoutes) -> Answer:
         routes = lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses())
@@ -562,7 +568,7 @@ class ClusterCatalog:
         if (outcome := self.versions.check_heartbeat(heartbeat.node, heartbeat.versions)) is not None:
             return outcome
         leader_state.record_heartbeat(heartbeat.node, self.now, heartbeat.write_stall_reason)
-        leader_state.clock_steps.observe(self.now, self.wall_clock())
+        leader_state.timestamp_samples.latest_wall_time(self.now)  # An idle leader must notice steps too.
         leader_state.is_warming[heartbeat.node] = heartbeat.is_warming
         leader_state.connectivity.record(heartbeat, self.now)
         if (record.incarnation, record.address) != (heartbeat.incarnation, heartbeat.address):
@@ -640,7 +646,9 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     BeginMerge: ClusterCatalog._apply_begin_merge,
     EndMerge: ClusterCatalog._apply_end_merge,
     ExtendWindow: ClusterCatalog._apply_extend_window,
-    StoreIdlePeriod: lambda catalog, command: catalog.timeline.apply(command, catalog.gc_bounds.safe_point),
+    StoreIdlePeriod: lambda catalog, command: catalog.timeline.apply(
+        command, catalog.gc_bounds.safe_point, catalog.versions.version
+    ),
     RaiseGcBounds: ClusterCatalog._apply_gc_bounds,
     PutDescriptors: ClusterCatalog._apply_put_descriptors,
     SetRestoreMarker: ClusterCatalog._apply_restore_marker,

@@ -3,22 +3,36 @@
 The leader's own samples cover its term. Stored periods, which are coarser, cover earlier terms and restarts.
 """
 
-from collections.abc import Iterator
-from itertools import pairwise
-from typing import Final
+from collections.abc import Iterable, Iterator
+from math import inf
+from typing import Final, NamedTuple
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import ApplyResult
+from argosy.node.protocol.versions import SHARING_VERSION
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
-from argosy.ranges.placement.catalog.timestamp_oracle import CLOCK_STEP_SECONDS
+from argosy.ranges.placement.catalog.timestamp_oracle import SAMPLE_INTERVAL_SECONDS
 from argosy.ranges.placement.metadata.format import CatalogStorage
 from argosy.ranges.placement.protocol.timeline import PastTimestamp, StoreIdlePeriod
 
 STORE_INTERVAL_SECONDS: Final = 5.0
 PERIODS_MAX: Final = 2_048
+
+
+class DatedPeriod(NamedTuple):
+    """An idle period in readings of the wall clock. Allocations followed its end for at most `busy_seconds`."""
+
+    start: float
+    end: float
+    read_ts: int
+    busy_seconds: float
+
+    def aged(self, wall_time: float) -> PastTimestamp:
+        """Return the period with the ages that it has at `wall_time`."""
+        return PastTimestamp(wall_time - self.start, wall_time - self.end, self.read_ts)
 
 
 class Timeline:
@@ -28,7 +42,7 @@ class Timeline:
         self._storage = storage
         self._periods = list(storage.idle_periods())
 
-    def apply(self, period: StoreIdlePeriod, safe_point: int) -> ApplyResult:
+    def apply(self, period: StoreIdlePeriod, safe_point: int, cluster_version: int) -> ApplyResult:
         """Store a period. Remove those below the safe point, and at the limit the one that leaves the least gap."""
         periods = self._periods
         if not periods or periods[-1].read_ts < period.read_ts:
@@ -37,7 +51,11 @@ class Timeline:
         while len(periods) > 1 and periods[0].read_ts < safe_point:
             self._storage.delete_idle_period(periods.pop(0))
         if len(periods) > PERIODS_MAX:
-            gaps = [after.start_ms - before.end_ms for before, after in zip(periods, periods[2:], strict=False)]
+            keeps_steps = cluster_version >= SHARING_VERSION  # Only the period before a step shows it (rule O7).
+            gaps = [
+                inf if keeps_steps and after.start_ms < each.end_ms else after.start_ms - before.end_ms
+                for before, each, after in zip(periods, periods[1:], periods[2:], strict=False)
+            ]
             older_gaps = gaps[: PERIODS_MAX // 2]  # Recent times keep their precision.
             self._storage.delete_idle_period(periods.pop(1 + older_gaps.index(min(older_gaps))))
         return ApplyResult(Done())
@@ -52,53 +70,45 @@ class Timeline:
             idle_seconds = wall_time - self._periods[-1].end_ms / 1000 - STORE_INTERVAL_SECONDS
         return PastTimestamp(max(0.0, idle_seconds), end_age=0.0, read_ts=(leader.window.next << LOGICAL_BITS) - 1)
 
-    def past(self, leader: CatalogLeaderState, now: float, wall_time: float) -> Iterator[PastTimestamp]:
+    def past(
+        self, leader: CatalogLeaderState, now: float, wall_time: float, safe_point: int
+    ) -> Iterator[PastTimestamp]:
         """Yield the leader's own periods and then the stored ones, each newest first."""
         for start_age, end_age, read_ts in reversed(leader.timestamp_samples.idle_periods(now)):
             yield PastTimestamp(start_age, end_age, read_ts)
-        yield from (_aged(each, wall_time) for each in reversed(self._periods))
+        yield from (each.aged(wall_time) for each in reversed(_with_rising_starts(self._stored(), safe_point)))
 
-    def before_clock_step(
-        self,
-        seconds: float,
-        present: PastTimestamp,
-        leader: CatalogLeaderState,
-        now: float,
-        wall_time: float,
-        safe_point: int,
-    ) -> PastTimestamp | None:
-        """Return the period of a time of day that the clock showed before it was set back, or None (rule O7)."""
-        own = leader.timestamp_samples.idle_periods(now)
-        own_ts = min((read_ts for _, _, read_ts in own), default=present.read_ts)
-        stored = [_aged(each, wall_time) for each in self._periods if safe_point <= each.read_ts <= own_ts]
-        first = 0
-        for position, (last, following) in enumerate(pairwise(stored if own else [*stored, present])):
-            if following.start_age > last.end_age + CLOCK_STEP_SECONDS:
-                # The step may have come as late as the end of the following period.
-                step_age = last.end_age - STORE_INTERVAL_SECONDS - (following.start_age - following.end_age)
-                if stored[first].start_age >= seconds >= step_age:
-                    return find_period(seconds, last, reversed(stored[first:position]), safe_point)
-                first = position + 1
-        for start_age, end_age, lead in leader.clock_steps.earlier_clocks(now, wall_time):
-            if start_age >= seconds + lead >= end_age:
-                found = find_period(seconds + lead, present, self.past(leader, now, wall_time + lead), safe_point)
-                if found.start_age >= seconds + lead:
-                    return PastTimestamp(found.start_age - lead, found.end_age - lead, found.read_ts)
-        return None
+    def dated(
+        self, leader: CatalogLeaderState, now: float, present: PastTimestamp, wall_time: float, safe_point: int
+    ) -> list[DatedPeriod]:
+        """Return the periods from the safe point to the present one, by what the wall clock showed (rule O7)."""
+        samples = leader.timestamp_samples
+        own = [
+            DatedPeriod(end - (start_age - end_age), end, read_ts, SAMPLE_INTERVAL_SECONDS)
+            for (start_age, end_age, read_ts), end in zip(samples.idle_periods(now), samples.wall_times, strict=True)
+        ]
+        own.append(DatedPeriod(wall_time - present.start_age, wall_time, present.read_ts, busy_seconds=0.0))
+        earlier = [each for each in self._stored() if each.read_ts <= own[0].read_ts]
+        return _with_rising_starts(earlier + own, min(safe_point, present.read_ts))
+
+    def _stored(self) -> Iterator[DatedPeriod]:
+        for each in self._periods:
+            yield DatedPeriod(each.start_ms / 1000, each.end_ms / 1000, each.read_ts, STORE_INTERVAL_SECONDS)
 
 
-def _aged(period: StoreIdlePeriod, wall_time: float) -> PastTimestamp:
-    return PastTimestamp(wall_time - period.start_ms / 1000, wall_time - period.end_ms / 1000, period.read_ts)
-
-
-def periods_by_wall_clock(
-    leader: CatalogLeaderState, now: float, wall_time: float
-) -> Iterator[tuple[float, float, int]]:
-    """Yield the leader's own periods for a backup, with the ages that follow from what the clock showed at the time."""
-    clocks = leader.clock_steps.earlier_clocks(now, wall_time)
-    for start_age, end_age, read_ts in leader.timestamp_samples.idle_periods(now):
-        lead = next((each.lead for each in clocks if each.start_age >= start_age >= each.end_age), 0.0)
-        yield start_age - lead, end_age - lead, read_ts
+def _with_rising_starts(periods: Iterable[DatedPeriod], safe_point: int) -> list[DatedPeriod]:
+    """Return the readable periods, each starting at the latest time that an allocation before it can have had."""
+    readable = []
+    latest = -inf
+    previous = None
+    for each in periods:
+        if each.read_ts >= safe_point:
+            if previous is not None and previous.read_ts < each.read_ts:
+                latest = max(latest, previous.end + previous.busy_seconds)
+            latest = max(latest, each.start)
+            readable.append(each._replace(start=latest))
+        previous = each
+    return readable
 
 
 def find_period(

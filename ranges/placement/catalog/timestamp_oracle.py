@@ -6,8 +6,8 @@ O2). This module counts in the upper 48 bits of a timestamp, and shifts the valu
 """
 
 from collections import deque
+from collections.abc import Callable
 from math import inf
-from typing import NamedTuple
 
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import WINDOW_TIMESTAMPS
@@ -15,40 +15,6 @@ from argosy.ranges.placement.protocol.messages import StaleTimestampResponse
 
 SAMPLE_INTERVAL_SECONDS = 1.0
 SAMPLES_MAX = 4_096  # a little over an hour, which is the default retention period
-CLOCK_STEP_SECONDS = 0.25  # A smaller difference may be the duration of the store's step.
-CLOCK_STEPS_MAX = 256
-
-
-class EarlierClock(NamedTuple):
-    """A stretch of time, in ages, during which the wall clock was `lead` seconds ahead of its present setting."""
-
-    start_age: float
-    end_age: float
-    lead: float
-
-
-class ClockSteps:
-    """The steps of the leader's wall clock against its monotonic one (rule O7)."""
-
-    def __init__(self) -> None:
-        self._offset: float | None = None
-        self._steps: deque[tuple[float, float]] = deque(maxlen=CLOCK_STEPS_MAX)  # the time, and the offset until then
-
-    def observe(self, now: float, wall_time: float) -> None:
-        """Compare the two clocks."""
-        if self._offset is not None and abs(wall_time - now - self._offset) > CLOCK_STEP_SECONDS:
-            self._steps.append((now, self._offset))
-        self._offset = wall_time - now
-
-    def earlier_clocks(self, now: float, wall_time: float) -> list[EarlierClock]:
-        """Return the stretches from which the clock has been set back, oldest first."""
-        self.observe(now, wall_time)
-        clocks = []
-        start_age = inf
-        for noticed_at, offset in self._steps:
-            clocks.append(EarlierClock(start_age, now - noticed_at, lead=offset - (wall_time - now)))
-            start_age = now - noticed_at
-        return [each for each in clocks if each.lead > CLOCK_STEP_SECONDS]
 
 
 class TimestampSamples:
@@ -62,12 +28,17 @@ class TimestampSamples:
     No two clocks are compared. The interval is measured on the leader's clock here and on the caller's clock elsewhere,
     and `node/liveness/support.py` bounds the difference of their rates.
 
-    Both times and timestamps ascend, and the oldest sample is evicted first.
+    Both times and timestamps ascend, and the oldest sample is evicted first. `wall_times` has the result of
+    `latest_wall_time` at each sample, which need not ascend.
     """
 
-    __slots__ = ("_samples", "next_sample_at")
+    __slots__ = ("_samples", "_wall_clock", "_wall_offset", "_wall_peak", "next_sample_at", "wall_times")
 
-    def __init__(self) -> None:
+    def __init__(self, wall_clock: Callable[[], float] = float) -> None:
+        self._wall_clock = wall_clock
+        self._wall_offset = -inf  # from the monotonic clock, at the last reading
+        self._wall_peak = -inf
+        self.wall_times: deque[float] = deque(maxlen=SAMPLES_MAX)
         self._samples: deque[tuple[float, int]] = deque(maxlen=SAMPLES_MAX)
         self.next_sample_at = float("-inf")
 
@@ -77,7 +48,17 @@ class TimestampSamples:
     def record(self, now: float, ts: int) -> None:
         """Record that `ts` is the next timestamp to be allocated."""
         self._samples.append((now, ts))
+        self.wall_times.append(self.latest_wall_time(now))
+        self._wall_peak = -inf
         self.next_sample_at = now + SAMPLE_INTERVAL_SECONDS
+
+    def latest_wall_time(self, now: float) -> float:
+        """Read the wall clock, and return the latest time that it can have shown since the last sample (rule O7)."""
+        wall_time = self._wall_clock()
+        self._wall_peak = max(self._wall_peak, now + self._wall_offset)
+        self._wall_offset = wall_time - now
+        # A sample's interval covers a smaller difference, which may only be the duration of the store's step.
+        return self._wall_peak if self._wall_peak > wall_time + SAMPLE_INTERVAL_SECONDS else wall_time
 
     def respond(self, now: float, seconds: float, next_ts: int, max_staleness: float) -> StaleTimestampResponse:
         """Answer `GetStaleTimestamp`.
@@ -87,7 +68,7 @@ class TimestampSamples:
         return StaleTimestampResponse(self.timestamp_ago(now, min(seconds, max_staleness / 2), next_ts), max_staleness)
 
     def idle_periods(self, now: float) -> tuple[tuple[float, float, int], ...]:
-        """Return the content of a `TimelineResponse`.
+        """Return the ages of the start and the end of the idle period before each sample, and its read timestamp.
 
         A sample is taken at the first allocation after an interval has passed. Nothing was therefore allocated from the
         end of the previous sample's interval until then.

@@ -46,10 +46,12 @@ class GetTimeline(PdQuery, Message, frozen=True, tag=Tag.GET_TIMELINE):
 class TimelineResponse(Message, frozen=True, tag=Tag.TIMELINE_RESPONSE):
     """Periods in which the oracle allocated nothing, oldest first.
 
-    Each has the ages of its start and end in seconds, and the timestamp just below the next allocation.
+    Each has the ages of its start and end in seconds, and the timestamp just below the next allocation. The ages
+    count from `wall_time` on the leader's clock, which earlier releases do not send.
     """
 
     periods: tuple[tuple[float, float, int], ...]
+    wall_time: float = 0.0
 
     def __str__(self) -> str:
         return "started"

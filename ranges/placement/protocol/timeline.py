@@ -31,19 +31,19 @@ class StoreIdlePeriod(PdCommand, Message, frozen=True, tag=Tag.STORE_IDLE_PERIOD
 class GetPastTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_PAST_TIMESTAMP):
     """A query for the newest idle period that began at least `seconds` ago. The reply is PastTimestamp.
 
-    With `is_time_of_day`, all ages are differences between readings of the wall clock (rule O7). With `below_ts`, the
-    query is for the newest period below that timestamp instead.
+    With `time_of_day`, the query is for that reading of the cluster's clock instead, and the ages of the reply count
+    from it (rule O7). With `below_ts`, it is for the newest period below that timestamp.
     """
 
     seconds: float
-    is_time_of_day: bool = False
+    time_of_day: float | None = None
     below_ts: UInt = 0
     permission: ClassVar[Permission] = "user"
 
     @property
     def since(self) -> int:  # type: ignore[override]
         """The cluster version that understands the query."""
-        return SHARING_VERSION if self.is_time_of_day or self.below_ts else TIMELINE_VERSION
+        return SHARING_VERSION if self.time_of_day is not None or self.below_ts else TIMELINE_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the age is out of range."""

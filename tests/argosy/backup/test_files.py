@@ -96,6 +96,19 @@ def test_an_invalid_manifest_is_refused(backups, changes):
     refused(backups, "damaged")
 
 
+def test_a_time_selects_no_later_writes_after_the_clock_is_set_back(backups):
+    base = Repository(backups).manifest(1).timestamp
+    at = datetime.fromtimestamp(1040, UTC)
+    timeline = tuple((time, time, base + step) for step, time in enumerate((1030.0, 1050.0, 1010.0), 1))
+    rewrite_manifest(backups, 1, time=1000.0, timeline=())
+    rewrite_manifest(backups, 2, time=1020.0, timeline=timeline)
+    assert select_target(Repository(backups), at, None).timestamp == base + 1
+    rewrite_manifest(backups, 1, timeline=((1050.0, 1050.0, base),))
+    rewrite_manifest(backups, 2, time=1100.0)
+    with pytest.raises(argosy.BackupError):
+        select_target(Repository(backups), at, None)
+
+
 def test_a_time_selects_the_last_state_before_it_and_states_its_precision(backups):
     repository, samples = Repository(backups), TimestampSamples()
     base = repository.manifest(1).timestamp
@@ -103,7 +116,7 @@ def test_a_time_selects_the_last_state_before_it_and_states_its_precision(backup
     for time, allocated in ((1010.0, 0), (1011.0, 1), (1050.0, 2)):
         samples.record(time, first + allocated)
     timeline = tuple((1100.0 - start, 1100.0 - end, ts) for start, end, ts in samples.idle_periods(1100.0))
-    rewrite_manifest(backups, 1, time=1000.0)
+    rewrite_manifest(backups, 1, time=1000.0, timeline=())
     rewrite_manifest(backups, 2, time=1100.0, timeline=timeline)
 
     def select(time):

@@ -1,6 +1,6 @@
 """Snapshots as of a time of day, or of some time ago (rule O5).
 
-The client turns a time of day into an age by its own clock, so that clock is never compared with a node's.
+A time of day is looked up by the client's clock, as an age, and by the cluster's. The older result counts (rule O7).
 """
 
 from datetime import UTC, datetime, timedelta
@@ -30,25 +30,39 @@ def open_snapshot(database: KvDatabase, at: PointInTime | None, staleness: Durat
     """Begin a snapshot like `KvDatabase.snapshot`. A time can also raise HistoryCollected or ClusterTooOld."""
     if staleness or not isinstance(at, datetime | timedelta):
         return Snapshot((yield from database.snapshot(at, staleness)), time=None)
-    is_time_of_day = isinstance(at, datetime) and (yield from has_cluster_version(database, SHARING_VERSION))
+    has_cluster_clock = isinstance(at, datetime) and (yield from has_cluster_version(database, SHARING_VERSION))
     wall_time = database.context.wall_clock()
     age = age_of(at, wall_time)
-    period = yield from _find_period(database, age, is_time_of_day)
+    found = [_moment_in((yield from _find_period(database, age)), wall_time, age)]
+    if has_cluster_clock:
+        period = yield from _ask(database, GetPastTimestamp(0.0, time_of_day=wall_time - age), database.timeout)
+        found.append(_moment_in(period, wall_time - age, 0.0))
+    oldest_ts = min(read_ts for read_ts, _ in found)
+    used = max(time for read_ts, time in found if read_ts == oldest_ts)
+    return Snapshot((yield from database.snapshot(oldest_ts)), used)
+
+
+def _moment_in(period: PastTimestamp, origin: float, age: float) -> tuple[int, datetime]:
+    """Return the timestamp of a period, and its last time that has this age. All ages count from `origin`."""
     if period.start_age < age:
-        oldest = datetime.fromtimestamp(int(wall_time - period.start_age) + 1, UTC)
+        oldest = datetime.fromtimestamp(int(origin - period.start_age) + 1, UTC)
         message = f"the history reaches back only to {oldest}; choose a later time, or restore from a backup"
         raise HistoryCollected(period.read_ts, message)
-    time = datetime.fromtimestamp(wall_time - max(age, period.end_age), UTC)
-    return Snapshot((yield from database.snapshot(period.read_ts)), time)
+    return period.read_ts, datetime.fromtimestamp(origin - max(age, period.end_age), UTC)
+
+
+def _ask(database: KvDatabase, request: GetPastTimestamp, timeout: float) -> Coro[PastTimestamp]:
+    reply = yield from database.router.call_pd(request, timeout)
+    if type(reply) is not PastTimestamp:
+        raise Unavailable(NO_TIMESTAMP_MESSAGE)
+    return reply
 
 
 def time_of(database: KvDatabase, timestamp: int) -> Coro[datetime | None]:
     """Return a time shortly before a timestamp was issued, or None if the cluster knows none."""
     if not (yield from has_cluster_version(database, SHARING_VERSION)):
         return None
-    period = yield from database.router.call_pd(GetPastTimestamp(0.0, below_ts=timestamp), database.timeout)
-    if type(period) is not PastTimestamp:
-        raise Unavailable(NO_TIMESTAMP_MESSAGE)
+    period = yield from _ask(database, GetPastTimestamp(0.0, below_ts=timestamp), database.timeout)
     if period.read_ts >= timestamp:
         return None
     return datetime.fromtimestamp(database.context.wall_clock() - period.end_age, UTC)
@@ -69,7 +83,7 @@ def age_of(at: datetime | timedelta, wall_time: float) -> float:
     return max(0.0, age)
 
 
-def _find_period(database: KvDatabase, age: float, is_time_of_day: bool) -> Coro[PastTimestamp]:
+def _find_period(database: KvDatabase, age: float) -> Coro[PastTimestamp]:
     """Return a period that began at least `age` seconds before this call, or else the oldest one.
 
     The leader counts ages from its answer, which may come much later than the call. The result has the lowest ages that
@@ -79,10 +93,8 @@ def _find_period(database: KvDatabase, age: float, is_time_of_day: bool) -> Coro
     called_at = clock()
     delay = 0.0
     while delay < database.timeout:
-        request = GetPastTimestamp(age + 2 * delay, is_time_of_day)
-        reply = yield from database.router.call_pd(request, database.timeout - delay)
-        if type(reply) is not PastTimestamp:
-            break
+        request = GetPastTimestamp(age + 2 * delay)
+        reply = yield from _ask(database, request, database.timeout - delay)
         delay = clock() - called_at
         if reply.start_age - delay >= age or reply.start_age < request.seconds:
             return PastTimestamp(reply.start_age - delay, reply.end_age - delay, reply.read_ts)

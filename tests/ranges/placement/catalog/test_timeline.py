@@ -1,6 +1,8 @@
-"""Tests of the stored mapping from times to timestamps (rules O5 and O6)."""
+"""Tests of the stored mapping from times to timestamps (rules O5 to O7)."""
 
 from datetime import UTC, datetime, timedelta
+from itertools import product
+from random import Random
 from unittest.mock import Mock
 
 import pytest
@@ -40,10 +42,10 @@ def test_stored_periods_are_thinned_and_expire(monkeypatch):
     rows = []
     stored = timeline.Timeline(Mock(idle_periods=list, put_idle_period=rows.append, delete_idle_period=rows.remove))
     for number in (*range(1, 41), 40, 3):
-        stored.apply(StoreIdlePeriod(number, number, number), safe_point=0)
+        stored.apply(StoreIdlePeriod(number, number, number), safe_point=0, cluster_version=14)
     kept = [each.read_ts for each in rows]
     assert (len(kept), kept[0], kept[4:]) == (8, 1, [37, 38, 39, 40])
-    stored.apply(StoreIdlePeriod(41, 41, 41), safe_point=40)
+    stored.apply(StoreIdlePeriod(41, 41, 41), safe_point=40, cluster_version=14)
     assert [each.read_ts for each in rows] == [40, 41]
 
 
@@ -112,3 +114,58 @@ def test_a_time_of_day_has_no_later_writes_after_the_clock_is_set_back(monkeypat
         for number in (0, 1, 2, 7):  # The clock showed the other times twice.
             with db.snapshot(times[number]) as past:
                 assert int(past["key"]) == number
+
+
+def test_thinning_keeps_the_period_before_a_step(monkeypatch):
+    monkeypatch.setattr(timeline, "PERIODS_MAX", 8)
+    rows = []
+    stored = timeline.Timeline(Mock(idle_periods=list, put_idle_period=rows.append, delete_idle_period=rows.remove))
+    for read_ts, time in enumerate((*range(50, 61), *range(40))):
+        stored.apply(StoreIdlePeriod(read_ts, time, time), safe_point=0, cluster_version=14)
+    assert max(each.end_ms for each in rows) == 60
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.parametrize("stepping", [{"client"}, {"nodes"}, {"client", "nodes"}], ids=["client", "nodes", "both"])
+def test_no_step_back_brings_later_writes_into_a_time_of_day(stepping, nodes, seed):
+    rng = Random(seed)
+    offsets = {"client": 1e9, "nodes": 1e9}
+    with argosy.testing.cluster(nodes=nodes, seed=seed) as cluster:
+        db = cluster.database
+        db._core.context.wall_clock = lambda: cluster.now + offsets["client"]
+
+        def set_back(seconds):
+            offsets.update({each: offsets[each] - seconds for each in stepping})
+            for node in cluster._ready_cluster.cluster.nodes:
+                node.wall_offset = offsets["nodes"]
+
+        set_back(0)
+        cluster.run_for(6)
+        db["other"] = "The history begins earlier than all steps together reach."
+        cluster.run_for(100)
+        times = []
+        for number in range(24):
+            db["key"] = str(number)
+            cluster.run_for(rng.choice((0.2, 0.7, 1.5, 7)))
+            times.append(datetime.fromtimestamp(cluster.now + max(offsets.values()) - 0.01, UTC))
+            if rng.random() < 0.25:
+                set_back(rng.choice((0.2, 3, 12)))
+                if rng.random() < 0.6:
+                    if len(stepping) == 2:  # Otherwise no clock and no record would show that the time was reached.
+                        db["other"] = "written"
+                        cluster.run_for(0.1)
+                    for action, node in product((cluster.crash, cluster.restart), cluster.nodes):
+                        action(node)
+        setback = 1e9 - min(offsets.values())
+        cluster.run_for(setback + 10)
+        for number, time in enumerate(times):
+            with db.snapshot(time) as past:
+                assert int(past.get("key") or -1) <= number
+        db["key"] = "A time that the clocks show only once is exact."
+        cluster.run_for(setback + 10)
+        time = datetime.fromtimestamp(cluster.now + offsets["client"] - 1, UTC)
+        expected = db["key"]
+        del db["key"]
+        with db.snapshot(time) as past:
+            assert past["key"] == expected

@@ -32,8 +32,9 @@ from argosy.txn.requests.sample import ChooseBlocks, ReadBlocks
 from argosy.txn.watch.messages import ChangesResponse, PollResponse, PollWatches
 
 WAIT_SECONDS: Final = 0.5  # how long a request waits for current rules; below the timeout of one attempt
-# A SQL gateway checks role statements itself, and shows no keys in pg_locks.
-_GATEWAY_REQUESTS: Final = (GetAccessRules, SetAccessRules, ListLocks)
+# A SQL gateway checks role statements itself, and shows no keys in pg_locks. It lists the sessions of other users
+# only to refuse the rename of their database.
+_GATEWAY_REQUESTS: Final = (GetAccessRules, SetAccessRules, ListLocks, ListSessions)
 _MONITORING_REQUESTS: Final = frozenset((ListSessions, ListStatements, ChooseBlocks, ReadBlocks))
 _FILTERED_REPLIES: Final = frozenset(
     (Locked, TxnStatusResponse, ConflictKeyResponse, PollResponse, MemberList, HoldTerms)

@@ -112,6 +112,12 @@ class Gateways:
                 sessions[index] = session.replace(wait_type="Lock", wait_event=wait[0], blockers=wait[1])
         return Listing(sorted(sessions, key=lambda each: each.started_at), silent)
 
+    def has_sessions_in(self, database_id: int) -> Coro[Listing[bool]]:
+        """Return whether any user has a session in a database. A SQL gateway may ask this for each of its users."""
+        lists, silent = yield from self._ask(ListSessions(user=0, normalized=True), SessionList, self._nodes)
+        sessions = (session for each in lists.values() for session in each.sessions)
+        return Listing(any(each.database_id == database_id for each in sessions), silent)
+
     def signal(self, process_id: int, terminate: bool, secret: bytes | None = None) -> Coro[SignalOutcome]:
         """Cancel a session's statement, or end the session. Raises Unavailable if its gateway does not answer.
 

@@ -172,8 +172,8 @@ def _require_no_sessions(state: TransactionState, database_id: int, name: str) -
     gateways = yield from find_gateways(router)
     deadline = router.now() + DISCONNECT_SECONDS
     while True:
-        sessions, silent = yield from gateways.sessions(normalized=True)
-        if all(each.database_id != database_id for each in sessions):
+        is_used, silent = yield from gateways.has_sessions_in(database_id)
+        if not is_used:
             break
         if router.now() >= deadline:
             hint = "stop its applications, or end their sessions with pg_terminate_backend"

@@ -62,6 +62,9 @@ def test_the_log_has_logins_refusals_and_committed_changes_without_secrets(serve
         assert logged(served, "schema change", "'root'", "'shop'", action, "committed") == 1
     for action in ("DELETE FROM s.pay", "ALTER USER shop", "lines"):
         assert logged(served, "permission denied", "'guest'", action) == 1
+    root.execute("CREATE USER reader PASSWORD 'hush'\n'hush' IN ROLE pg_read_all_data")
+    root.execute("ALTER USER reader PASSWORD E'\\'hush'\n'\\'hush' CREATEDB; ALTER USER reader PASSWORD $a$hush$a$")
+    assert logged(served, "USER reader", "pg_read_all_data") == logged(served, "USER reader", "CREATEDB") == 1
     assert logged(served, "'login'", "'guest'", "127.0.0.1")
     assert not (logged(served, "hush") or logged(served, "undone") or logged(served, "two\\nlines"))
 
@@ -141,6 +144,11 @@ def test_a_database_with_a_session_keeps_its_name(served, root, monkeypatch):
     for user, state in (("root", "55006"), ("guest", "42501"), ("shop", "42501")):
         with served.connect(user, dbname="argosy") as connection:
             assert fails(connection, "ALTER DATABASE shop RENAME TO store") == state
+    root.execute(f"CREATE USER maker CREATEDB PASSWORD '{VERIFIER}'")
+    root.execute("CREATE DATABASE draft OWNER maker")
+    with served.connect("maker", dbname="argosy") as maker, served.connect(dbname="draft"):
+        assert fails(maker, "ALTER DATABASE draft RENAME TO store") == "55006"
+        assert value(maker, "SELECT count(*) FROM pg_stat_activity WHERE datname = 'draft'") == 0
 
 
 def test_the_watch_of_a_grantee_resumes_across_rewrites_until_a_revoke(served, root):

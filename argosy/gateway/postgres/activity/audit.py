@@ -1,7 +1,7 @@
 """The lines of one PostgreSQL session in the audit log."""
 
-from argosy.gateway.postgres.activity.texts import fingerprint
-from argosy.node.raftstore.audit import SCHEMA_CHANGE, AuditLog
+from argosy.gateway.postgres.activity.texts import without_literals
+from argosy.node.raftstore.audit import SCHEMA_CHANGE, TEXT_CHARACTERS_MAX, AuditLog
 
 
 class ConnectionAudit:
@@ -14,7 +14,7 @@ class ConnectionAudit:
 
     def without_secrets(self, text: str) -> str:
         """Return a statement without its literals and comments."""
-        return fingerprint(text).text
+        return without_literals(text)[:TEXT_CHARACTERS_MAX]
 
     def changed(self, statement: str, result: str) -> None:
         """Log a change of the schema or of rights, whose transaction has ended."""

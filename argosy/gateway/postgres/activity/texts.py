@@ -80,6 +80,17 @@ def shown_text(text: str) -> str:
 def fingerprint(text: str) -> Fingerprint:
     """Return the fingerprint of one valid statement. The length of an IN list, an array or VALUES is no part of it."""
     tokens = list(islice(_significant_tokens(text), TOKENS_MAX))
+    identity = "\0".join([word for kind, _, _, word in tokens if kind != "omitted"])
+    digest = blake2b(identity.encode(errors="replace"), digest_size=8).digest()
+    return Fingerprint(int.from_bytes(digest, signed=True) or 1, shown_text(_joined(text, tokens)))
+
+
+def without_literals(text: str) -> str:
+    """Return a valid statement without its literals and comments, but with the options that follow a password."""
+    return _joined(text, list(islice(_significant_tokens(text), TOKENS_MAX)))
+
+
+def _joined(text: str, tokens: list[tuple[str, int, int, str]]) -> str:
     number = max((int(text[start + 1 : end][:9]) for kind, start, end, _ in tokens if kind == "parameter"), default=0)
     parts, previous_end = list[str](), None
     for kind, start, end, _ in tokens:
@@ -89,9 +100,7 @@ def fingerprint(text: str) -> Fingerprint:
             OMITTED_ITEMS if kind == "omitted" else space + (f"${number}" if kind == "constant" else text[start:end])
         )
         previous_end = end
-    identity = "\0".join([word for kind, _, _, word in tokens if kind != "omitted"])
-    digest = blake2b(identity.encode(errors="replace"), digest_size=8).digest()
-    return Fingerprint(int.from_bytes(digest, signed=True) or 1, shown_text("".join(parts)))
+    return "".join(parts)
 
 
 def _significant_tokens(text: str) -> Iterator[tuple[str, int, int, str]]:

@@ -140,6 +140,8 @@ def test_no_step_back_brings_later_writes_into_a_time_of_day(stepping, nodes, se
             for node in cluster._ready_cluster.cluster.nodes:
                 node.wall_offset = offsets["nodes"]
 
+        for node in cluster.nodes:
+            cluster.drift(node, 1.0)  # An age is only as exact as the rate of the clock.
         set_back(0)
         cluster.run_for(6)
         db["other"] = "The history begins earlier than all steps together reach."
@@ -169,3 +171,25 @@ def test_no_step_back_brings_later_writes_into_a_time_of_day(stepping, nodes, se
         del db["key"]
         with db.snapshot(time) as past:
             assert past["key"] == expected
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_restart_does_not_hide_a_short_step_back(nodes):
+    with argosy.testing.cluster(nodes=nodes, seed=1) as cluster:
+        db = cluster.database
+        machines = cluster._ready_cluster.cluster.nodes
+        db._core.context.wall_clock = lambda: cluster.now + machines[0].wall_offset
+        db["key"] = "kept"
+        cluster.run_for(20)
+        db["other"] = "This stores the last period of the term."
+        cluster.run_for(4)
+        wanted = cluster.now - 0.5
+        del db["key"]
+        for action, node in product((cluster.crash, cluster.restart), cluster.nodes):
+            action(node)
+        for each in machines:
+            each.wall_offset = -3.9
+        db["other"] = "The first period of this term seems to be in order."
+        cluster.run_for(10)
+        with db.snapshot(datetime.fromtimestamp(wanted, UTC)) as past:
+            assert past.get("key") == b"kept"

@@ -111,7 +111,7 @@ def fetch_timeline(
     seconds with activity. The stored periods and the samples of garbage collection fill the rest more coarsely.
     """
     reply = yield from call_pd(database, GetTimeline())
-    now = max(wall_clock(), reply.wall_time)  # Either clock may have been set back.
+    now = max(wall_clock(), reply.wall_time or 0.0)  # Either clock may have been set back.
     periods = [(round(now - start, 3), round(now - end, 3), timestamp) for start, end, timestamp in reply.periods]
     samples = yield from read_samples(database.with_keyspace(SYSTEM_SPACE))
     periods += [(each.time, each.time, each.timestamp - 1) for each in samples]

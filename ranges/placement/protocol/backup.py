@@ -51,7 +51,7 @@ class TimelineResponse(Message, frozen=True, tag=Tag.TIMELINE_RESPONSE):
     """
 
     periods: tuple[tuple[float, float, int], ...]
-    wall_time: float = 0.0
+    wall_time: float | None = None
 
     def __str__(self) -> str:
         return "started"

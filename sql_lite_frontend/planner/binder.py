@@ -33,6 +33,19 @@ class _AnyCase(ast.Column):
     """A column reference whose names match regardless of case."""
 
 
+class _LastResort(ast.Column):
+    """A column reference that has matched nothing, and may now match the `xmin` of a system table."""
+
+
+def can_refer_to(column: ast.Column, field: Field) -> bool:
+    """Return False for the `xmin` of a system table, until every other meaning of an unqualified name has been tried.
+
+    Release 0.4.0 has no such column, so its queries can use the name for an outer column, an alias or a variable.
+    """
+    is_xmin = type(field) is nodes.ImplicitField and field.name == "xmin"
+    return not is_xmin or bool(column.table) or isinstance(column, _LastResort)
+
+
 def spelling_of(column: ast.Column, candidates: Iterable[str]) -> str:
     """Return the name that a column refers to. In Argosy's dialect, that may be a candidate in another case."""
     return find_spelling(column.name, candidates) if rules_of(column.dialect).ignores_case else column.name
@@ -76,12 +89,12 @@ class Scope:
         matches = [
             each
             for each in self.fields
-            if key(each.name) == name and (key(each.table) == table if table else each not in self.hidden)
+            if key(each.name) == name
+            and (key(each.table) == table if table else each not in self.hidden)
+            and can_refer_to(column, each)
         ]
         if not matches and not table:
             matches = [each for each in self.fields if type(each) is FunctionValue and each.table == name]
-        if len(matches) > 1:
-            matches = [each for each in matches if type(each) is not nodes.ImplicitField] or matches
         if len(matches) == 1:
             return matches[0]
         if matches:
@@ -99,6 +112,8 @@ class Scope:
         expression = self.try_resolve(column)
         if expression is None and self._ignores_case and rules_of(column.dialect).ignores_case:
             expression = self.try_resolve(_AnyCase(column.table, column.name, column.location))
+        if expression is None:
+            expression = self.try_resolve(_LastResort(column.table, column.name, column.location))
         if expression is None:
             raise self._unknown(column)
         return expression

@@ -10,7 +10,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import spelling_of
+from argosy.sql.planner.binder import can_refer_to, spelling_of
 from argosy.sql.planner.binding.coercion import replace_with_fields
 from argosy.sql.planner.binding.relation_names import without_relation_names
 from argosy.sql.planner.binding.rules import rules_of
@@ -174,7 +174,9 @@ class SelectPlanner:
 
     def _is_input_column(self, node: ast.Expression) -> bool:
         """Return whether `node` names a column of FROM, which in GROUP BY takes precedence over an output alias."""
-        return isinstance(node, ast.Column) and any(each.name == node.name for each in self._scope.fields)
+        return isinstance(node, ast.Column) and any(
+            each.name == node.name and can_refer_to(node, each) for each in self._scope.fields
+        )
 
     def _resolve_output_ref(self, node: ast.Expression, outputs: list[ast.SelectItem]) -> ast.Expression:
         """Replace an output's number or alias in GROUP BY or ORDER BY with that output's expression."""

@@ -29,7 +29,7 @@ from argosy.sql.expression.nodes import (
 from argosy.sql.expression.quantified import compare_any, row_in_subquery
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import Binder, BindHook, Scope
+from argosy.sql.planner.binder import Binder, BindHook, Scope, can_refer_to
 from argosy.sql.planner.binding.branches import branch_conditions, row_limit
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site, UnboundCallError
@@ -135,7 +135,8 @@ class ClauseBinder:
     def _has_own_column(self, node: ast.Expression) -> bool:
         """Return True if an expression plainly uses a column of this query. False proves nothing."""
         if isinstance(node, ast.Column):
-            return any(each.name == node.name and node.table in ("", each.table) for each in self._scope.fields)
+            named = (each for each in self._scope.fields if each.name == node.name)
+            return any(node.table in ("", each.table) and can_refer_to(node, each) for each in named)
         parts = node.arguments if isinstance(node, ast.Call) else (node.argument,) if isinstance(node, ast.Cast) else ()
         return any(map(self._has_own_column, parts))
 

@@ -16,7 +16,7 @@ from argosy.sql.planner.binding.argosy_operations import COMPARISONS
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.pg_rules.casts import coerce, is_untyped, type_of
-from argosy.sql.planner.pg_rules.operators import comparable
+from argosy.sql.planner.pg_rules.operators import BYTE_COMPARISONS, comparable
 from argosy.sql.planner.pg_rules.ordering import equality_key
 from argosy.sql.planner.pg_rules.resolution import bind_postgres_call
 
@@ -33,7 +33,8 @@ def _typed_array(operator: str, value: Expression, array: Expression, site: Site
     kind = type_of(value)
     if kind.element:
         raise SqlError("42704", f"could not find array type for data type {kind.sql_name}", site.location)
-    is_text = kind.name == "varchar" or operator == "?" or (kind.category == "S" and operator not in COMPARISONS)
+    is_comparison = operator in COMPARISONS or operator in BYTE_COMPARISONS
+    is_text = kind.name == "varchar" or operator == "?" or (kind.category == "S" and not is_comparison)
     if is_untyped(value) or is_text:
         kind = named_type("text")
     elif operator == "@@" and kind.name == "tsvector":
@@ -98,4 +99,5 @@ FUNCTIONS = (
     form(_in_array, "in array", internal=True, since=PLANES_VERSION),
     form(_quantified, *(f"{operator} {quantifier}" for operator in OPERATORS for quantifier in ("any", "all"))),
     form(_quantified, "@@ any", "@@ all", since=TEXT_SEARCH_VERSION),
+    *(form(_quantified, f"{operator} any", f"{operator} all", since=PLANES_VERSION) for operator in BYTE_COMPARISONS),
 )

@@ -8,6 +8,7 @@ from functools import partial
 from itertools import chain, compress
 
 from argosy.node.protocol.versions import PLANES_VERSION
+from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.builtin.text import Char
 from argosy.sql.base.datatypes.definition import Mode
@@ -47,6 +48,7 @@ from argosy.sql.planner.pg_rules.ordering import (
 )
 from argosy.sql.planner.pg_rules.resolution import bind_overloaded, bind_postgres_call, undefined_call
 
+BYTE_COMPARISONS = ("~<~", "~<=~", "~>=~", "~>~")
 _TEXT, _BPCHAR, _OID, _FLOAT8 = map(named_type, ("text", "bpchar", "oid", "float8"))
 _ZONE_MARGIN = timedelta(days=1)  # No time zone is further from UTC.
 
@@ -303,7 +305,9 @@ def _concatenate(args: Arguments, site: Site) -> Expression | None:
     """Bind `||`, which converts its other operand to text if one is a string."""
     if len(args) != 2 or any(each.type.element for each in args):
         return None
-    bound = bind_overloaded(args, site)
+    # Beside a bit string, an untyped operand stays text, as in release 0.4.0. PostgreSQL reads it as bits.
+    has_one_bit_string = isinstance(args[0].declared, Bit) != isinstance(args[1].declared, Bit)
+    bound = None if has_one_bit_string else bind_overloaded(args, site)
     if bound is None and any(is_untyped(each) or type_of(each).category in "SZ" for each in args):
         return bind_overloaded(tuple(coerce(each, _TEXT.info, Mode.EXPLICIT, site) for each in args), site)
     return bound
@@ -318,7 +322,7 @@ def _untyped_containment(args: Arguments, site: Site) -> Expression | None:
 
 FUNCTIONS = (
     form(_comparison, *COMPARISONS),
-    form(_compare_bytes, "~<~", "~<=~", "~>=~", "~>~", since=PLANES_VERSION),
+    form(_compare_bytes, *BYTE_COMPARISONS, since=PLANES_VERSION),
     form(_distinct_from, "distinct_from"),
     form(_in, "in"),
     form(_logic, "and", "or", "not", "is_true", "is_false"),

@@ -80,7 +80,7 @@ print([name for name in ("ssl", "trio", "rich.console", "prompt_toolkit") if nam
 
 
 def test_local_node_leaves_the_logic_of_a_node_until_its_writer_is_starting():
-    code = "import argosy.runtime.embedded, sys; print('argosy.node.raftstore.store' in sys.modules)"
+    code = "import argosy.runtime.local_node, sys; print('argosy.node.raftstore.store' in sys.modules)"
     assert run_python("-c", code, path=str(ROOT)).stdout == "False\n"
 
 

@@ -67,10 +67,9 @@ def test_a_forked_child_neither_renews_nor_revokes(node):
             assert exit_code(pid) == 0
 
 
-def test_a_reopened_database_starts_the_ttl_again(tmp_path):
+def test_a_ttl_runs_while_the_database_is_closed(tmp_path):
     with argosy.open(tmp_path) as db:
         db.put("a", "", ttl=TTL)
     time.sleep(TTL + 0.5)
     with argosy.open(tmp_path) as db:
-        assert "a" in db
-        wait_until(lambda: "a" not in db)
+        assert "a" not in db

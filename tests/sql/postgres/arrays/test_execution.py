@@ -89,9 +89,12 @@ def test_any_takes_a_long_array_of_a_narrower_type(pg, items):
 
 
 def test_lateral_subquery_reads_by_key(pg, items):
-    text = "SELECT count(*) FROM items a, LATERAL (SELECT name FROM items WHERE id = a.id + 1) b"
+    text = "SELECT count(*) FROM items a, LATERAL (SELECT name FROM items WHERE id = a.id + 1 LIMIT 1) b"
     assert "get items [id = " in plan(pg, text)
     assert pg.value(text) == 299
+    flattened = text.replace(" LIMIT 1", "")
+    assert pg.value(flattened) == 299
+    assert "lookup join" in plan(pg, f"{flattened} WHERE a.id < 3")
 
 
 def test_array_columns_can_be_keys_and_change_their_type(pg):

@@ -39,8 +39,12 @@ class MergePlanner:
         rows = self._join(source, ClauseBinder(context, joined_scope))
         binders = {True: ClauseBinder(context, joined_scope), False: ClauseBinder(context, source_scope)}
         branches: dict[bool, list[Expression]] = {True: [], False: []}
+        source_subqueries = len(context.init_plans)
         for clause in self._statement.clauses:
             branches[clause.is_matched] += self._branch(clause, binders[clause.is_matched])
+        if plan.is_volatile(tuple(context.init_plans[source_subqueries:])):  # It would run even if no row needs it.
+            message = "a volatile subquery that uses no column of the row is not supported in a WHEN clause"
+            raise SqlError("0A000", message, hint="call the function directly, or move the subquery to USING")
         matched = _case(*branches[True], NO_CHANGE)
         unmatched = _case(*branches[False], NO_CHANGE)
         key = scan.fields[scan.table.primary_key[0]]

@@ -20,3 +20,11 @@ def test_a_small_source_looks_up_its_rows(pg):
     plan = "\n".join(line for (line,) in pg.text(f"EXPLAIN ANALYZE {merge} WHEN NOT MATCHED THEN INSERT VALUES (id)"))
     assert "lookup" in plan, plan
     assert pg.text("SELECT min(id), max(id) FROM t") == [("2", "7000")]
+
+
+def test_a_subquery_that_would_draw_a_value_for_no_row_is_refused(pg):
+    pg.text("CREATE TABLE t (n bigint); CREATE SEQUENCE q")
+    merge = "MERGE INTO t USING (SELECT {} AS m) s ON true WHEN MATCHED THEN UPDATE SET n = {}"
+    draw = "(SELECT nextval('q'))"
+    assert pg.error(merge.format(1, draw)).state == "0A000"
+    assert pg.answer(merge.format(draw, "m")).tag == "MERGE 0"

@@ -507,7 +507,7 @@ SQL_PROBES = (
     CoverageProbe(
         "sql: statement writes during an index backfill",
         "argosy.sql.executor.writes.statement:WritePlan.execute",
-        lambda args, _: any(entries.index.building for entries, *_ in args[0]._change.encoder._indexes),
+        lambda args, _: any(entries.index.building for entries, *_ in args[0].change.encoder._indexes),
     ),
     CoverageProbe("sql: duplicate key rejected", "argosy.sql.executor.references.uniqueness:unique_violation"),
     CoverageProbe("sql: index backfilled in batches", "argosy.sql.statements.index:run_backfill"),

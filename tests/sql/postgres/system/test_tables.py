@@ -209,7 +209,7 @@ def test_a_table_has_a_row_type(pg):
     pg('CREATE TABLE "T" (n int)')
     assert pg.text(
         "SELECT typtype, typrelid::regclass, format_type(t.oid, NULL), t.oid = '\"T\"'::regtype"
-        " FROM pg_class JOIN pg_type t ON t.oid = reltype"
+        " FROM pg_class JOIN pg_type t ON t.oid = reltype WHERE relnamespace = 'public'::regnamespace"
     ) == [("c", '"T"', '"T"', "t")]
 
 

@@ -47,7 +47,7 @@ def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT
     router.nearest_node = nearest_node
     router.background = Background(router.now, start_in_background)
     core = KvDatabase(router, timeout=timeout, nearest=nearest)
-    core.context.on_close.append(partial(finish_commits, node.store))
+    core.context.on_close += [node.housekeeping.finish, partial(finish_commits, node.store)]
     if node.read_only:
         leader_state = local_catalog(node.store).leader_state
         assert leader_state is not None, "a read-only node must lead the placement driver"

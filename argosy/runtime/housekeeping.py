@@ -5,7 +5,7 @@ docs/internals/short-runs.md lists the timers, and what takes their place.
 
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from argosy.node.base.config import PD_GROUP_ID
@@ -24,11 +24,12 @@ UPGRADE_SECONDS_MAX: Final = 5.0
 COLLECTION_SECONDS_MAX: Final = 5.0  # A pass may have to wait for the intents of a run that was killed.
 SPLIT_SECONDS_MAX: Final = 2.0
 CLOSE_SECONDS_MAX: Final = 0.5
+POSTPONED_SECONDS: Final = 1.0
 
 _log = logging.getLogger("argosy")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Housekeeping:
     """The housekeeping of a node without peers. Work that outlasts its time continues in the background."""
 
@@ -37,18 +38,42 @@ class Housekeeping:
     leases: LeaseKeeper
     tracker: SafePointTracker
     collector: NodeCollector
+    is_postponed: bool = False
+    _is_closing: Signal = field(default_factory=Signal)
+    _has_finished: Signal = field(default_factory=Signal)
 
-    def catch_up(self, read_only: bool) -> Coro[None]:
+    def catch_up(self, read_only: bool, may_postpone: bool) -> Coro[None]:
         """Do a share of what has come due since the last run. Start this before the node's first step."""
         self.collector.is_held = True
-        if (yield from self._await_leaders()):
-            yield from _until(self.store, self._is_upgraded, UPGRADE_SECONDS_MAX)
-            if not (yield from self.leases.settle()):
-                _log.warning("some expired keys could not be deleted, and are still readable; check the disk's space")
-            if not read_only:
-                yield from self._collect()
-                yield from self._split_largest()
-        self.collector.is_held = read_only
+        if not (yield from self._await_leaders()):
+            self.collector.is_held = read_only
+            return
+        yield from _until(self.store, self._is_upgraded, UPGRADE_SECONDS_MAX)
+        if not (yield from self.leases.settle()):
+            _log.warning("some expired keys could not be deleted, and are still readable; check the disk's space")
+        if read_only:
+            return
+        self.is_postponed = may_postpone and not self.store.dispatcher.disk.active
+        if self.is_postponed:
+            yield Spawn(self._maintain_ranges())
+        else:
+            yield from self._maintain_ranges()
+
+    def finish(self) -> Coro[None]:
+        """Do the postponed work now."""
+        if self.is_postponed:
+            self._is_closing.set()
+            yield from Wait(self._has_finished, COLLECTION_SECONDS_MAX + SPLIT_SECONDS_MAX)
+
+    def _maintain_ranges(self) -> Coro[None]:
+        """Collect and split, on which no answer depends."""
+        if self.is_postponed:
+            yield from Wait(self._is_closing, POSTPONED_SECONDS)
+        yield from self._collect()
+        yield from self._split_largest()
+        self.collector.is_held = False
+        self.is_postponed = False
+        self._has_finished.set()
 
     def _await_leaders(self) -> Coro[bool]:
         """Wait until the logs are replayed, and each group serves. Returns False if the log takes no writes."""

@@ -22,7 +22,7 @@ from argosy.node.base.errors import AddressError, CorruptionError, DirectoryErro
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
 from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
-from argosy.node.protocol.ports import NodeIdentity
+from argosy.node.protocol.ports import HousekeepingPort, NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.storage.disk.data_dir import (
     CLUSTER_ID_BYTES,
@@ -208,13 +208,25 @@ class LocalNode:
         self._closers.append(log_store.close)
         self._start_store(directory, stored, log_store, options, settings)
         if settings.is_embedded and not _knows_peers(stored) and not self._other_voters():
-            self._catch_up()
+            self._catch_up(options.shared)
         self._closers.append(transport.disconnect_all)  # This runs first; the flush can be slow.
 
     @property
     def _may_flush(self) -> bool:
-        """Whether the node stops in order. After a crash it skips the flush, as a power cut would."""
-        return self._started and not self.read_only and self.event_loop.stop_reason in (None, CLOSED_MESSAGE)
+        """Whether the node stops in order. After a crash it skips the flush, as a power cut would.
+
+        It also skips the flush if its housekeeping is unfinished, so that the next open does not postpone that again.
+        """
+        if not self._started or self.read_only or self.housekeeping.is_postponed:
+            return False
+        return self.event_loop.stop_reason in (None, CLOSED_MESSAGE)
+
+    @property
+    def housekeeping(self) -> HousekeepingPort:
+        """The node's housekeeping. It stays idle unless the node is embedded and has no peers."""
+        housekeeping = self.store.hooks.housekeeping
+        assert housekeeping is not None, "the wiring must supply the housekeeping"
+        return housekeeping
 
     def _shrink_log(self, directory: DataDir) -> None:
         """Rewrite a log that a bulk load or the short runs of an earlier release have left large."""
@@ -224,13 +236,12 @@ class LocalNode:
 
             try_compact_log(directory.log_path, self._state_store.replica_states())
 
-    def _catch_up(self) -> None:
+    def _catch_up(self, is_shared: bool) -> None:
         """Do the housekeeping, and cut the logs both now and at the close, since a run may be killed."""
-        catch_up = self.store.hooks.catch_up
-        assert catch_up is not None, "the wiring must supply the housekeeping"
         replicas = self.store.replicas.by_group.values()
         was_killed = any(each.raft.log.last_index > each.flushed_index for each in replicas)
-        self.event_loop.run_alone(catch_up(self.read_only))
+        may_postpone = not (was_killed or is_shared or self.is_new)
+        self.event_loop.run_alone(self.housekeeping.catch_up(self.read_only, may_postpone))
         if self.read_only:
             return
         # On a full disk, a failed flush would release the ballast before any delete needs it.

@@ -153,7 +153,7 @@ def build_store(
     hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     _start_tasks(store, sources, outage, partial(addresses.update, identity.node, router.range_cache), silent_seconds)
-    hooks.catch_up = Housekeeping(store, router, lease_keeper, tracker, collector).catch_up
+    hooks.housekeeping = Housekeeping(store, router, lease_keeper, tracker, collector)
     return store
 
 

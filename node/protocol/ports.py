@@ -205,6 +205,20 @@ class NodeIdentity:
     boot: bytes = b""
 
 
+class HousekeepingPort(Protocol):
+    """The work of an embedded node, which may exit before any timer fires."""
+
+    @property
+    def is_postponed(self) -> bool:
+        """Whether `catch_up` has postponed work that is not finished yet."""
+
+    def catch_up(self, read_only: bool, may_postpone: bool) -> Coro[None]:
+        """Do a share of what has come due since the last run. Start this before the node's first step."""
+
+    def finish(self) -> Coro[None]:
+        """Do the postponed work now."""
+
+
 @dataclass(slots=True)
 class StoreHooks:
     """The state machines, services, timestamps and routes that the higher layers supply to a store.
@@ -221,4 +235,4 @@ class StoreHooks:
     routes: AddressBook
     create_authority: Callable[[], Authority] | None = None
     versions: VersionGate = field(default_factory=VersionGate)
-    catch_up: Callable[[bool], Coro[None]] | None = None  # The work of an embedded node before its first caller.
+    housekeeping: HousekeepingPort | None = None

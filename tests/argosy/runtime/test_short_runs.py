@@ -14,6 +14,7 @@ import pytest
 
 import argosy
 import argosy.dbapi
+from argosy.node.base.coroutine import Wait
 from argosy.node.storage.state import local_writers
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
@@ -75,7 +76,7 @@ def test_the_files_level_off(tmp_path, next_run, work, killed, runs):
 
 def test_each_run_removes_a_share_of_a_bloated_directory(tmp_path, next_run, monkeypatch):
     with monkeypatch.context() as without_housekeeping:
-        without_housekeeping.setattr(local_node.LocalNode, "_catch_up", lambda node: None)
+        without_housekeeping.setattr(local_node.LocalNode, "_catch_up", lambda node, is_shared: None)
         without_housekeeping.setattr(local_writers, "COMMIT_DUE_SECONDS", HOUR)
         for _ in range(20):
             with next_run(0) as db:
@@ -89,7 +90,8 @@ def test_each_run_removes_a_share_of_a_bloated_directory(tmp_path, next_run, mon
     for _ in range(8):
         with next_run() as db:
             assert list(db.scan()) == expected
-            sizes.append(sum(each.size for each in collector.led_ranges(db.runner.loop._store)))
+            store = db.runner.loop._store
+        sizes.append(sum(each.size for each in collector.led_ranges(store)))
     assert sizes[0] > sizes[1] > sizes[2] > 2 * ROWS * VALUE_BYTES > sizes[-1]
     assert file_bytes(tmp_path, "journal") < 1 << 20
 
@@ -104,12 +106,31 @@ def test_a_close_waits_while_intents_are_resolved(monkeypatch, is_shared, left):
     assert store.intents == left
 
 
-def test_an_open_splits_a_large_range(next_run):
+def test_a_run_splits_a_large_range(next_run):
     with next_run() as db:
         rewrite_keys(db)
         db.runner.run(db.router.call_pd(SetSettings(ClusterSettings(split_bytes=300_000)), 10.0))
-    with next_run() as db:
+    with next_run():
+        pass
+    with next_run(read_only=True) as db:
         assert len(list(collector.led_ranges(db.runner.loop._store))) == 2
+
+
+@pytest.mark.parametrize("ending", ["closed", "killed", "abandoned"])
+def test_an_open_collects_only_if_the_last_run_did_not_finish(next_run, monkeypatch, ending):
+    monkeypatch.setattr(housekeeping, "POSTPONED_SECONDS", HOUR)
+    for _ in range(2):
+        with next_run(0) as db:
+            rewrite_keys(db)
+    with monkeypatch.context() as patch:
+        if ending == "abandoned":
+            patch.setattr(housekeeping.Housekeeping, "finish", lambda self: (yield from ()))
+        with next_run(killed=ending == "killed") as db:
+            db.runner.run(iter(Wait(db.runner.loop._store.hooks.housekeeping.tracker.has_passed)))
+    with next_run() as db:
+        node_collector = db.runner.loop._store.hooks.housekeeping.collector
+        assert (node_collector.removed_rows == 0) == (ending == "closed")
+    assert node_collector.removed_rows >= ROWS
 
 
 @pytest.mark.parametrize("options", [{}, {"shared": True}, {"read_only": True}])

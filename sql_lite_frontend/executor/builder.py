@@ -98,19 +98,19 @@ def prepare(
     targets = _written_tables(root, init_plans)
     if runs_code := context.calls_routines or any(each.triggers for each in targets):
         context.environment(session=True)
-    environment = None if context.environment_parameter is None else context.environment_parameter.position
     return plan.PreparedPlan(
         root,
         query_plan.columns,
         init_plans,
         context.extra_params,
-        environment,
+        None if context.environment_parameter is None else context.environment_parameter.position,
         tuple(knowledge.tables.values()) if search.has_chosen else (),
         context.uses_session,
         param_types=tuple(param_types),
         takes_locks=context.takes_locks,
         calls_routines=context.calls_routines,
         runs_code=runs_code,
+        has_lazy_subquery=context.has_lazy_subquery,
         tables=tuple(filter(None, tables.values())),
         targets=targets,
         calls_table_function=context.calls_table_function,
@@ -155,7 +155,7 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
         return factory, WritePlan(part) if isinstance(part, plan.RowWrite) else None
 
     init_plans = tuple(
-        CompiledInitPlan(each.kind, each.position, plan.is_volatile(each.query), *build(each.query))
+        CompiledInitPlan(each.kind, each.position, plan.is_volatile(each.query), each.is_lazy, *build(each.query))
         for each in prepared.init_plans
     )
     root = prepared.root

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Row, Rows
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.locks import FirstRow
 from argosy.sql.executor.operators import (
@@ -19,7 +19,7 @@ from argosy.sql.executor.scan import (
     PointPlan,
     SpanEvaluator,
 )
-from argosy.sql.executor.subquery import collect_result, evaluate_subquery
+from argosy.sql.executor.subquery import LazySubquery, collect_result, evaluate_subquery
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
 from argosy.sql.executor.writes.command import Command
@@ -43,6 +43,7 @@ class CompiledInitPlan:
     kind: str
     position: int
     is_volatile: bool
+    is_lazy: bool
     factory: OperatorFactory
     writer: WritePlan | MergePlan | None = None
 
@@ -115,7 +116,9 @@ class Executable:
         if prepared.environment is not None:
             values[prepared.environment] = state.environment()
         for each in self.init_plans:
-            if each.writer is None:
+            if each.is_lazy:  # The copy of the values avoids a reference cycle.
+                result: Value = LazySubquery(each.kind, each.factory, execution.with_params(values.copy()))
+            elif each.writer is None:
                 result = yield from evaluate_subquery(each.kind, each.factory, execution, each.is_volatile)
             else:
                 assert command is not None, "a write needs a command"

@@ -3,7 +3,7 @@
 A correlated subquery that calls a volatile function runs for every outer row.
 
 A subquery runs before the expression that contains it. Its error is therefore stored as the result and raised only when
-the result is used, because a CASE may never use it.
+the result is used, because a CASE may never use it. Only a `LazySubquery` runs at its first use.
 """
 
 from collections.abc import Callable, Hashable, Iterator
@@ -43,6 +43,23 @@ def evaluate_subquery(kind: str, query: OperatorFactory, execution: ExecutionCon
         if is_urgent or kind == "rows":
             raise
         return error
+
+
+class LazySubquery:
+    """A run of a subquery that starts when its result is first needed."""
+
+    def __init__(self, kind: str, query: OperatorFactory, execution: ExecutionContext) -> None:
+        self._kind = kind
+        self._query = query
+        self._execution: ExecutionContext | None = execution  # until it has run
+        self._result: Value = None
+
+    def result(self) -> Coro[Value]:
+        """Return the result of the only run."""
+        if self._execution is not None:
+            self._result = yield from collect_result(self._kind, self._query(self._execution), self._execution)
+            self._execution = None
+        return self._result
 
 
 def collect_result(kind: str, source: Operator, execution: ExecutionContext) -> Coro[Value]:
@@ -118,6 +135,7 @@ class ApplyOperator:
         self._execution = execution
         self._source = source
         self._kind, self._positions = node.kind, node.positions
+        self._is_lazy = node.is_lazy
         self._keys = keys
         self._query = query
         self._cache_key = cache_key
@@ -155,7 +173,12 @@ class ApplyOperator:
         is_volatile = self._cache_key is None
         for key, values in queue:
             execution = self._execution.for_outer_row(self._positions, values, runs)
-            result = self._results[key] = yield from evaluate_subquery(self._kind, self._query, execution, is_volatile)
+            if self._is_lazy:
+                execution.runs = 1  # It cannot share its requests from inside an expression.
+                result: Value = LazySubquery(self._kind, self._query, execution)
+            else:
+                result = yield from evaluate_subquery(self._kind, self._query, execution, is_volatile)
+            self._results[key] = result
             self._memory.add_bytes(_estimate_result_bytes(values, result))
             yield from execution.workspace.pace(0, execution.transaction)
             if self._memory.is_full:

@@ -14,7 +14,16 @@ from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows, Value
-from argosy.sql.expression.nodes import REPEATED_NODES_MAX, Constant, Expression, Field, Operation, Parameter, is_larger
+from argosy.sql.expression.nodes import (
+    REPEATED_NODES_MAX,
+    Constant,
+    Expression,
+    Field,
+    Operation,
+    Parameter,
+    VolatileSubqueryRun,
+    is_larger,
+)
 from argosy.sql.expression.parts import as_part, in_parts, is_wide
 from argosy.sql.expression.value_lists import InSet as InSet
 from argosy.sql.expression.value_lists import as_value_list
@@ -83,6 +92,7 @@ class CodeGenerator:
     def __init__(self, field_refs: Mapping[Field, ast.expr]) -> None:
         self._field_refs = field_refs
         self._count = 0
+        self._subquery_runs = 0
         self._let_names: dict[Expression, str] = {}  # by slot
         self._prologue: list[ast.stmt] = []  # statements that run once, before the rows
         self.namespace: dict[str, object] = {"__builtins__": {}}
@@ -113,6 +123,7 @@ class CodeGenerator:
         if expr.function is not None:
             if expr.strict:
                 return self._strict(expr)
+            self._subquery_runs += type(expr) is VolatileSubqueryRun
             return call(self.add_global(expr.function), *map(self.value, expr.arguments))
         if (lookup := self._set_lookup(expr)) is not None:
             return lookup
@@ -187,6 +198,7 @@ class CodeGenerator:
         """Return code that reads each expression, and one test that none of them is NULL."""
         tests: list[ast.expr] = []
         reads: list[ast.expr] = []
+        earlier_runs = self._subquery_runs
         for each in exprs:
             if each.nullable:
                 read, test = self._null_checked(each)
@@ -194,7 +206,22 @@ class CodeGenerator:
             else:
                 read = self.value(each)
             reads.append(read)
+        if tests and self._subquery_runs > earlier_runs:  # A NULL operand must not spare the effect of another.
+            return reads, self._without_short_circuit(exprs, reads, tests)
         return reads, _and(tests) if tests else ast.Constant(True)
+
+    def _without_short_circuit(
+        self, exprs: Sequence[Expression], reads: list[ast.expr], tests: list[ast.expr]
+    ) -> ast.expr:
+        """Return a test that evaluates all operands, and make `reads` use their values."""
+        for position, each in enumerate(exprs):
+            if not each.nullable:
+                name = self.new_temp()
+                tests.insert(
+                    position, is_none(ast.NamedExpr(ast.Name(name, ast.Store()), reads[position]), negated=True)
+                )
+                reads[position] = load(name)
+        return call(self.add_global(all), ast.Tuple(tests, ast.Load()))
 
     def _strict(self, expr: Operation) -> ast.expr:
         arguments = expr.arguments[:1] if expr.name == "in" else expr.arguments

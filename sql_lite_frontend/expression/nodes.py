@@ -128,6 +128,18 @@ class TableCall(Operation):
     __slots__ = ()
 
 
+class SubqueryRun(Operation):
+    """The use of a lazy subquery. The first evaluation runs it, so none may happen ahead of need."""
+
+    __slots__ = ()
+
+
+class VolatileSubqueryRun(SubqueryRun):
+    """The use of a lazy subquery that may have an effect. It can be copied, but not dropped."""
+
+    __slots__ = ()
+
+
 Expression = Field | Constant | Parameter | Operation
 
 
@@ -139,6 +151,8 @@ def is_literal(expression: Expression) -> bool:
     match expression:
         case Constant():
             return True
+        case SubqueryRun(arguments=(_, holder)):
+            return is_literal(holder)
         case Operation(name, arguments):
             return name == "literal_column" or (name in ("answer", "to_REAL") and is_literal(arguments[0]))
     return expression.literal

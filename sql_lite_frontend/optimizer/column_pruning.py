@@ -53,7 +53,7 @@ def _prune_join(node: plan.Join, needed: dict[Field, None]) -> plan.Node:
 
 def _prune_outputs(node: plan.Project, needed: dict[Field, None]) -> plan.Project:
     pairs = zip(node.expressions, node.fields, strict=True)
-    kept = [(value, field) for value, field in pairs if field in needed or nodes.is_volatile(value)]
+    kept = [(value, field) for value, field in pairs if field in needed or plan.is_volatile(value)]
     if len(kept) == len(node.fields):
         return node
     return replace(node, expressions=tuple(each for each, _ in kept), fields=tuple(each for _, each in kept))

@@ -1,6 +1,7 @@
 """The binder, which resolves the names in AST expressions, assigns types and reports type errors."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from typing import assert_never
 
 from argosy.sql.base.datatypes.builtin.integers import REGCLASS
@@ -9,7 +10,7 @@ from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import find_spelling, fold_case
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue, Operation
+from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.argosy_operations import COMPARISONS
@@ -26,6 +27,7 @@ from argosy.sql.planner.binding.whole_rows import bind_whole_row
 from argosy.sql.storage.catalog import Table
 
 BindHook = Callable[[ast.Expression], Expression | None]
+CHOICES = frozenset(("case", "coalesce", "ifnull", "iif", "and", "or"))  # These calls may skip arguments.
 SHARED_VOLATILES_MAX = 64  # Each one nests the bound expression one level deeper.
 
 
@@ -165,7 +167,7 @@ class Binder:
         self._hook = hook
         self._shared: dict[int, Expression] = {}  # the operands of `_bind_sharing`, by the identity of their node
         self.environment = environment
-        self.on_choice: Callable[[Operation], None] | None = None  # called with each bound CASE or COALESCE
+        self.around_choice: Callable[[ast.Call], AbstractContextManager[object]] = nullcontext  # for CHOICES
 
     def bind(self, node: ast.Expression) -> Expression:
         """Bind an AST expression. Raises SqlError with the position in the text."""
@@ -219,11 +221,11 @@ class Binder:
     def _bind_with_shared_operands(self, node: ast.Call) -> Expression:
         if node.name == ast.GROUPING:
             raise SqlError("42803", "GROUPING is only allowed in SELECT, HAVING and ORDER BY", node.location)
+        if node.name not in CHOICES:
+            return self._bind_call(node)
         shared = [each for each in _shared_operands(node) if id(each) not in self._shared]
-        bound = self._bind_sharing(shared, node) if shared else self._bind_call(node)
-        if self.on_choice and isinstance(bound, Operation) and bound.name in ("case", "coalesce"):
-            self.on_choice(bound)
-        return bound
+        with self.around_choice(node):
+            return self._bind_sharing(shared, node) if shared else self._bind_call(node)
 
     def _bind_sharing(self, shared: Sequence[ast.Expression], node: ast.Call) -> Expression:
         """Bind a call that uses some operands several times, so that each volatile one is evaluated once."""

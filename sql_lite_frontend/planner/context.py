@@ -89,8 +89,20 @@ class PlanContext:
     calls_table_function: bool = False
     calls_stable_reader: bool = False
     hidden_table: str = ""
+    is_in_branch: bool = False
+    has_lazy_subquery: bool = False
     _subquery_count: int = 0
     _trial_count: int = 0
+
+    @contextmanager
+    def branch(self) -> Iterator[None]:
+        """Mark the expressions that are bound inside the context as ones that an execution may skip."""
+        was_in_branch = self.is_in_branch
+        self.is_in_branch = True
+        try:
+            yield
+        finally:
+            self.is_in_branch = was_in_branch
 
     @contextmanager
     def trial(self, location: int) -> Iterator[None]:
@@ -111,6 +123,10 @@ class PlanContext:
             scope.inherited.intersection_update(inherited)
             for column in scope.correlated.keys() - correlated:
                 del scope.correlated[column]
+
+    def may_have_effect(self, query: plan.Node) -> bool:
+        """Return whether a query that was just planned may change or lock something."""
+        return (self.uses_session or self.takes_locks) and plan.is_volatile(query)
 
     def environment(self, session: bool = False) -> Parameter:
         """Return the internal parameter that holds the `Environment`, with its `session` if that is asked for."""

@@ -39,22 +39,14 @@ class MergePlanner:
         rows = self._join(source, ClauseBinder(context, joined_scope))
         binders = {True: ClauseBinder(context, joined_scope), False: ClauseBinder(context, source_scope)}
         branches: dict[bool, list[Expression]] = {True: [], False: []}
-        source_subqueries = len(context.init_plans)
-        for clause in self._statement.clauses:
-            branches[clause.is_matched] += self._branch(clause, binders[clause.is_matched])
-        if plan.is_volatile(tuple(context.init_plans[source_subqueries:])):  # It would run even if no row needs it.
-            message = "a volatile subquery that uses no column of the row is not supported in a WHEN clause"
-            raise SqlError("0A000", message, hint="call the function directly, or move the subquery to USING")
+        with context.branch():
+            for clause in self._statement.clauses:
+                branches[clause.is_matched] += self._branch(clause, binders[clause.is_matched])
         matched = _case(*branches[True], NO_CHANGE)
         unmatched = _case(*branches[False], NO_CHANGE)
         key = scan.fields[scan.table.primary_key[0]]
         choice = _case(Operation("is_null", (key,), Type.BOOLEAN, False), unmatched, matched)
-        for scope in (source_scope, joined_scope):  # All names are bound, but the subqueries must depend on this field.
-            scope.fields.append(key)
         for binder in binders.values():
-            for case in (matched, unmatched, choice):
-                if binder.binder.on_choice is not None and isinstance(case, Operation):
-                    binder.binder.on_choice(case)
             rows = binder.attach_applies(rows)
         return plan.Merge(scan.table, plan.Project(rows, (choice,), output_fields([choice])), tuple(self._actions))
 

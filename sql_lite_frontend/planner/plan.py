@@ -15,7 +15,7 @@ from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, VolatileSubqueryRun
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.storage.catalog import Check, Index, Table
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
@@ -368,6 +368,7 @@ class Apply:
     arguments: tuple[Expression, ...]
     positions: tuple[int, ...]
     result_field: Field
+    is_lazy: bool = False  # whether it waits for a `SubqueryRun`
 
     @property
     def fields(self) -> tuple[Field, ...]:
@@ -406,6 +407,7 @@ class InitPlan:
     kind: str
     query: "Root"
     position: int
+    is_lazy: bool = False  # whether its first use starts it
 
 
 @dataclass(frozen=True, slots=True)
@@ -567,6 +569,12 @@ class WorkTable:
     name: str
     position: int
     fields: tuple[Field, ...]
+
+
+class LazyWorkTable(WorkTable):
+    """The rows of a WITH query with an effect, which the first read computes."""
+
+    __slots__ = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -883,7 +891,10 @@ def estimate_bytes(part: object) -> int:
 
 def is_volatile(part: object) -> bool:
     """Return whether a plan, or any part of one, has a volatile expression or takes locks."""
-    return any(isinstance(each, Lock) or (isinstance(each, Operation) and each.volatile) for each in _contents(part))
+    return any(
+        isinstance(each, Lock | LazyWorkTable | VolatileSubqueryRun) or (isinstance(each, Operation) and each.volatile)
+        for each in _contents(part)
+    )
 
 
 def operations_in(part: object) -> Iterator[Operation]:
@@ -937,6 +948,7 @@ class PreparedPlan:
     takes_locks: bool = False  # whether it has a locking clause
     calls_routines: bool = False  # whether an expression calls a stored function
     runs_code: bool = False  # whether it does, or writes a table with triggers
+    has_lazy_subquery: bool = False
     tables: tuple[Table, ...] = ()  # those that it reads or writes
     targets: tuple[Table, ...] = ()  # the table of each of its writes
     calls_table_function: bool = False  # whether it calls a volatile function that may use tables

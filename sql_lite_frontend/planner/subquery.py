@@ -4,10 +4,15 @@ An uncorrelated subquery becomes an `InitPlan`. It is evaluated once before the 
 extra parameter. A correlated subquery becomes an `Apply` node below the clause that contains it, and each outer column
 that it uses becomes an extra parameter of its plan. Spans, point reads and limits can therefore treat both like any
 other parameter.
+
+A subquery with an effect must not run in a branch of CASE, COALESCE, AND, OR or MERGE that is not taken. There it is
+lazy: its parameter or field holds the pending run, which a `SubqueryRun` starts when the expression reaches it.
 """
 
 from collections.abc import Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
+from functools import partial
 from math import isqrt
 from operator import getitem
 from typing import TypeGuard
@@ -21,7 +26,8 @@ from argosy.sql.expression.nodes import (
     Field,
     Operation,
     Parameter,
-    conjoin,
+    SubqueryRun,
+    VolatileSubqueryRun,
     referenced_fields,
     substitute,
     walk,
@@ -30,8 +36,8 @@ from argosy.sql.expression.quantified import compare_any, row_in_subquery
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope, can_refer_to
-from argosy.sql.planner.binding.branches import branch_conditions, row_limit
 from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.binding.session import call_session
 from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryScope
 
@@ -50,12 +56,23 @@ class ClauseBinder:
         self._scope = scope
         self._hook = hook
         self.binder = Binder(scope, context.param_types, context.param_positions, self._intercept, context.environment)
+        self.binder.around_choice = self._around_choice
         self.bind = self.binder.bind
-        self.bind_condition = self.binder.bind_condition
         self.bound_subqueries: dict[int, Expression] = {}
         self.pending_applies: list[plan.Apply] = []
         self._row_subqueries: dict[int, tuple[Expression, tuple[Field, ...]]] = {}  # by the identity of their query
-        self._volatile: dict[Expression, Expression | None] = {}  # the condition of each volatile subquery, by holder
+        self._conjuncts: set[int] = set()  # the identities of the conditions, and of the operands of their ANDs
+
+    def bind_condition(self, node: ast.Expression) -> Expression:
+        """Bind the condition of a clause. Its conjuncts are no branches, because the optimizer chooses their order."""
+        self._conjuncts.add(id(node))
+        return self.binder.bind_condition(node)
+
+    def _around_choice(self, node: ast.Call) -> AbstractContextManager[None]:
+        if node.name == "and" and id(node) in self._conjuncts:
+            self._conjuncts.update(map(id, node.arguments))
+            return nullcontext()
+        return self._context.branch()
 
     def attach_applies(self, source: plan.Node) -> plan.Node:
         """Wrap `source` in the pending Apply nodes, so that its rows carry the subquery results."""
@@ -199,74 +216,44 @@ class ClauseBinder:
         kind = "array of arrays" if column.type.element else "array"
         return _subquery_result(self._register_subquery(kind, root, outer_scope, value))
 
-    def _register_subquery(
-        self, kind: str, root: plan.Node, outer_scope: OuterScope, value: Field
-    ) -> Field | Parameter:
-        """Register a subquery and return the holder of its result: a field if it is correlated, or else a parameter."""
-        name = f"subquery {self._context.next_subquery_number()}"
+    def _register_subquery(self, kind: str, root: plan.Node, outer_scope: OuterScope, value: Field) -> Expression:
+        """Register a subquery and return its result, which a field holds if it is correlated, or else a parameter."""
+        context = self._context
+        name = f"subquery {context.next_subquery_number()}"
+        is_correlated = bool(outer_scope.correlated or outer_scope.inherited)
+        is_lazy = context.is_in_branch and self._must_be_reached(root, is_correlated)
         holder: Field | Parameter
-        if outer_scope.correlated or outer_scope.inherited:
+        if is_correlated:
             holder = replace(value, name=name)
             positions = tuple(each.position for each in outer_scope.correlated.values())
             self.pending_applies.append(
-                plan.Apply(plan.NO_ROWS, kind, root, tuple(outer_scope.correlated), positions, holder)
+                plan.Apply(plan.NO_ROWS, kind, root, tuple(outer_scope.correlated), positions, holder, is_lazy)
             )
         else:
-            holder = self._context.new_parameter(value, name)
-            self._context.init_plans.append(plan.InitPlan(name, kind, root, holder.position))
+            holder = context.new_parameter(value, name)
+            context.init_plans.append(plan.InitPlan(name, kind, root, holder.position, is_lazy))
+        if not is_lazy:
+            return holder
+        context.has_lazy_subquery = True
+        run = VolatileSubqueryRun if plan.is_volatile(root) else SubqueryRun
+        arguments = (context.environment(session=True), holder)
+        function = partial(call_session, "subquery")
+        return run("run", arguments, holder.type, holder.nullable, function, strict=False, declared=holder.declared)
+
+    def _must_be_reached(self, root: plan.Node, is_correlated: bool) -> bool:
+        """Return whether a needless run of a subquery could do harm."""
+        context = self._context
+        if context.may_have_effect(root):
+            return True
         # A stored function may call itself in a subquery, and rely on CASE to end the recursion.
-        if plan.is_volatile(root) or (self._context.calls_routines and isinstance(holder, Parameter)):
-            self._volatile[holder] = None
-            self.binder.on_choice = self._restrict_to_branches
-        return holder
-
-    def _restrict_to_branches(self, choice: Operation) -> None:
-        """Make the volatile subqueries in a CASE or a COALESCE run only if their branch is reached.
-
-        That needs a condition whose inputs are known before the subquery runs.
-        """
-        context, applies = self._context, self.pending_applies
-        for holder, condition in branch_conditions(choice, self._volatile):
-            inner = self._volatile[holder]
-            condition = conjoin(condition, inner) or condition
-            if isinstance(holder, Parameter):
-                outer = self._scope.outer if isinstance(self._scope, QueryScope) else None
-                if referenced_fields(condition) or (outer and any(map(outer.is_outer_ref, walk(condition)))):
-                    continue
-                for number, each in enumerate(context.init_plans):
-                    if each.position == holder.position:
-                        context.init_plans[number] = _limited(each, condition, replaces=inner is not None)
-            elif referenced_fields(condition).keys() <= {*self._scope.fields, *(each.result_field for each in applies)}:
-                parameter = context.new_parameter(Field("", Type.BOOLEAN, False), "branch is taken")
-                for number, apply in enumerate(applies):
-                    if apply.result_field is holder:
-                        applies[number] = _with_condition(apply, condition, parameter, replaces=inner is not None)
-            else:
-                continue
-            self._volatile[holder] = condition
+        may_recurse = context.calls_routines and not is_correlated
+        return may_recurse and context.environment().position in plan.parameters_in(root)
 
 
 def _chained(source: plan.Node, applies: Sequence[plan.Apply]) -> plan.Node:
     for each in applies:
         source = replace(each, source=source)
     return source
-
-
-def _limited(init_plan: plan.InitPlan, condition: Expression, replaces: bool) -> plan.InitPlan:
-    """Return an uncorrelated subquery that runs only if a condition holds. `replaces` is as in `_with_condition`."""
-    query = init_plan.query
-    assert isinstance(query, plan.Node), "a subquery in an expression is not a write"
-    source = query.source if replaces and isinstance(query, plan.Limit) else query
-    return replace(init_plan, query=plan.Limit(source, row_limit(condition), None))
-
-
-def _with_condition(apply: plan.Apply, condition: Expression, parameter: Parameter, replaces: bool) -> plan.Apply:
-    """Return a subquery that runs only if a condition holds. With `replaces`, it has had another one so far."""
-    if replaces:
-        return replace(apply, arguments=(*apply.arguments[:-1], condition))
-    query = plan.Limit(apply.query, row_limit(parameter), None)
-    arguments, positions = (*apply.arguments, condition), (*apply.positions, parameter.position)
-    return replace(apply, query=query, arguments=arguments, positions=positions)
 
 
 def _is_aggregate(node: ast.Expression) -> TypeGuard[ast.Call]:
@@ -283,7 +270,7 @@ def _aggregate_operands(node: ast.Call) -> list[ast.Expression]:
     return [each for each in operands if not isinstance(each, ast.Star | ast.Constant)]
 
 
-def _subquery_result(holder: Field | Parameter) -> Operation:
+def _subquery_result(holder: Expression) -> Operation:
     return Operation("answer", (holder,), holder.type, holder.nullable, declared=holder.declared)
 
 

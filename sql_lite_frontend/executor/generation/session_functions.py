@@ -2,8 +2,8 @@
 
 A compiled expression cannot wait. A function that needs a request raises `_Wait` instead. The statement is then undone,
 the request is made, and the statement starts again. It replays the values that it has drawn, so none is skipped, and it
-draws more each time, so it starts again only a few times. A statement that calls stored functions has a stack on
-which it can wait instead (sql_lite_frontend/base/stacks.py).
+draws more each time, so it starts again only a few times. A statement that calls stored functions or has a lazy
+subquery has a stack on which it can wait instead (sql_lite_frontend/base/stacks.py).
 """
 
 from collections.abc import Callable, Mapping
@@ -75,6 +75,7 @@ class SessionCalls:
             message = f'query would be affected by row-level security policy for table "{prepared.hidden_table}"'
             raise SqlError("42501", message)  # pg_dump relies on this, so that a dump never lacks rows.
         self._calls_routines = prepared is not None and prepared.calls_routines
+        self._needs_stack = prepared is not None and (prepared.calls_routines or prepared.has_lazy_subquery)
         self._targets = () if prepared is None else prepared.targets
         self._calls = state.session.calls
         self._schema = schema
@@ -94,9 +95,9 @@ class SessionCalls:
         outer, stack, work = state.session_functions, state.stack, self._run_attempts(attempt)
         if self._calls_routines:
             require_commit(state)
-            if stack is None:
-                state.stack = state.workspace.new_stack()
-                work = state.stack.run(work)
+        if self._needs_stack and stack is None:
+            state.stack = state.workspace.new_stack()
+            work = state.stack.run(work)
         state.session_functions = self._call if state.stack is None else self._call_waiting
         try:
             return (yield from work)
@@ -216,6 +217,8 @@ class SessionCalls:
         """Make a call on a stack that can wait, so that the statement need not start again."""
         state, stack = self._state, self._state.stack
         assert stack is not None, "the statement runs on a stack"
+        if name == "subquery":
+            return stack.wait(arguments[0].result())
         if name == "routine":
             if self._moves:
                 stack.wait(self._apply_moves())

@@ -217,7 +217,8 @@ def partial_aggregates(node: plan.GroupBy) -> list[Partial]:
 
 def _is_argument(expression: Expression) -> bool:
     """Return whether the client can evaluate the expression once for all rows."""
-    return not nodes.referenced_fields(expression) and not nodes.is_volatile(expression)
+    needs_row = any(isinstance(each, nodes.Field | nodes.SubqueryRun) for each in nodes.walk(expression))
+    return not needs_row and not nodes.is_volatile(expression)
 
 
 def _is_pushable(expression: Expression) -> bool:

@@ -53,8 +53,29 @@ def build_recursive(node: plan.Recursive, anchor: OperatorFactory, step: Operato
     return lambda execution: RecursiveUnion(execution, node, anchor(execution), step)
 
 
+class LazyScan:
+    """An operator that reads the rows of a WITH query, and first computes them if no other has."""
+
+    def __init__(self, execution: ExecutionContext, position: int) -> None:
+        self._execution = execution
+        self._position = position
+        self._scan: PacedScan | None = None
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the next batch of rows."""
+        if self._scan is None:
+            spool = yield from self._execution.params[self._position].result()
+            self._scan = PacedScan(self._execution, spool.batches())
+        rows = yield from self._scan.next()
+        self.exhausted = self._scan.exhausted
+        return rows
+
+
 def build_work_table(node: plan.WorkTable) -> OperatorFactory:
     """Return the operator factory for a WorkTable node."""
+    if isinstance(node, plan.LazyWorkTable):
+        return lambda execution: LazyScan(execution, node.position)
     return lambda execution: PacedScan(execution, execution.params[node.position].batches())
 
 

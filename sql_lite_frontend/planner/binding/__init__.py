@@ -4,7 +4,6 @@ coercion.py           casts, implicit conversions and comparisons
 registry.py           the registry of a dialect's functions, and the entry of one with type rules of its own
 rules.py              the interface to the rules of a dialect
 argosy_operations.py  operators and function calls
-branches.py           the conditions under which the branches of CASE and COALESCE are reached
 overloads.py          the choice among the overloads of a function
 json_forms.py         JSON functions that take values of any type
 composites.py         ROW, whole rows and the fields of composite values

@@ -38,7 +38,8 @@ def plan_with_query(
     if definition.uses <= 1 and (not is_nested or find_nodes(item.query, ast.RecursiveQuery)):
         return _fenced(query)
     position = context.new_parameter(Field("", Type.NULL, False), item.alias).position
-    context.init_plans.append(plan.InitPlan(item.alias, "rows", query.root, position))
+    is_lazy = context.is_in_branch and context.may_have_effect(query.root)
+    context.init_plans.append(plan.InitPlan(item.alias, "rows", query.root, position, is_lazy))
     context.shared_queries[definition] = context.init_plans[-1], query.columns
     return _read_shared(context.init_plans[-1], query.columns)
 
@@ -57,4 +58,5 @@ def _fenced(query: QueryPlan) -> QueryPlan:
 def _read_shared(init_plan: plan.InitPlan, names: tuple[str, ...]) -> QueryPlan:
     assert isinstance(init_plan.query, plan.Node), "a shared query is not a write"
     fields = tuple(replace(each) for each in init_plan.query.fields)
-    return QueryPlan(plan.WorkTable(init_plan.name, init_plan.position, fields), names)
+    table = plan.LazyWorkTable if init_plan.is_lazy else plan.WorkTable
+    return QueryPlan(table(init_plan.name, init_plan.position, fields), names)

@@ -176,6 +176,14 @@ def test_a_large_transaction_is_decoded_in_steps_and_arrives_whole(db, sql, monk
         assert drain(watch) == [DELETES, inserts, [((5, 5), (5, 4))], [((1, 1), None)]]
 
 
+def test_the_actions_of_a_merge_arrive_in_one_batch(db, sql):
+    merge = """MERGE INTO t USING generate_series(1, 4) n ON id = n WHEN MATCHED AND n = 1 THEN DELETE
+        WHEN MATCHED THEN UPDATE SET v = 21 WHEN NOT MATCHED AND n = 3 THEN INSERT VALUES (n, 30)"""
+    with db.watch_table("t") as watch:
+        db.runner.run(query(Gateways().connect(db._core, {}), merge))
+        assert drain(watch) == [[((1, 10), None), ((2, 20), (2, 21)), (None, (3, 30))]]
+
+
 def test_schemas_databases_and_the_types_of_postgres(db, sql):
     def run(script):
         db.runner.run(query(Gateways().connect(db._core, {}), script))

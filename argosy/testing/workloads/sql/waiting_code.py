@@ -52,6 +52,7 @@ END $$;
 CREATE OR REPLACE TRIGGER filled_in BEFORE INSERT ON invoices FOR EACH ROW EXECUTE FUNCTION fill_in();
 CREATE OR REPLACE TRIGGER refunded BEFORE DELETE ON invoices FOR EACH ROW EXECUTE FUNCTION refund()
 """
+MERGE = "MERGE INTO invoices USING (SELECT {} AS wanted) s ON id = wanted WHEN {}"
 SCHEMA_CHANGES = (
     "ALTER TABLE invoices ALTER amount TYPE numeric",
     "ALTER TABLE invoices ALTER amount TYPE int",
@@ -111,6 +112,8 @@ class WaitingCodeWorkload(GatewayWorkload):
             yield from self._insert(client, session, counter)
         elif roll < 0.7:
             text = f"DELETE FROM invoices WHERE id = {self._newest_committed} AND NOT is_void"
+            if counter == 1:
+                text = MERGE.format(self._newest_committed, "MATCHED AND NOT is_void THEN DELETE")
             yield from self.run_operation(client, self._transact(session, text))
         elif roll < 0.9:
             text = f"SELECT last FROM counters WHERE id = {counter} FOR UPDATE"
@@ -125,7 +128,9 @@ class WaitingCodeWorkload(GatewayWorkload):
         invoice = self.next_unique_id()
         self._newest_started = invoice
         number = self.rng.choice(("NULL", f"next_number({counter})"))
-        text = f"INSERT INTO invoices VALUES ({invoice}, {counter}, {number}, false, {invoice % 7}, 'new')"
+        values = f"VALUES ({invoice}, {counter}, {number}, false, {invoice % 7}, 'new')"
+        merge = MERGE.format(invoice, f"NOT MATCHED THEN INSERT {values}")
+        text = f"INSERT INTO invoices {values}" if invoice % 3 else merge
         (_, _, outcome, _), _ = yield from self.run_operation(client, self._transact(session, text))
         self._inserts[invoice] = outcome
         if outcome is Outcome.OK:

@@ -113,3 +113,27 @@ class GatewayWorkload(Workload):
         """Create the schema, if there is one."""
         if self.schema:
             yield from self.retry_until_ok(lambda: query(self._gateways.connect(database, {}), self.schema))
+
+
+class SessionWorkload(GatewayWorkload):
+    """A workload that opens a session for each operation, and collects the errors that its clients see."""
+
+    has_defaults = False  # as in `Gateways.connect`
+
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        super().__init__(rng, clock)
+        self._errors: list[str] = []
+
+    def check(self) -> None:
+        """Report the first error that a client saw."""
+        if self._errors:
+            raise Violation(self._errors[0])
+
+    def _run(self, database: KvDatabase, work: Callable[[SimulatedSession], Coro[None]]) -> Coro[None]:
+        session = self._gateways.connect(database, {"lock_timeout": "2s"}, self.has_defaults)
+        try:
+            yield from work(session)
+        except (Aborted, OutcomeUnknown):
+            yield from session.close()
+            raise
+        yield from session.close()

@@ -11,16 +11,14 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.rows import Rows
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_value, index_prefix
-from argosy.testing.checkers.history import Violation
-from argosy.testing.workloads.sql.connections import GatewayWorkload, SimulatedSession, query
+from argosy.testing.workloads.sql.connections import SessionWorkload, SimulatedSession, query
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.evaluation.blocks import BLOCK_KEYS_MIN
-from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
 
 WRITES_PER_TRUNCATION = 150  # A truncation moves the rows away from the keys at which ranges are split.
 
 
-class SqlScansWorkload(GatewayWorkload):
+class SqlScansWorkload(SessionWorkload):
     """Updates, inserts, deletes and truncations beside aggregates, filters and top rows."""
 
     name = "sql-scans"
@@ -35,7 +33,6 @@ class SqlScansWorkload(GatewayWorkload):
         table = "CREATE TABLE IF NOT EXISTS items (id int PRIMARY KEY, kind int, amount int)"
         self.schema = f"{table}; {self._load} ON CONFLICT DO NOTHING"
         self._writes = 0
-        self._errors: list[str] = []
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Run one random write, scan or comparison."""
@@ -45,20 +42,6 @@ class SqlScansWorkload(GatewayWorkload):
     def finish(self, database: KvDatabase) -> Coro[None]:
         """Check the final state."""
         yield from self.retry_until_ok(lambda: self._run(database, self._compare))
-
-    def check(self) -> None:
-        """Report the first error that a client saw."""
-        if self._errors:
-            raise Violation(self._errors[0])
-
-    def _run(self, database: KvDatabase, work: Callable[[SimulatedSession], Coro[None]]) -> Coro[None]:
-        session = self._gateways.connect(database, {"lock_timeout": "2s"})
-        try:
-            yield from work(session)
-        except (Aborted, OutcomeUnknown):
-            yield from session.close()
-            raise
-        yield from session.close()
 
     def _write(self, session: SimulatedSession) -> Coro[None]:
         key = self.rng.randrange(0, self._size, 1 + self._size // 40)

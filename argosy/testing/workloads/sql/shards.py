@@ -12,10 +12,8 @@ from argosy.sql.base.rows import Rows
 from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_value, index_prefix
-from argosy.testing.checkers.history import Violation
-from argosy.testing.workloads.sql.connections import GatewayWorkload, SimulatedSession, query
+from argosy.testing.workloads.sql.connections import SessionWorkload, SimulatedSession, query
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
 
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS events (id serial PRIMARY KEY, token int NOT NULL, slot int UNIQUE WITH (bucket_count = 2))
@@ -25,14 +23,14 @@ CREATE SEQUENCE IF NOT EXISTS tickets
 """
 SLOTS = 60
 EVENTS_BEFORE_REWRITE = 100  # A rewrite moves the rows away from the keys at which ranges are split.
-Work = Callable[[SimulatedSession], Coro[None]]
 
 
-class SqlShardsWorkload(GatewayWorkload):
+class SqlShardsWorkload(SessionWorkload):
     """Inserts, deletes, ordered scans and conversions of one table."""
 
     name = "sql-shards"
     concurrency = 3
+    has_defaults = True
 
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
@@ -42,7 +40,6 @@ class SqlShardsWorkload(GatewayWorkload):
         ]
         self._kept: set[int] = set()  # the ids of the acknowledged events that are never deleted
         self._tickets = {0}
-        self._errors: list[str] = []
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
         """Create the table."""
@@ -57,20 +54,6 @@ class SqlShardsWorkload(GatewayWorkload):
     def finish(self, database: KvDatabase) -> Coro[None]:
         """Check the final state."""
         yield from self.retry_until_ok(lambda: self._run(database, self._check_snapshot))
-
-    def check(self) -> None:
-        """Report the first error that a client saw."""
-        if self._errors:
-            raise Violation(self._errors[0])
-
-    def _run(self, database: KvDatabase, work: Work) -> Coro[None]:
-        session = self._gateways.connect(database, {"lock_timeout": "2s"}, has_defaults=True)
-        try:
-            yield from work(session)
-        except (Aborted, OutcomeUnknown):
-            yield from session.close()
-            raise
-        yield from session.close()
 
     def _create(self, session: SimulatedSession) -> Coro[None]:
         yield from query(session, SCHEMA)

@@ -22,6 +22,7 @@ from argosy.txn.protocol.drop_markers import prefix_span
 from argosy.txn.protocol.errors import HistoryCollected
 
 STEM_BYTES_MAX = 48  # A name must leave room for the suffix of a copy.
+RELATION_PREFIXES = (keys.TABLES_PREFIX, keys.VIEWS_PREFIX, keys.SEQUENCES_PREFIX)
 
 
 class Removal(NamedTuple):
@@ -55,11 +56,18 @@ def list_removals(
     for database_id, name in names.items():
         if only_database in (None, name):
             found += yield from _table_removals(present, database_prefix(database_id), name)
-    present.rollback()
     wanted = [each for each in found if only_database in (None, each.database) and only_table in (None, each.table)]
+    catalogs = {name: database_prefix(database_id) for database_id, name in names.items()}
+    taken: set[bytes] = set()
     removals = []
     for each in sorted(wanted, reverse=True)[:limit]:
-        removals.append(each._replace(time=(yield from time_of(database, each.timestamp + 1))))
+        if each.table:
+            prefixes = [catalogs[each.database] + prefix for prefix in RELATION_PREFIXES]
+        else:
+            prefixes = [part_key(CatalogPart.DATABASE_NAMES)]
+        to = yield from _take_unused_name(present, prefixes, each.to, taken)
+        removals.append(each._replace(to=to, time=(yield from time_of(database, each.timestamp + 1))))
+    present.rollback()
     return removals
 
 
@@ -101,13 +109,11 @@ def _dropped_databases(present: KvTransaction) -> Coro[list[Removal]]:
         kept = dict(decode_plain(each.new) for each in writes if each.new).values()  # A rename keeps the id.
         for name, database_id in (decode_plain(each.old) for each in writes if each.old):
             if database_id not in kept:
-                to = yield from _unused_name(present, [prefix], name)
-                found.append(Removal(_before(writes[0].commit_ts), "drop database", name, "", to))
+                found.append(Removal(_before(writes[0].commit_ts), "drop database", name, "", to=name))
     return found
 
 
 def _table_removals(present: KvTransaction, catalog: bytes, database_name: str) -> Coro[list[Removal]]:
-    relations = [catalog + each for each in (keys.TABLES_PREFIX, keys.VIEWS_PREFIX, keys.SEQUENCES_PREFIX)]
     found = []
     for writes in (yield from _history(present, catalog + keys.TABLES_PREFIX)):
         commit_ts = writes[0].commit_ts
@@ -118,7 +124,7 @@ def _table_removals(present: KvTransaction, catalog: bytes, database_name: str) 
             ):
                 continue
             schema = yield from present.get(catalog + keys.NAMESPACES_PREFIX + keys.encode_value(schema_of(old.name)))
-            to = yield from _unused_name(present, relations, bare_name(old.name) if schema is None else old.name)
+            to = bare_name(old.name) if schema is None else old.name
             found.append(Removal(_before(commit_ts), kind, database_name, old.name, to))
     return found
 
@@ -142,9 +148,13 @@ def _has_rows(database: KvDatabase, table: Table, read_ts: int) -> Coro[bool]:
     return bool(rows)
 
 
-def _unused_name(present: KvTransaction, prefixes: list[bytes], name: str) -> Coro[str]:
+def _take_unused_name(present: KvTransaction, prefixes: list[bytes], name: str, taken: set[bytes]) -> Coro[str]:
+    """Return a name whose catalog keys are neither stored nor in `taken`, and add them to `taken`."""
     stem = bare_name(name).encode()[:STEM_BYTES_MAX].decode(errors="ignore")
     numbers = count()
-    while any((yield from present.get_many([each + keys.encode_value(name) for each in prefixes]))):
+    while True:
+        name_keys = [each + keys.encode_value(name) for each in prefixes]
+        if taken.isdisjoint(name_keys) and not any((yield from present.get_many(name_keys))):
+            taken.update(name_keys)
+            return name
         name = sibling_name(name, f"{stem}_before{next(numbers) or ''}")
-    return name

@@ -55,6 +55,20 @@ def test_each_listed_command_restores_the_rows(tmp_path):
             assert shop(f"TABLE {each}") == [(1, 2)]
 
 
+def test_no_two_listed_commands_have_the_same_target(tmp_path):
+    data = tmp_path / "data"
+    with argosy.open(data) as db, connect(db, "argosy") as pg:
+        for number in range(3):
+            for each in (f"CREATE TABLE t AS SELECT {number}", "DROP TABLE t", "CREATE DATABASE t", "DROP DATABASE t"):
+                pg(each)
+    for each in json.loads(cli("restore", "--list", "--json", "--data", data)):
+        cli(*shlex.split(each["command"])[1:])
+    with argosy.open(data) as db, connect(db, "argosy") as pg:
+        for number, name in enumerate(("t_before1", "t_before", "t")):
+            assert pg(f"TABLE {name}") == [(number,)]
+            pg(f"DROP DATABASE {name}")
+
+
 def test_a_restore_names_all_that_a_cascade_has_removed(db):
     with connect(db, "argosy") as pg:
         pg("""

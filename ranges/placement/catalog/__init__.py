@@ -8,4 +8,5 @@
 - `heartbeats`: extraction of descriptors and range statistics from node heartbeats.
 - `timeline`: the mapping from past times to timestamps.
 - `timestamp_oracle`: the timestamp window, and the samples that serve stale reads.
+- `wall_clock`: the detection of steps of the wall clock.
 """

@@ -11,6 +11,7 @@ from argosy.node.base.pauses import PauseMeter
 from argosy.node.protocol.messages import DropReplica
 from argosy.ranges.base.locality import locality_of
 from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples, TimestampWindow
+from argosy.ranges.placement.catalog.wall_clock import WatchedClock
 from argosy.ranges.placement.metadata.format import NodeRecord
 from argosy.ranges.placement.protocol.config import (
     FIRST_STORE_LABEL,
@@ -45,11 +46,11 @@ class CatalogLeaderState:
     """
 
     def __init__(
-        self, term: int, upper_bound: int, silent_seconds: dict[int, float], wall_clock: Callable[[], float] = float
+        self, term: int, upper_bound: int, silent_seconds: dict[int, float], clock: WatchedClock | None = None
     ) -> None:
         self.term = term
         self.window = TimestampWindow(upper_bound)
-        self.timestamp_samples = TimestampSamples(wall_clock)
+        self.timestamp_samples = TimestampSamples(clock)
         self.next_period_at = float("-inf")  # The first allocation from this time on stores an idle period (rule O6).
         self.unsent_period: StoreIdlePeriod | None = None
         self.full_databases: tuple[FullDatabase, ...] | None = None

@@ -31,11 +31,11 @@ from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.catalog.restore import apply_restore_marker
 from argosy.ranges.placement.catalog.timeline import (
+    AMBIGUOUS_TIME_MESSAGE,
     STORE_INTERVAL_SECONDS,
     Timeline,
     find_period,
     propose_period,
-    stored_form,
 )
 from argosy.ranges.placement.catalog.versions import VersionCatalog
 from argosy.ranges.placement.metadata.format import CATALOG_END, CATALOG_START, CatalogStorage, GcBounds, NodeRecord
@@ -168,7 +168,7 @@ class ClusterCatalog:
         self._fixed_pd_voters = self._storage.fixed_pd_voters()
         self.access = AccessCatalog(self._storage)
         self.versions = VersionCatalog(self._storage, self.nodes)
-        self.timeline = Timeline(self._storage)
+        self.timeline = Timeline(self._storage, self.wall_clock)
         self.range_index = RangeIndex()
         self.merges = MergeTracker(self._storage)
         self.cluster_view = ClusterView(self.settings, self._storage.leader_preferences())
@@ -219,8 +219,9 @@ class ClusterCatalog:
     def on_become_leader(self, term: int) -> None:
         """Create the leader state. Its timestamp window starts above those of all earlier leaders (rule O1)."""
         self.leader_state = CatalogLeaderState(
-            term, self._storage.upper_bound(), self.inherited_silence, self.wall_clock
+            term, self._storage.upper_bound(), self.inherited_silence, self.timeline.clock
         )
+        self.timeline.on_become_leader()
         self.cluster_view.update_stats(PD_GROUP_ID, RangeStats(term, self._node, 0, 0))
 
     def on_step_down(self) -> None:
@@ -382,6 +383,11 @@ class ClusterCatalog:
                 self.leader_state.window.raise_upper_bound(message.upper_bound)
         return ApplyResult(Done(), wake_tokens=(WINDOW_TOKEN,))
 
+    def _apply_idle_period(self, period: StoreIdlePeriod) -> ApplyResult:
+        if self.leader_state is None:
+            self.timeline.clock.continue_from(period.stepped_ms, period.wall_time)
+        return self.timeline.apply(period, self.gc_bounds.safe_point, self.versions.version)
+
     def _apply_gc_bounds(self, message: RaiseGcBounds) -> ApplyResult:
         self.gc_bounds = GcBounds(
             min_start_ts=max(self.gc_bounds.min_start_ts, message.min_start_ts),
@@ -469,8 +475,8 @@ class ClusterCatalog:
         assert self.leader_state is not None, "only the leader serves queries"
         if self.now >= self.leader_state.next_period_at and self.versions.version >= TIMELINE_VERSION:
             self.leader_state.next_period_at = self.now + STORE_INTERVAL_SECONDS
-            wall_time = self.leader_state.timestamp_samples.latest_wall_time(self.now)
-            self.leader_state.unsent_period = stored_form(self._present_period(self.leader_state), wall_time)
+            present = self._present_period(self.leader_state)
+            self.leader_state.unsent_period = self.timeline.stored_form(present, self.now, self.versions.version)
         first = self.leader_state.allocate_timestamps(message.count, self.now)
         return Wait(WINDOW_TOKEN) if first is None else Answer(TimestampsResponse(first, self.gc_bounds.min_start_ts))
 
@@ -488,6 +494,7 @@ class ClusterCatalog:
         return leader_state.allocate_timestamps(count, now)
 
     def _present_period(self, leader_state: CatalogLeaderState) -> PastTimestamp:
+        self.timeline.clock.latest(self.now)  # Ages must allow for a step since the last heartbeat.
         return self.timeline.present(leader_state, self.now, self.wall_clock(), is_only_node=len(self.nodes) == 1)
 
     def _get_past_timestamp(self, message: GetPastTimestamp) -> Answer:
@@ -498,11 +505,13 @@ class ClusterCatalog:
         if message.time_of_day is not None:
             periods = self.timeline.dated(self.leader_state, self.now, present, wall_time, safe_point)
             found = next((each for each in reversed(periods) if each.start <= message.time_of_day), periods[0])
+            if self.timeline.has_unmeasured_step(safe_point, found.read_ts):
+                return Answer(Refused(AMBIGUOUS_TIME_MESSAGE))
             return Answer(found.aged(message.time_of_day))
         past = self.timeline.past(self.leader_state, self.now, wall_time, safe_point)
         if message.below_ts:
             return Answer(next((each for each in past if each.read_ts < message.below_ts), present))
-        return Answer(find_period(message.seconds, present, past, safe_point))
+        return Answer(find_period(message.seconds, present, past, safe_point).replace(accepts_time_of_day=True))
 
     def _get_stale_timestamp(self, message: GetStaleTimestamp) -> Answer:
         assert self.leader_state is not None, "only the leader serves queries"
@@ -568,7 +577,7 @@ class ClusterCatalog:
         if (outcome := self.versions.check_heartbeat(heartbeat.node, heartbeat.versions)) is not None:
             return outcome
         leader_state.record_heartbeat(heartbeat.node, self.now, heartbeat.write_stall_reason)
-        leader_state.timestamp_samples.latest_wall_time(self.now)  # An idle leader must notice steps too.
+        self._store_clock_step(leader_state)
         leader_state.is_warming[heartbeat.node] = heartbeat.is_warming
         leader_state.connectivity.record(heartbeat, self.now)
         if (record.incarnation, record.address) != (heartbeat.incarnation, heartbeat.address):
@@ -583,6 +592,13 @@ class ClusterCatalog:
             leader_state.record_damage(heartbeat, self.is_removed)
             leader_state.record_gateway_problems(heartbeat)
         return self._answer_heartbeat(heartbeat, leader_state)
+
+    def _store_clock_step(self, leader_state: CatalogLeaderState) -> None:
+        """End the idle period if the clock has stepped, so that the step outlasts this term (rule O8)."""
+        self.timeline.clock.latest(self.now)
+        if self.timeline.clock.has_unstored_step and self.versions.version >= TIMELINE_VERSION:
+            leader_state.next_period_at = self.now
+            self._get_timestamps(GetTimestamps(1))
 
     def _answer_heartbeat(self, heartbeat: NodeHeartbeat, leader_state: CatalogLeaderState) -> Answer:
         is_current = (
@@ -646,9 +662,7 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     BeginMerge: ClusterCatalog._apply_begin_merge,
     EndMerge: ClusterCatalog._apply_end_merge,
     ExtendWindow: ClusterCatalog._apply_extend_window,
-    StoreIdlePeriod: lambda catalog, command: catalog.timeline.apply(
-        command, catalog.gc_bounds.safe_point, catalog.versions.version
-    ),
+    StoreIdlePeriod: ClusterCatalog._apply_idle_period,
     RaiseGcBounds: ClusterCatalog._apply_gc_bounds,
     PutDescriptors: ClusterCatalog._apply_put_descriptors,
     SetRestoreMarker: ClusterCatalog._apply_restore_marker,

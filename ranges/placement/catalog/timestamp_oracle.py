@@ -6,10 +6,9 @@ O2). This module counts in the upper 48 bits of a timestamp, and shifts the valu
 """
 
 from collections import deque
-from collections.abc import Callable
-from math import inf
 
 from argosy.ranges.base.timestamp import LOGICAL_BITS
+from argosy.ranges.placement.catalog.wall_clock import WatchedClock
 from argosy.ranges.placement.protocol.config import WINDOW_TIMESTAMPS
 from argosy.ranges.placement.protocol.messages import StaleTimestampResponse
 
@@ -29,15 +28,13 @@ class TimestampSamples:
     and `node/liveness/support.py` bounds the difference of their rates.
 
     Both times and timestamps ascend, and the oldest sample is evicted first. `wall_times` has the result of
-    `latest_wall_time` at each sample, which need not ascend.
+    `WatchedClock.latest` at each sample, which need not ascend.
     """
 
-    __slots__ = ("_samples", "_wall_clock", "_wall_offset", "_wall_peak", "next_sample_at", "wall_times")
+    __slots__ = ("_clock", "_samples", "next_sample_at", "wall_times")
 
-    def __init__(self, wall_clock: Callable[[], float] = float) -> None:
-        self._wall_clock = wall_clock
-        self._wall_offset = -inf  # from the monotonic clock, at the last reading
-        self._wall_peak = -inf
+    def __init__(self, clock: WatchedClock | None = None) -> None:
+        self._clock = clock or WatchedClock()
         self.wall_times: deque[float] = deque(maxlen=SAMPLES_MAX)
         self._samples: deque[tuple[float, int]] = deque(maxlen=SAMPLES_MAX)
         self.next_sample_at = float("-inf")
@@ -48,17 +45,9 @@ class TimestampSamples:
     def record(self, now: float, ts: int) -> None:
         """Record that `ts` is the next timestamp to be allocated."""
         self._samples.append((now, ts))
-        self.wall_times.append(self.latest_wall_time(now))
-        self._wall_peak = -inf
+        self.wall_times.append(self._clock.latest(now))
+        self._clock.forget_peak()
         self.next_sample_at = now + SAMPLE_INTERVAL_SECONDS
-
-    def latest_wall_time(self, now: float) -> float:
-        """Read the wall clock, and return the latest time that it can have shown since the last sample (rule O7)."""
-        wall_time = self._wall_clock()
-        self._wall_peak = max(self._wall_peak, now + self._wall_offset)
-        self._wall_offset = wall_time - now
-        # A sample's interval covers a smaller difference, which may only be the duration of the store's step.
-        return self._wall_peak if self._wall_peak > wall_time + SAMPLE_INTERVAL_SECONDS else wall_time
 
     def respond(self, now: float, seconds: float, next_ts: int, max_staleness: float) -> StaleTimestampResponse:
         """Answer `GetStaleTimestamp`.

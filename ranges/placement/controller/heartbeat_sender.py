@@ -11,6 +11,7 @@ from itertools import islice
 from math import exp
 from typing import Any, NamedTuple
 
+from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.ports import NodeIdentity
@@ -19,6 +20,7 @@ from argosy.node.raftstore.store import Store
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.base.messages import EpochNotMatch
+from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.load_meter import LoadMeter
 from argosy.ranges.placement.protocol.config import (
     BROKEN_LINK_SECONDS,
@@ -149,11 +151,14 @@ class LocalReplicas:
     def apply_response(self, reply: NodeHeartbeatResponse) -> None:
         """Store the addresses and suspect nodes from a heartbeat response.
 
-        The suspect nodes are kept in case this node later leads the placement driver.
+        The suspect nodes are kept, and the wall clock is watched, in case this node later leads the placement driver.
         """
         self._update_addresses(reply.addresses, reply.pd_nodes)
         self._silent_seconds.clear()
         self._silent_seconds.update((node, silent_seconds / 1000) for node, silent_seconds in reply.suspect_nodes)
+        replica = self._store.replicas.by_group.get(PD_GROUP_ID)
+        if replica is not None and isinstance(replica.machine, ClusterCatalog):
+            replica.machine.timeline.clock.latest(self._store.now)
 
     def drop(self, group_id: int, replica_id: int) -> None:
         """Destroy the group's local replica if its id is at most `replica_id`, which the catalog confirms as removed.

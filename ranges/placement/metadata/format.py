@@ -127,7 +127,8 @@ class CatalogStorage:
 
     def put_idle_period(self, period: StoreIdlePeriod) -> None:
         """Write an idle period."""
-        value = encode_plain((period.start_ms, period.end_ms))
+        steps = (period.stepped_ms, period.behind_ms) if period.stepped_ms or period.behind_ms else ()
+        value = encode_plain((period.start_ms, period.end_ms, *steps))
         self._view.put(_IDLE_PERIOD_PREFIX + period.read_ts.to_bytes(8), EMPTY_SUFFIX, value)
 
     def delete_idle_period(self, period: StoreIdlePeriod) -> None:

@@ -1,4 +1,4 @@
-"""The messages that map a past time to a timestamp (rules O5 and O6)."""
+"""The messages that map a past time to a timestamp (rules O5 to O8)."""
 
 from math import inf
 from typing import ClassVar, Final
@@ -15,13 +15,25 @@ TIMELINE_VERSION: Final = 13  # the cluster version that has these messages
 class StoreIdlePeriod(PdCommand, Message, frozen=True, tag=Tag.STORE_IDLE_PERIOD):
     """A command that stores a period without allocations, in milliseconds since 1970. The reply is Done.
 
-    `read_ts` lies just below the next allocation.
+    `read_ts` lies just below the next allocation. `stepped_ms` is the sum of all measured steps of the clock. After a
+    step back, the clock was `behind_ms` behind `end_ms` (rule O8).
     """
 
     read_ts: UInt
     start_ms: UInt
     end_ms: UInt
-    since: ClassVar[int] = TIMELINE_VERSION
+    stepped_ms: int = 0
+    behind_ms: UInt = 0
+
+    @property
+    def wall_time(self) -> float:
+        """The time that the leader's clock showed when the period ended, in seconds."""
+        return (self.end_ms - self.behind_ms) / 1000
+
+    @property
+    def since(self) -> int:  # type: ignore[override]
+        """The cluster version that understands the command."""
+        return SHARING_VERSION if self.stepped_ms or self.behind_ms else TIMELINE_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the times are out of order."""
@@ -32,7 +44,8 @@ class GetPastTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_PAST_TIMESTAMP
     """A query for the newest idle period that began at least `seconds` ago. The reply is PastTimestamp.
 
     With `time_of_day`, the query is for that reading of the cluster's clock instead, and the ages of the reply count
-    from it (rule O7). With `below_ts`, it is for the newest period below that timestamp.
+    from it (rule O7). Only a leader that `accepts_time_of_day` understands it, and may refuse it (rule O8).
+    With `below_ts`, it is for the newest period below that timestamp.
     """
 
     seconds: float
@@ -43,7 +56,7 @@ class GetPastTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_PAST_TIMESTAMP
     @property
     def since(self) -> int:  # type: ignore[override]
         """The cluster version that understands the query."""
-        return SHARING_VERSION if self.time_of_day is not None or self.below_ts else TIMELINE_VERSION
+        return SHARING_VERSION if self.below_ts else TIMELINE_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the age is out of range."""
@@ -56,4 +69,5 @@ class PastTimestamp(Message, frozen=True, tag=Tag.PAST_TIMESTAMP):
     start_age: float
     end_age: float
     read_ts: int
+    accepts_time_of_day: bool = False
     since: ClassVar[int] = TIMELINE_VERSION

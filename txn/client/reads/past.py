@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.versions import SHARING_VERSION
 from argosy.ranges.placement.protocol.timeline import GetPastTimestamp, PastTimestamp
 from argosy.txn.client.cluster_version import has_cluster_version
@@ -30,11 +31,11 @@ def open_snapshot(database: KvDatabase, at: PointInTime | None, staleness: Durat
     """Begin a snapshot like `KvDatabase.snapshot`. A time can also raise HistoryCollected or ClusterTooOld."""
     if staleness or not isinstance(at, datetime | timedelta):
         return Snapshot((yield from database.snapshot(at, staleness)), time=None)
-    has_cluster_clock = isinstance(at, datetime) and (yield from has_cluster_version(database, SHARING_VERSION))
     wall_time = database.context.wall_clock()
     age = age_of(at, wall_time)
-    found = [_moment_in((yield from _find_period(database, age)), wall_time, age)]
-    if has_cluster_clock:
+    period = yield from _find_period(database, age)
+    found = [_moment_in(period, wall_time, age)]
+    if isinstance(at, datetime) and period.accepts_time_of_day:
         period = yield from _ask(database, GetPastTimestamp(0.0, time_of_day=wall_time - age), database.timeout)
         found.append(_moment_in(period, wall_time - age, 0.0))
     oldest_ts = min(read_ts for read_ts, _ in found)
@@ -53,6 +54,8 @@ def _moment_in(period: PastTimestamp, origin: float, age: float) -> tuple[int, d
 
 def _ask(database: KvDatabase, request: GetPastTimestamp, timeout: float) -> Coro[PastTimestamp]:
     reply = yield from database.router.call_pd(request, timeout)
+    if type(reply) is Refused:
+        raise BadInput(reply.reason)
     if type(reply) is not PastTimestamp:
         raise Unavailable(NO_TIMESTAMP_MESSAGE)
     return reply
@@ -97,5 +100,5 @@ def _find_period(database: KvDatabase, age: float) -> Coro[PastTimestamp]:
         reply = yield from _ask(database, request, database.timeout - delay)
         delay = clock() - called_at
         if reply.start_age - delay >= age or reply.start_age < request.seconds:
-            return PastTimestamp(reply.start_age - delay, reply.end_age - delay, reply.read_ts)
+            return reply.replace(start_age=reply.start_age - delay, end_age=reply.end_age - delay)
     raise Unavailable(NO_TIMESTAMP_MESSAGE)

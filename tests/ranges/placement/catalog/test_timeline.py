@@ -1,5 +1,6 @@
-"""Tests of the stored mapping from times to timestamps (rules O5 to O7)."""
+"""Tests of the stored mapping from times to timestamps (rules O5 to O8)."""
 
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from itertools import product
 from random import Random
@@ -8,9 +9,23 @@ from unittest.mock import Mock
 import pytest
 
 import argosy.testing
+from argosy.node.protocol.versions import VersionRange
 from argosy.ranges.placement.catalog import timeline
-from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
+from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
+from argosy.runtime import wiring
+from argosy.testing.runner import simulation
+from argosy.testing.sim import cluster as sim_cluster
+
+
+def empty_timeline():
+    rows = {}
+    storage = Mock(
+        idle_periods=list,
+        put_idle_period=lambda period: rows.update({period.read_ts: period}),
+        delete_idle_period=lambda period: rows.pop(period.read_ts),
+    )
+    return timeline.Timeline(storage), rows
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
@@ -39,14 +54,13 @@ def test_past_times_outlast_a_crash_of_all_nodes(nodes):
 
 def test_stored_periods_are_thinned_and_expire(monkeypatch):
     monkeypatch.setattr(timeline, "PERIODS_MAX", 8)
-    rows = []
-    stored = timeline.Timeline(Mock(idle_periods=list, put_idle_period=rows.append, delete_idle_period=rows.remove))
+    stored, rows = empty_timeline()
     for number in (*range(1, 41), 40, 3):
         stored.apply(StoreIdlePeriod(number, number, number), safe_point=0, cluster_version=14)
-    kept = [each.read_ts for each in rows]
+    kept = list(rows)
     assert (len(kept), kept[0], kept[4:]) == (8, 1, [37, 38, 39, 40])
     stored.apply(StoreIdlePeriod(41, 41, 41), safe_point=40, cluster_version=14)
-    assert [each.read_ts for each in rows] == [40, 41]
+    assert list(rows) == [40, 41]
 
 
 def test_full_memtables_do_not_make_a_write_seem_older_after_a_restart(monkeypatch):
@@ -81,19 +95,11 @@ def test_an_idle_node_stores_no_periods_and_a_full_disk_stops_no_reads(monkeypat
 
 
 @pytest.mark.parametrize("restart", ["never", "before the step", "after the step"])
-def test_a_time_of_day_has_no_later_writes_after_the_clock_is_set_back(monkeypatch, restart):
-    setback = [0.0]
-    create = ClusterCatalog.__init__
-
-    def create_with_clock(catalog, *arguments):
-        create(catalog, *arguments)
-        true_time = catalog.wall_clock
-        catalog.wall_clock = lambda: 1e9 + true_time() - setback[0]
-
-    monkeypatch.setattr(ClusterCatalog, "__init__", create_with_clock)
+def test_a_time_of_day_has_no_later_writes_after_the_clock_is_set_back(restart):
     with argosy.testing.cluster(nodes=1, seed=1) as cluster:
         db = cluster.database
-        clock = db._core.context.wall_clock = lambda: 1e9 + cluster.now - setback[0]
+        (machine,) = cluster._ready_cluster.cluster.nodes
+        clock = db._core.context.wall_clock = lambda: cluster.now + machine.wall_offset
         times = {}
         for number in range(8):
             if number == 3:
@@ -101,7 +107,7 @@ def test_a_time_of_day_has_no_later_writes_after_the_clock_is_set_back(monkeypat
                     cluster.crash(1)
                     cluster.restart(1)
                     cluster.run_for(3)
-                setback[0] = 40.0
+                machine.wall_offset = -40.0
             db["key"] = str(number)
             cluster.run_for(6)
             db["other"] = "The stored periods are 5 s apart."
@@ -118,17 +124,18 @@ def test_a_time_of_day_has_no_later_writes_after_the_clock_is_set_back(monkeypat
 
 def test_thinning_keeps_the_period_before_a_step(monkeypatch):
     monkeypatch.setattr(timeline, "PERIODS_MAX", 8)
-    rows = []
-    stored = timeline.Timeline(Mock(idle_periods=list, put_idle_period=rows.append, delete_idle_period=rows.remove))
+    stored, rows = empty_timeline()
     for read_ts, time in enumerate((*range(50, 61), *range(40))):
         stored.apply(StoreIdlePeriod(read_ts, time, time), safe_point=0, cluster_version=14)
-    assert max(each.end_ms for each in rows) == 60
+    assert max(each.end_ms for each in rows.values()) == 60
 
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("nodes", [1, 3])
 @pytest.mark.parametrize("stepping", [{"client"}, {"nodes"}, {"client", "nodes"}], ids=["client", "nodes", "both"])
-def test_no_step_back_brings_later_writes_into_a_time_of_day(stepping, nodes, seed):
+@pytest.mark.parametrize("is_measured", [True, False])
+def test_no_step_back_brings_later_writes_into_a_time_of_day(stepping, nodes, seed, is_measured):
+    refusals = [argosy.BadInput] if "nodes" in stepping and not is_measured else []
     rng = Random(seed)
     offsets = {"client": 1e9, "nodes": 1e9}
     with argosy.testing.cluster(nodes=nodes, seed=seed) as cluster:
@@ -154,22 +161,23 @@ def test_no_step_back_brings_later_writes_into_a_time_of_day(stepping, nodes, se
             if rng.random() < 0.25:
                 set_back(rng.choice((0.2, 3, 12)))
                 if rng.random() < 0.6:
-                    if len(stepping) == 2:  # Otherwise no clock and no record would show that the time was reached.
+                    if is_measured:
+                        cluster.run_for(3)
+                    elif len(stepping) == 2:  # Otherwise no clock and no record would show that the time was reached.
                         db["other"] = "written"
                         cluster.run_for(0.1)
-                    for action, node in product((cluster.crash, cluster.restart), cluster.nodes):
-                        action(node)
+                    restart_all(cluster)
         setback = 1e9 - min(offsets.values())
         cluster.run_for(setback + 10)
         for number, time in enumerate(times):
-            with db.snapshot(time) as past:
+            with suppress(*refusals), db.snapshot(time) as past:
                 assert int(past.get("key") or -1) <= number
         db["key"] = "A time that the clocks show only once is exact."
         cluster.run_for(setback + 10)
         time = datetime.fromtimestamp(cluster.now + offsets["client"] - 1, UTC)
         expected = db["key"]
         del db["key"]
-        with db.snapshot(time) as past:
+        with suppress(*refusals), db.snapshot(time) as past:
             assert past["key"] == expected
 
 
@@ -193,3 +201,115 @@ def test_a_restart_does_not_hide_a_short_step_back(nodes):
         cluster.run_for(10)
         with db.snapshot(datetime.fromtimestamp(wanted, UTC)) as past:
             assert past.get("key") == b"kept"
+
+
+@contextmanager
+def idle_cluster(nodes):
+    """Yield a cluster whose last write is 20 seconds old, and its machines. The client has the clock of the first."""
+    with argosy.testing.cluster(nodes=nodes, seed=1) as cluster:
+        machines = cluster._ready_cluster.cluster.nodes
+        cluster.database._core.context.wall_clock = lambda: cluster.now + machines[0].wall_offset
+        for _ in range(2):
+            cluster.database["key"] = "kept"
+            cluster.run_for(20)
+        cluster.database["key"] = "kept"
+        cluster.run_for(20)
+        yield cluster, machines
+
+
+def set_clocks(machines, offset):
+    for each in machines:
+        each.wall_offset = offset
+
+
+def restart_all(cluster):
+    for action, node in product((cluster.crash, cluster.restart), cluster.nodes):
+        action(node)
+
+
+def pd_leader(machines):
+    (leader,) = (each for each in machines if each.store.replicas.by_group[0].leader_term)
+    return leader
+
+
+def value_at(cluster, at):
+    with cluster.database.snapshot(at) as past:
+        return past.get("key")
+
+
+@pytest.mark.parametrize("event", ["restart", "election"])
+def test_a_step_back_of_an_idle_cluster_outlasts_its_leader(event):
+    with idle_cluster(3) as (cluster, machines):
+        wanted = datetime.fromtimestamp(cluster.now - 1, UTC)
+        set_clocks(machines, -15)
+        if event == "restart":
+            cluster.run_for(1)
+            restart_all(cluster)
+        else:
+            cluster.crash(pd_leader(machines).node)
+        del cluster.database["key"]
+        cluster.run_for(30)
+        assert value_at(cluster, wanted) == b"kept"
+        assert value_at(cluster, datetime.fromtimestamp(cluster.now - 16, UTC)) is None
+
+
+@pytest.mark.parametrize(("nodes", "idle_seconds"), [(1, 0.01), (3, 12)])
+def test_times_of_day_after_a_step_back_of_unknown_size_are_refused(nodes, idle_seconds):
+    with idle_cluster(nodes) as (cluster, machines):
+        wanted = cluster.now - 1
+        set_clocks(machines, -30)
+        restart_all(cluster)
+        cluster.run_for(idle_seconds)
+        del cluster.database["key"]
+        cluster.run_for(40)
+        with pytest.raises(argosy.BadInput, match="shown this time twice"):
+            value_at(cluster, datetime.fromtimestamp(wanted, UTC))
+        assert value_at(cluster, datetime.fromtimestamp(wanted - 25, UTC)) == b"kept"
+        assert value_at(cluster, timedelta(seconds=cluster.now - wanted)) == b"kept"
+        assert value_at(cluster, timedelta(seconds=1)) is None
+
+
+@pytest.mark.parametrize("correction", ["before a restart", "after a restart", "by an election"])
+def test_an_age_has_no_later_writes_after_a_step_back_is_corrected(correction):
+    with idle_cluster(3 if correction == "by an election" else 1) as (cluster, machines):
+        leader = pd_leader(machines)
+        leader.wall_offset = -20
+        cluster.run_for(30)
+        wanted = cluster.now - 1
+        del cluster.database["key"]
+        cluster.run_for(6)
+        cluster.database["other"] = "This stores a period that has the deletion."
+        cluster.run_for(1)
+        if correction == "by an election":
+            cluster.crash(leader.node)
+        elif correction == "after a restart":
+            restart_all(cluster)
+        cluster.run_for(4)
+        leader.wall_offset = 0
+        cluster.run_for(1)
+        if correction == "before a restart":
+            restart_all(cluster)
+        assert value_at(cluster, timedelta(seconds=cluster.now - wanted)) == b"kept"
+
+
+def test_thinning_hides_no_short_step_back(monkeypatch):
+    monkeypatch.setattr(timeline, "PERIODS_MAX", 2)
+    stored, rows = empty_timeline()
+    for read_ts, time_ms in enumerate((10_000, 20_000, 21_000)):  # Writes went on until 25 s, and then came the step.
+        stored.apply(StoreIdlePeriod(read_ts, time_ms, time_ms), safe_point=0, cluster_version=14)
+    reloaded = timeline.Timeline(Mock(idle_periods=rows.values))
+    periods = reloaded.past(CatalogLeaderState(1, 1, {}), now=0, wall_time=100, safe_point=0)
+    assert [(each.read_ts, 100 - each.start_age) for each in periods] == [(2, 25), (0, 10)]
+
+
+def test_the_clock_of_the_cluster_counts_before_an_upgrade_is_finalized(monkeypatch):
+    for module in (simulation, sim_cluster, wiring):
+        monkeypatch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, 13))
+    with idle_cluster(1) as (cluster, machines):
+        wanted = datetime.fromtimestamp(cluster.now - 1, UTC)
+        set_clocks(machines, -15)
+        del cluster.database["key"]
+        cluster.run_for(30)
+        assert value_at(cluster, wanted) == b"kept"
+        catalog = machines[0].store.replicas.by_group[0].machine
+        assert {each.since for each in catalog.timeline._periods} == {catalog.versions.version} == {13}

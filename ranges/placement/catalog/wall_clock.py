@@ -1,0 +1,43 @@
+"""The detection of steps of the wall clock, by comparison with the monotonic clock (rules O7 and O8)."""
+
+from collections.abc import Callable
+from math import inf
+from typing import Final
+
+# A smaller difference may only be the duration of the store's step. A sample's interval covers it.
+STEP_SECONDS_MIN: Final = 1.0
+
+
+class WatchedClock:
+    """A node's wall clock. `stepped_ms` is the sum of the known steps, continued from the newest stored period."""
+
+    def __init__(self, read: Callable[[], float] = float) -> None:
+        self.read = read
+        self._offset = -inf  # from the monotonic clock, at the last reading
+        self._peak = -inf
+        self.stepped_ms = 0
+        self.has_unstored_step = False
+
+    def continue_from(self, stepped_ms: int, leader_time: float) -> None:
+        """Adopt the steps that a leader has stored, except a step back that has left its clock behind this one."""
+        ahead_seconds = self.read() - leader_time
+        if self._offset > -inf and ahead_seconds > STEP_SECONDS_MIN and stepped_ms < self.stepped_ms:
+            stepped_ms = min(self.stepped_ms, stepped_ms + round(ahead_seconds * 1000))
+        self.stepped_ms = stepped_ms
+        self.has_unstored_step = False
+        self.forget_peak()
+
+    def forget_peak(self) -> None:
+        """Begin a new interval for `latest`."""
+        self._peak = -inf
+
+    def latest(self, now: float) -> float:
+        """Read the clock, and return the latest time that it can have shown since `forget_peak`."""
+        wall_time = self.read()
+        expected = now + self._offset
+        if STEP_SECONDS_MIN < abs(wall_time - expected) < inf:
+            self.stepped_ms += round((wall_time - expected) * 1000)
+            self.has_unstored_step = True
+        self._peak = max(self._peak, expected)
+        self._offset = wall_time - now
+        return self._peak if self._peak > wall_time + STEP_SECONDS_MIN else wall_time

@@ -15,29 +15,34 @@ class WatchedClock:
         self.read = read
         self._offset = -inf  # from the monotonic clock, at the last reading
         self._peak = -inf
+        self._behind_leader_seconds = 0.0
         self.stepped_ms = 0
         self.has_unstored_step = False
 
     def continue_from(self, stepped_ms: int, leader_time: float) -> None:
-        """Adopt the steps that a leader has stored, except a step back that has left its clock behind this one."""
-        ahead_seconds = self.read() - leader_time
-        if self._offset > -inf and ahead_seconds > STEP_SECONDS_MIN and stepped_ms < self.stepped_ms:
-            stepped_ms = min(self.stepped_ms, stepped_ms + round(ahead_seconds * 1000))
-        self.stepped_ms = stepped_ms
+        """Adopt the steps that a leader has stored, except those that have moved its clock and this one apart."""
+        ahead_seconds = self.read() - leader_time  # This includes the delay of the log entry.
+        ahead_ms = 0
+        if self._offset > -inf and abs(ahead_seconds) > STEP_SECONDS_MIN:
+            lowest, highest = sorted((0, self.stepped_ms - stepped_ms))
+            ahead_ms = min(max(lowest, round(ahead_seconds * 1000)), highest)
+        self.stepped_ms = stepped_ms + ahead_ms
         self.has_unstored_step = False
-        self.forget_peak()
+        self._peak = -inf
+        self._behind_leader_seconds = max(0, -ahead_ms) / 1000
 
     def forget_peak(self) -> None:
-        """Begin a new interval for `latest`."""
+        """Begin a new interval for `latest`, in which this node leads."""
         self._peak = -inf
+        self._behind_leader_seconds = 0.0
 
     def latest(self, now: float) -> float:
-        """Read the clock, and return the latest time that it can have shown since `forget_peak`."""
+        """Read the clock, and return the latest time that it or the leader's can have shown since `forget_peak`."""
         wall_time = self.read()
         expected = now + self._offset
         if STEP_SECONDS_MIN < abs(wall_time - expected) < inf:
             self.stepped_ms += round((wall_time - expected) * 1000)
             self.has_unstored_step = True
-        self._peak = max(self._peak, expected)
+        self._peak = max(self._peak, expected + self._behind_leader_seconds)
         self._offset = wall_time - now
         return self._peak if self._peak > wall_time + STEP_SECONDS_MIN else wall_time

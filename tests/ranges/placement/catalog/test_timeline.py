@@ -272,9 +272,15 @@ def test_times_of_day_after_a_step_back_of_unknown_size_are_refused(nodes, idle_
 @pytest.mark.parametrize("correction", ["before a restart", "after a restart", "by an election"])
 def test_an_age_has_no_later_writes_after_a_step_back_is_corrected(correction):
     with idle_cluster(3 if correction == "by an election" else 1) as (cluster, machines):
+        for each in machines:  # The scheduler must not move the leadership.
+            each.store.replicas.by_group[0].machine._run_controller = None
+        if len(machines) > 1:
+            cluster.pause(pd_leader(machines).node, 5)
+            cluster.run_for(8)
         leader = pd_leader(machines)
         leader.wall_offset = -20
         cluster.run_for(30)
+        assert pd_leader(machines) is leader
         wanted = cluster.now - 1
         del cluster.database["key"]
         cluster.run_for(6)
@@ -290,6 +296,22 @@ def test_an_age_has_no_later_writes_after_a_step_back_is_corrected(correction):
         if correction == "before a restart":
             restart_all(cluster)
         assert value_at(cluster, timedelta(seconds=cluster.now - wanted)) == b"kept"
+
+
+def test_a_new_leader_allows_for_a_step_back_that_it_measured_as_a_follower():
+    with idle_cluster(3) as (cluster, machines):
+        leader = pd_leader(machines)
+        set_clocks([each for each in machines if each is not leader], -15)
+        cluster.database._core.context.wall_clock = lambda: cluster.now - 15
+        cluster.run_for(1)
+        cluster.database["other"] = "The followers apply a period without a step."
+        cluster.run_for(2)
+        wanted = datetime.fromtimestamp(cluster.now, UTC)
+        cluster.crash(leader.node)
+        del cluster.database["key"]
+        cluster.run_for(30)
+        assert value_at(cluster, wanted) == b"kept"
+        assert value_at(cluster, datetime.fromtimestamp(cluster.now - 16, UTC)) is None
 
 
 def test_thinning_hides_no_short_step_back(monkeypatch):

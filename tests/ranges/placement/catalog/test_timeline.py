@@ -232,6 +232,16 @@ def pd_leader(machines):
     return leader
 
 
+def lasting_pd_leader(cluster, machines):
+    """Elect a leader that runs no scheduler, and therefore does not transfer its leadership."""
+    if len(machines) > 1:
+        for each in machines:
+            each.store.replicas.by_group[0].machine._run_controller = None
+        cluster.pause(pd_leader(machines).node, 5)
+        cluster.run_for(8)
+    return pd_leader(machines)
+
+
 def value_at(cluster, at):
     with cluster.database.snapshot(at) as past:
         return past.get("key")
@@ -272,12 +282,7 @@ def test_times_of_day_after_a_step_back_of_unknown_size_are_refused(nodes, idle_
 @pytest.mark.parametrize("correction", ["before a restart", "after a restart", "by an election"])
 def test_an_age_has_no_later_writes_after_a_step_back_is_corrected(correction):
     with idle_cluster(3 if correction == "by an election" else 1) as (cluster, machines):
-        for each in machines:  # The scheduler must not move the leadership.
-            each.store.replicas.by_group[0].machine._run_controller = None
-        if len(machines) > 1:
-            cluster.pause(pd_leader(machines).node, 5)
-            cluster.run_for(8)
-        leader = pd_leader(machines)
+        leader = lasting_pd_leader(cluster, machines)
         leader.wall_offset = -20
         cluster.run_for(30)
         assert pd_leader(machines) is leader
@@ -300,12 +305,12 @@ def test_an_age_has_no_later_writes_after_a_step_back_is_corrected(correction):
 
 def test_a_new_leader_allows_for_a_step_back_that_it_measured_as_a_follower():
     with idle_cluster(3) as (cluster, machines):
-        leader = pd_leader(machines)
+        leader = lasting_pd_leader(cluster, machines)
         set_clocks([each for each in machines if each is not leader], -15)
         cluster.database._core.context.wall_clock = lambda: cluster.now - 15
         cluster.run_for(1)
         cluster.database["other"] = "The followers apply a period without a step."
-        cluster.run_for(2)
+        cluster.run_for(10)
         wanted = datetime.fromtimestamp(cluster.now, UTC)
         cluster.crash(leader.node)
         del cluster.database["key"]

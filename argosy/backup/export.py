@@ -8,7 +8,7 @@ from math import inf
 from typing import Any, Final
 
 from argosy.backup.dropped import CATALOGS, DroppedSpans
-from argosy.backup.manifest import BackupError, Period
+from argosy.backup.manifest import UNKNOWN_END, BackupError, Period
 from argosy.backup.scope import LEASE_RECORDS, NOT_BACKED_UP, spans_without
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span
@@ -115,6 +115,8 @@ def fetch_timeline(
     periods = [(round(now - start, 3), round(now - end, 3), timestamp) for start, end, timestamp in reply.periods]
     samples = yield from read_samples(database.with_keyspace(SYSTEM_SPACE))
     periods += [(each.time, each.time, each.timestamp - 1) for each in samples]
+    if reply.ambiguous_after is not None:
+        periods.append((round(now, 3), UNKNOWN_END, max(after, reply.ambiguous_after + 1)))
     return tuple(sorted(each for each in periods if after <= each[2] <= read_ts and min(each) >= 0))
 
 

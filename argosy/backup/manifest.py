@@ -26,6 +26,7 @@ Count = Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)]
 WallTime = Annotated[float, msgspec.Meta(ge=0, le=1e11)]  # Seconds since 1970.
 # The timestamp at which the data was as it is from the first time to the second.
 Period = tuple[WallTime, WallTime, Count]
+UNKNOWN_END = 0.0  # A period with this end marks the first timestamp that no time of day identifies (rule O8).
 CLOCK_STEP_SECONDS = 1.0  # The timeline is too coarse to show a smaller step.
 
 

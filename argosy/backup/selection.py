@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import NamedTuple
 
-from argosy.backup.manifest import BackupError, Manifest, Period
+from argosy.backup.manifest import UNKNOWN_END, BackupError, Manifest, Period
 from argosy.backup.repository import Repository
 from argosy.backup.verify import check_number
 from argosy.txn.protocol.errors import BadInput, BadType
@@ -57,6 +57,7 @@ def _find_time(repository: Repository, at: datetime) -> tuple[int, int, float]:
         time = -1.0
     later: Manifest | None = None
     found = None
+    markers: list[Period] = []
     for each in repository.intact_manifests():
         if abs(time - each.time) < 0.0011:  # Listings show whole milliseconds.
             return each.number, each.timestamp, 0.0
@@ -64,12 +65,19 @@ def _find_time(repository: Repository, at: datetime) -> tuple[int, int, float]:
             found = None  # The clock has been set back since, and the newer backups have this one's writes.
         elif later is not None and later.base_id == each.id and time < later.latest_time:
             periods = [period for period in later.timeline if each.timestamp <= period[2] <= later.timestamp]
+            markers = [period for period in periods if period[1] == UNKNOWN_END]
+            periods = [period for period in periods if period not in markers]
             found = later.number, *timestamp_at([(each.time, each.time, each.timestamp), *periods], time)
         if found and not each.after:  # The chain begins here.
             break
         later = each
     if found is None:
         raise _not_covered(repository, at.isoformat())
+    if any(found[1] >= timestamp for _, _, timestamp in markers):
+        raise BackupError(
+            f"the cluster's clock was set back by an unknown amount, so it may have shown {at.isoformat()} twice; "
+            "give an earlier time, a timestamp or the number of a backup, which `argosy backup list` shows"
+        )
     return found
 
 

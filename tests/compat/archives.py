@@ -5,6 +5,7 @@ import os
 import signal
 import tarfile
 import tempfile
+import time
 from pathlib import Path
 
 import argosy
@@ -74,8 +75,12 @@ def _write_embedded(folder: Path, killed: bool) -> None:
 
 
 def _embedded_session(folder: Path, killed: bool) -> None:
+    correct_time = time.time
+    ahead_seconds = 3
+    time.time = lambda: correct_time() + ahead_seconds
     with argosy.open(folder) as db:
         dataset8.write(db)
+        ahead_seconds = 0  # From format 17, the later idle periods store this step of the clock.
         dataset7.write(db)
         dataset9.write(db)
         dataset10.write(db)

@@ -505,7 +505,8 @@ class ClusterCatalog:
         if message.time_of_day is not None:
             periods = self.timeline.dated(self.leader_state, self.now, present, wall_time, safe_point)
             found = next((each for each in reversed(periods) if each.start <= message.time_of_day), periods[0])
-            if self.timeline.has_unmeasured_step(safe_point, found.read_ts):
+            ambiguous_after = self.timeline.ambiguous_after(safe_point)
+            if ambiguous_after is not None and found.read_ts > ambiguous_after:
                 return Answer(Refused(AMBIGUOUS_TIME_MESSAGE))
             return Answer(found.aged(message.time_of_day))
         past = self.timeline.past(self.leader_state, self.now, wall_time, safe_point)
@@ -527,7 +528,7 @@ class ClusterCatalog:
         wall_time = self.wall_clock()
         periods = self.timeline.dated(self.leader_state, self.now, present, wall_time, self.gc_bounds.safe_point)
         ages = tuple((wall_time - each.start, wall_time - each.end, each.read_ts) for each in periods[:-1])
-        return Answer(TimelineResponse(ages, wall_time))
+        return Answer(TimelineResponse(ages, wall_time, self.timeline.ambiguous_after(self.gc_bounds.safe_point)))
 
     def _get_routes(self, message: GetRoutes) -> Answer:
         routes = lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses())

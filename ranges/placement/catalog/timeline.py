@@ -48,6 +48,7 @@ class Timeline:
         self._storage = storage
         self._periods = list(storage.idle_periods())
         self.clock = WatchedClock(wall_clock)
+        self._before_unknown_step: StoreIdlePeriod | None = None
         if self._periods:
             self.clock.stepped_ms = self._periods[-1].stepped_ms
 
@@ -76,22 +77,23 @@ class Timeline:
         if keeps_steps:  # The next period keeps the start that rule O7 gave it, even beyond its end.
             busy_until_ms = removed.end_ms + int(STORE_INTERVAL_SECONDS * 1000)
             start_ms = max(periods[index].start_ms, removed.start_ms, busy_until_ms)
-            periods[index] = periods[index].replace(start_ms=start_ms)
+            follows_unknown_step = removed.follows_unknown_step or periods[index].follows_unknown_step
+            periods[index] = periods[index].replace(start_ms=start_ms, follows_unknown_step=follows_unknown_step)
             self._storage.put_idle_period(periods[index])
 
     def on_become_leader(self) -> None:
         """Notice a clock that is behind the newest period, before it catches up."""
         if self._periods and self.clock.read() < self._periods[-1].wall_time - STEP_SECONDS_MIN:
             self.clock.has_unstored_step = True
+            if not self.clock.is_watched:  # Otherwise, the step was measured or two nodes' clocks merely differ.
+                self._before_unknown_step = self._periods[-1]
 
-    def has_unmeasured_step(self, safe_point: int, read_ts: int) -> bool:
-        """Return whether the clock was set back by an unknown amount between two timestamps (rule O8)."""
+    def ambiguous_after(self, safe_point: int) -> int | None:
+        """Return the first readable timestamp after which the clock was set back by an unknown amount (rule O8)."""
         for before, after in pairwise(self._periods):
-            measured_seconds = max(0, before.stepped_ms - after.stepped_ms) / 1000
-            fallen_seconds = before.wall_time - after.wall_time
-            if safe_point <= before.read_ts < read_ts and fallen_seconds > measured_seconds + STEP_SECONDS_MIN:
-                return True
-        return False
+            if after.follows_unknown_step and before.read_ts >= safe_point:
+                return before.read_ts
+        return None
 
     def stored_form(self, present: PastTimestamp, now: float, cluster_version: int) -> StoreIdlePeriod:
         """Return the command that stores the result of `present`, and with it the steps of the clock so far."""
@@ -102,7 +104,8 @@ class Timeline:
         if cluster_version < SHARING_VERSION:
             return StoreIdlePeriod(present.read_ts, start_ms, end_ms)
         behind_ms = max(0, int((latest - self.clock.read()) * 1000))
-        return StoreIdlePeriod(present.read_ts, start_ms, end_ms, self.clock.stepped_ms, behind_ms)
+        is_unknown = self._periods[-1:] == [self._before_unknown_step]
+        return StoreIdlePeriod(present.read_ts, start_ms, end_ms, self.clock.stepped_ms, behind_ms, is_unknown)
 
     def present(self, leader: CatalogLeaderState, now: float, wall_time: float, is_only_node: bool) -> PastTimestamp:
         """Return the idle period that lasts until now. It may have no length."""

@@ -13,19 +13,28 @@ class WatchedClock:
 
     def __init__(self, read: Callable[[], float] = float) -> None:
         self.read = read
+        self._last_now = 0.0
         self._offset = -inf  # from the monotonic clock, at the last reading
+        self._confirmed_offset = -inf  # A stall after `now` was read looks like a step forward, but only once.
         self._peak = -inf
         self._behind_leader_seconds = 0.0
         self.stepped_ms = 0
         self.has_unstored_step = False
 
+    @property
+    def is_watched(self) -> bool:
+        """Whether steps are being measured, which begins when the node first hears from a leader or leads."""
+        return self._offset > -inf
+
     def continue_from(self, stepped_ms: int, leader_time: float) -> None:
-        """Adopt the steps that a leader has stored, except those that have moved its clock and this one apart."""
-        ahead_seconds = self.read() - leader_time  # This includes the delay of the log entry.
+        """Adopt the steps that a leader has stored, and add the known difference from its clock.
+
+        A late log entry makes this clock seem ahead, so that direction counts only as far as steps explain it.
+        """
+        ahead_seconds = self.read() - leader_time
         ahead_ms = 0
-        if self._offset > -inf and abs(ahead_seconds) > STEP_SECONDS_MIN:
-            lowest, highest = sorted((0, self.stepped_ms - stepped_ms))
-            ahead_ms = min(max(lowest, round(ahead_seconds * 1000)), highest)
+        if self.is_watched and abs(ahead_seconds) > STEP_SECONDS_MIN:
+            ahead_ms = min(round(ahead_seconds * 1000), max(0, self.stepped_ms - stepped_ms))
         self.stepped_ms = stepped_ms + ahead_ms
         self.has_unstored_step = False
         self._peak = -inf
@@ -43,6 +52,10 @@ class WatchedClock:
         if STEP_SECONDS_MIN < abs(wall_time - expected) < inf:
             self.stepped_ms += round((wall_time - expected) * 1000)
             self.has_unstored_step = True
-        self._peak = max(self._peak, expected + self._behind_leader_seconds)
+        reached = max(self._last_now + self._offset, now + self._confirmed_offset)
+        self._peak = max(self._peak, reached + self._behind_leader_seconds)
+        earlier_offset = self._offset if now > self._last_now else self._confirmed_offset
         self._offset = wall_time - now
+        self._confirmed_offset = min(earlier_offset, self._offset)
+        self._last_now = now
         return self._peak if self._peak > wall_time + STEP_SECONDS_MIN else wall_time

@@ -127,8 +127,8 @@ class CatalogStorage:
 
     def put_idle_period(self, period: StoreIdlePeriod) -> None:
         """Write an idle period."""
-        steps = (period.stepped_ms, period.behind_ms) if period.stepped_ms or period.behind_ms else ()
-        value = encode_plain((period.start_ms, period.end_ms, *steps))
+        steps = (period.stepped_ms, period.behind_ms, period.follows_unknown_step)
+        value = encode_plain((period.start_ms, period.end_ms, *(steps if any(steps) else ())))
         self._view.put(_IDLE_PERIOD_PREFIX + period.read_ts.to_bytes(8), EMPTY_SUFFIX, value)
 
     def delete_idle_period(self, period: StoreIdlePeriod) -> None:

@@ -47,11 +47,13 @@ class TimelineResponse(Message, frozen=True, tag=Tag.TIMELINE_RESPONSE):
     """Periods in which the oracle allocated nothing, oldest first.
 
     Each has the ages of its start and end in seconds, and the timestamp just below the next allocation. The ages
-    count from `wall_time` on the leader's clock, which earlier releases do not send.
+    count from `wall_time` on the leader's clock, which earlier releases do not send. Times of day do not identify
+    the timestamps above `ambiguous_after` (rule O8).
     """
 
     periods: tuple[tuple[float, float, int], ...]
     wall_time: float | None = None
+    ambiguous_after: int | None = None
 
     def __str__(self) -> str:
         return "started"

@@ -16,7 +16,8 @@ class StoreIdlePeriod(PdCommand, Message, frozen=True, tag=Tag.STORE_IDLE_PERIOD
     """A command that stores a period without allocations, in milliseconds since 1970. The reply is Done.
 
     `read_ts` lies just below the next allocation. `stepped_ms` is the sum of all measured steps of the clock. After a
-    step back, the clock was `behind_ms` behind `end_ms` (rule O8).
+    step back, the clock was `behind_ms` behind `end_ms`. `follows_unknown_step` marks the first period after a step
+    back that no node measured (rule O8).
     """
 
     read_ts: UInt
@@ -24,6 +25,7 @@ class StoreIdlePeriod(PdCommand, Message, frozen=True, tag=Tag.STORE_IDLE_PERIOD
     end_ms: UInt
     stepped_ms: int = 0
     behind_ms: UInt = 0
+    follows_unknown_step: bool = False
 
     @property
     def wall_time(self) -> float:
@@ -33,7 +35,7 @@ class StoreIdlePeriod(PdCommand, Message, frozen=True, tag=Tag.STORE_IDLE_PERIOD
     @property
     def since(self) -> int:  # type: ignore[override]
         """The cluster version that understands the command."""
-        return SHARING_VERSION if self.stepped_ms or self.behind_ms else TIMELINE_VERSION
+        return SHARING_VERSION if self.stepped_ms or self.behind_ms or self.follows_unknown_step else TIMELINE_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the times are out of order."""

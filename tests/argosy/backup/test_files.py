@@ -5,6 +5,7 @@ import shutil
 from datetime import UTC, datetime
 from hashlib import sha256
 from pathlib import Path
+from time import time as correct_time
 
 import msgspec
 import pytest
@@ -126,3 +127,20 @@ def test_a_time_selects_the_last_state_before_it_and_states_its_precision(backup
     assert [select(each) for each in (1000, 1005, 1010.5, 1011.5, 1030, 1060)] == [
         (0, 0), (0, 5), (0, 0.5), (1, 0.5), (2, 0), (2, 10),
     ]  # fmt: skip
+
+
+def test_times_after_a_step_back_of_unknown_size_are_refused(tmp_path, monkeypatch):
+    start, backups = correct_time(), tmp_path / "backups"
+    for seconds, takes_backup in ((0, True), (100, False), (50, False), (150, True), (200, True)):
+        offset = start + seconds - correct_time()
+        monkeypatch.setattr("time.time", lambda offset=offset: correct_time() + offset)
+        with argosy.open(tmp_path / "data") as db:
+            db["key"] = str(seconds)
+            if takes_backup:
+                db.backup(backups)
+    for seconds in (140, 190):
+        with pytest.raises(argosy.BackupError, match="twice"):
+            select_target(Repository(backups), datetime.fromtimestamp(start + seconds, UTC), None)
+    argosy.restore(backups, tmp_path / "new", at=datetime.fromtimestamp(start + 90, UTC))
+    with argosy.open(tmp_path / "new") as db:
+        assert db["key"] == b"0"

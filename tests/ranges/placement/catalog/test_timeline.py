@@ -12,6 +12,7 @@ import argosy.testing
 from argosy.node.protocol.versions import VersionRange
 from argosy.ranges.placement.catalog import timeline
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
+from argosy.ranges.placement.catalog.wall_clock import WatchedClock
 from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
 from argosy.runtime import wiring
 from argosy.testing.runner import simulation
@@ -317,6 +318,41 @@ def test_a_new_leader_allows_for_a_step_back_that_it_measured_as_a_follower():
         cluster.run_for(30)
         assert value_at(cluster, wanted) == b"kept"
         assert value_at(cluster, datetime.fromtimestamp(cluster.now - 16, UTC)) is None
+
+
+@pytest.mark.parametrize("followers_restart", [False, True])
+def test_a_constant_difference_between_clocks_causes_no_refusal(followers_restart):
+    with idle_cluster(3) as (cluster, machines):
+        leader = lasting_pd_leader(cluster, machines)
+        cluster.database._core.context.wall_clock = lambda: cluster.now
+
+        def restart_followers():
+            for each in machines:
+                if each is not leader:
+                    cluster.crash(each.node)
+                    each.wall_offset = -40
+                    cluster.restart(each.node)
+                    cluster.run_for(4)
+
+        restart_followers()
+        cluster.database["other"] = "The followers apply a period from a clock that is ahead."
+        cluster.run_for(8)
+        if followers_restart:
+            restart_followers()
+        wanted = datetime.fromtimestamp(cluster.now - 1, UTC)
+        cluster.crash(leader.node)
+        del cluster.database["key"]
+        cluster.run_for(60)
+        assert value_at(cluster, wanted) == b"kept"
+        assert value_at(cluster, datetime.fromtimestamp(cluster.now - 1, UTC)) is None
+
+
+def test_a_stall_between_the_readings_of_the_two_clocks_is_no_step():
+    clock = WatchedClock(Mock())
+    for now, wall_time in ((0, 100), (1, 101), (2, 162), (2, 162), (63, 163), (64, 164)):
+        clock.read.return_value = wall_time
+        assert clock.latest(now) == wall_time
+    assert clock.stepped_ms == 0
 
 
 def test_thinning_hides_no_short_step_back(monkeypatch):

@@ -18,6 +18,8 @@ class WatchedClock:
         self._confirmed_offset = -inf  # A stall after `now` was read looks like a step forward, but only once.
         self._peak = -inf
         self._behind_leader_seconds = 0.0
+        self._last_applied_at = inf  # by this clock
+        self._last_ahead_seconds = inf
         self.stepped_ms = 0
         self.has_unstored_step = False
 
@@ -29,12 +31,19 @@ class WatchedClock:
     def continue_from(self, stepped_ms: int, leader_time: float) -> None:
         """Adopt the steps that a leader has stored, and add the known difference from its clock.
 
-        A late log entry makes this clock seem ahead, so that direction counts only as far as steps explain it.
+        A late log entry makes this clock seem ahead. That direction therefore counts only as far as steps explain it,
+        unless the previous entry showed the same difference some time ago.
         """
-        ahead_seconds = self.read() - leader_time
+        wall_time = self.read()
+        ahead_seconds = wall_time - leader_time
+        is_steady = abs(ahead_seconds - self._last_ahead_seconds) < STEP_SECONDS_MIN < wall_time - self._last_applied_at
+        self._last_applied_at = wall_time
+        self._last_ahead_seconds = ahead_seconds
         ahead_ms = 0
         if self.is_watched and abs(ahead_seconds) > STEP_SECONDS_MIN:
-            ahead_ms = min(round(ahead_seconds * 1000), max(0, self.stepped_ms - stepped_ms))
+            ahead_ms = round(ahead_seconds * 1000)
+        if not is_steady:
+            ahead_ms = min(ahead_ms, max(0, self.stepped_ms - stepped_ms))
         self.stepped_ms = stepped_ms + ahead_ms
         self.has_unstored_step = False
         self._peak = -inf

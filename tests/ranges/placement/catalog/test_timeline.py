@@ -347,6 +347,36 @@ def test_a_constant_difference_between_clocks_causes_no_refusal(followers_restar
         assert value_at(cluster, datetime.fromtimestamp(cluster.now - 1, UTC)) is None
 
 
+@pytest.mark.parametrize("skew", [-40, 0, 8, 40])
+def test_an_age_allows_for_the_clock_of_a_new_leader(skew):
+    with idle_cluster(3) as (cluster, machines):
+        leader = lasting_pd_leader(cluster, machines)
+        for each in machines:
+            if each is not leader:
+                cluster.crash(each.node)
+                each.wall_offset = skew
+                cluster.restart(each.node)
+                cluster.run_for(4)
+        times = []
+        for number in range(8):
+            cluster.database["key"] = str(number)
+            cluster.run_for(8)
+            times.append(cluster.now - 1)
+        assert pd_leader(machines) is leader
+        cluster.crash(leader.node)
+        cluster.database["key"] = "8"
+        values = [int(value_at(cluster, timedelta(seconds=cluster.now - time))) for time in times[5:7]]
+        assert values == ([5, 6] if skew >= 0 else [0, 1])
+
+
+def test_late_log_entries_are_no_difference_between_clocks():
+    clock = WatchedClock(lambda: 100.0)
+    clock.latest(0.0)
+    for leader_time in (40.0, 45.0, 45.5):
+        clock.continue_from(0, leader_time)
+        assert clock.stepped_ms == 0
+
+
 def test_a_stall_between_the_readings_of_the_two_clocks_is_no_step():
     clock = WatchedClock(Mock())
     for now, wall_time in ((0, 100), (1, 101), (2, 162), (2, 162), (63, 163), (64, 164)):

@@ -68,7 +68,7 @@ class DmlPlanner:
         """Bind the RETURNING clause, if there is one, over `fields` and the columns of the other tables."""
         if not statement.returning:
             return None
-        clause = ClauseBinder(self._context, scope)
+        clause = ClauseBinder(self._context, scope, is_output=True)
         outputs = expand_stars(statement.returning, scope, clause.bind)
         if not outputs:
             raise SqlError("42601", "RETURNING must have at least one column", statement.table.location)
@@ -102,7 +102,7 @@ class DmlPlanner:
         scope, excluded_fields = _table_scope(scan), [replace(each, table=EXCLUDED) for each in scan.fields]
         scope.add_table(EXCLUDED, excluded_fields[: len(table.visible_columns)])
         scope.hidden = set(excluded_fields)
-        clause = ClauseBinder(self._context, scope)
+        clause = ClauseBinder(self._context, scope, is_output=True)
         assigned = bind_assignments(scan, on_conflict.assignments, clause, self._context, self._dialect)
         condition = None if on_conflict.where is None else clause.bind_condition(on_conflict.where)
         clause.reject_correlated("ON CONFLICT", on_conflict.location)
@@ -134,7 +134,7 @@ class DmlPlanner:
 
     def _update(self, statement: ast.Update) -> plan.Update:
         scan, scope, source = self._target_rows(statement)
-        clause = ClauseBinder(self._context, scope)
+        clause = ClauseBinder(self._context, scope, is_output=True)
         assigned = bind_assignments(scan, statement.assignments, clause, self._context, self._dialect)
         update, row = plan_row_update(scan.table, scan.fields, assigned)
         returning = self._returning(statement, scope, scan.fields)

@@ -72,6 +72,7 @@ class SelectPlanner:
                 or self._sets.bind(node)
                 or (self._set_calls.bind(node, self._group_binder) if self._windows.allowed else None)
             ),
+            is_output=True,
         )
         self._windows: WindowPlanner = WindowPlanner(context, select.windows, self._bind_window_input)
         self._aggregates = aggregate_binder.aggregates

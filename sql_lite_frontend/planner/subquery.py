@@ -51,10 +51,13 @@ class ClauseBinder:
     Correlated subqueries wait in `pending_applies` until `attach_applies` adds them to the plan.
     """
 
-    def __init__(self, context: PlanContext, scope: Scope, hook: BindHook | None = None) -> None:
+    def __init__(
+        self, context: PlanContext, scope: Scope, hook: BindHook | None = None, *, is_output: bool = False
+    ) -> None:
         self._context = context
         self._scope = scope
         self._hook = hook
+        self._is_output = is_output  # whether the clause computes values for rows that are already chosen
         self.binder = Binder(scope, context.param_types, context.param_positions, self._intercept, context.environment)
         self.binder.around_choice = self._around_choice
         self.bind = self.binder.bind
@@ -221,7 +224,7 @@ class ClauseBinder:
         context = self._context
         name = f"subquery {context.next_subquery_number()}"
         is_correlated = bool(outer_scope.correlated or outer_scope.inherited)
-        is_lazy = context.is_in_branch and self._must_be_reached(root, is_correlated)
+        is_lazy = self._must_be_reached(root, is_correlated)
         holder: Field | Parameter
         if is_correlated:
             holder = replace(value, name=name)
@@ -241,8 +244,10 @@ class ClauseBinder:
         return run("run", arguments, holder.type, holder.nullable, function, strict=False, declared=holder.declared)
 
     def _must_be_reached(self, root: plan.Node, is_correlated: bool) -> bool:
-        """Return whether a needless run of a subquery could do harm."""
+        """Return whether a run of a subquery could be both needless and harmful."""
         context = self._context
+        if not context.is_in_branch:  # There may be no row, but a correlated subquery does not run without one.
+            return self._is_output and not is_correlated and context.may_have_effect(root)
         if context.may_have_effect(root):
             return True
         # A stored function may call itself in a subquery, and rely on CASE to end the recursion.

@@ -122,6 +122,8 @@ def lock_keys(
     catalog = dependency_of(transaction)
     catalog.open(table).is_kept = True
     held = locks_of(transaction)
+    if loading := loading_of(transaction):  # The nodes lack the entries of a new index, and a lock would block a spill.
+        keys = loading.published_keys(keys)
     scope, *range_keys = transaction.keyspace.range_keys([table.prefix, *keys])
     acquired = yield from held.acquire(range_keys, mode, scope, will_write=will_write)
     is_after_snapshot = held.latest_ts > min(state.start_ts, catalog.version_ts)

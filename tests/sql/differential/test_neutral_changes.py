@@ -138,3 +138,31 @@ def test_no_result_changes_with_tiny_limits_and_fewer_shortcuts(node, seed, isol
     expected = run_history(node, seed, Unchanged, isolation=isolation)
     with Variation.of_seed(f"{seed} {isolation}", tiny=1 + seed % 3).applied():
         run_history(node, seed, Unchanged, expected, isolation)
+
+
+@pytest.mark.parametrize("width", [1, 300], ids=["inline", "spilled"])
+@pytest.mark.parametrize("deferral", ["", "DEFERRABLE"])
+def test_a_transaction_writes_to_the_unique_index_that_it_has_built(node, width, deferral):
+    value = f"repeat('x', {width}) || "
+    script = [
+        "CREATE TABLE t (id int PRIMARY KEY, name text)",
+        f"INSERT INTO t SELECT g, {value} g FROM generate_series(1, 2500) g",
+        "CREATE TABLE child (name text)",
+        "BEGIN ISOLATION LEVEL READ COMMITTED",
+        f"ALTER TABLE t ADD UNIQUE (name) {deferral}",
+        *([] if deferral else ["ALTER TABLE child ADD FOREIGN KEY (name) REFERENCES t (name)"]),
+        f"INSERT INTO child VALUES ({value} 7)",
+        "INSERT INTO t VALUES (0, 'new')",
+        "UPDATE t SET name = 'changed' WHERE id = 1",
+        "DELETE FROM t WHERE id = 2",
+        "SAVEPOINT s",
+    ]
+    with node.new_subject() as argosy:
+        for text in script:
+            assert not argosy.send(text).state, text
+        for duplicate in ("'new'", f"{value} 8"):
+            assert argosy.send(f"INSERT INTO t VALUES (-1, {duplicate})").state == "23505"
+            argosy.send("ROLLBACK TO s")
+        assert not argosy.send("COMMIT").state
+        assert argosy.send("SELECT id FROM t WHERE name IN ('new', 'changed') ORDER BY id").rows == ["0", "1"]
+        assert not argosy.find_damage()

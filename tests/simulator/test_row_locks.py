@@ -33,7 +33,7 @@ def test_no_transaction_fails_to_serialize(seed, calm_network, monkeypatch):
     monkeypatch.setattr(simulation, "generate_schedule", lambda *given: generate_schedule(*given, BALANCING))
     monkeypatch.setattr(simulation, "SHORT_RETENTION_PROBABILITY", 0.0)
     monkeypatch.setattr(simulation, "DEADLINE_SECONDS", (10.0,))
-    totals = simulation.Simulation(seed, HealthyWorkload, nodes=4, ranges=4).run().totals()
+    totals = simulation.Simulation(seed, HealthyWorkload, nodes=4, ranges=4, seconds=40.0).run().totals()
     assert totals["committed"] > 100
     assert sum(totals.get(each, 0) for each in ("AdminSplit", "AdminMerge", "MoveLeader", "MoveReplica")) > 5
 

@@ -7,8 +7,9 @@ A PostgreSQL gateway can suspend or cancel a statement anywhere in a `pausable` 
 import threading
 from collections.abc import Callable
 from contextvars import ContextVar
+from queue import SimpleQueue
 from types import CodeType
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from argosy.sql.base.errors import SqlError
 
@@ -29,16 +30,27 @@ def pausable(function: F) -> F:
     return function
 
 
-class Threads:
-    """At most `count` threads for calls that release the GIL. `purpose` completes "not enough memory to".
+class _Worker(NamedTuple):
+    """A thread that runs its tasks until it gets None."""
 
-    A thread cannot be stopped, so that of a cancelled statement counts until its call returns.
+    thread: threading.Thread
+    stack_bytes: int
+    tasks: SimpleQueue[Callable[[], None] | None]
+
+
+class Threads:
+    """At most `count` calls that release the GIL, each in a thread. `purpose` completes "not enough memory to".
+
+    A thread cannot be stopped, so that of a cancelled statement counts until its call returns. A thread whose stack
+    is smaller than `kept_stack_bytes` then waits for another call.
     """
 
-    def __init__(self, name: str, count: int, purpose: str) -> None:
+    def __init__(self, name: str, count: int, purpose: str, kept_stack_bytes: int = 0) -> None:
         self._name = name
         self._purpose = purpose
         self._free = threading.Semaphore(count)
+        self._kept_stack_bytes = kept_stack_bytes
+        self._idle: list[_Worker] = []
 
     def call(self, function: Callable[[], T], stack_bytes: int = 0) -> T:
         """Wait for a free thread, and return the result of a function in it. Raises its error, or 53200."""
@@ -50,24 +62,48 @@ class Threads:
                 outcomes.append(function())
             except Exception as error:
                 outcomes.append(error)
+            if worker.stack_bytes < self._kept_stack_bytes:
+                self._idle.append(worker)
+            else:
+                worker.tasks.put(None)
             self._free.release()
             finished.set()
 
         _wait(lambda seconds: self._free.acquire(timeout=seconds))
         with _stack_size_lock:
-            previous = threading.stack_size(stack_bytes)
-            try:
-                threading.Thread(target=run, name=self._name, daemon=True).start()
-            except RuntimeError:
-                self._free.release()
-                raise SqlError("53200", f"not enough memory to {self._purpose}") from None
-            finally:
-                threading.stack_size(previous)
+            worker = self._take_worker(stack_bytes)
+            worker.tasks.put(run)
         _wait(finished.wait)
         outcome = outcomes.pop()
         if isinstance(outcome, Exception):
             raise outcome
         return outcome
+
+    def _take_worker(self, stack_bytes: int) -> _Worker:
+        while self._idle and stack_bytes < self._kept_stack_bytes:
+            worker = self._idle.pop()
+            if not worker.thread.is_alive():  # A forked child has none of its parent's threads.
+                continue
+            if worker.stack_bytes >= stack_bytes:
+                return worker
+            worker.tasks.put(None)
+        tasks = SimpleQueue[Callable[[], None] | None]()
+        thread = threading.Thread(target=_run_tasks, args=(tasks,), name=self._name, daemon=True)
+        previous = threading.stack_size(stack_bytes)
+        try:
+            thread.start()
+        except RuntimeError:
+            self._free.release()
+            raise SqlError("53200", f"not enough memory to {self._purpose}") from None
+        finally:
+            threading.stack_size(previous)
+        return _Worker(thread, stack_bytes, tasks)
+
+
+def _run_tasks(tasks: SimpleQueue[Callable[[], None] | None]) -> None:
+    for task in iter(tasks.get, None):
+        task()
+        del task  # An idle thread must not keep a statement's text.
 
 
 def _wait(succeeds_within: Callable[[float], bool]) -> None:

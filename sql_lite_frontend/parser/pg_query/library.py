@@ -4,13 +4,18 @@ The library serializes its tree recursively and does not check its stack, so a c
 process. A short text cannot nest deeply enough for that. A long one is first checked against the limits, and then
 parsed in a thread whose stack holds the deepest tree that its tokens could form. A stack counts against a limit on the
 process's memory even if it is not used, so it is no larger than that.
+
+Each thread that calls the library also uses up a pthread key for good. A process has 1,024 of them on Linux, and
+OpenSSL cannot start without any. The parser's threads are therefore reused, and only some other threads call it.
 """
 
 import ctypes
 import json
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
+from itertools import count
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import Threads
@@ -29,10 +34,23 @@ LEVELS_PER_MEBIBYTE = 1_000
 LONG_TEXT_CHARS = 16 << 10  # The tree of a longer text is built and freed in parts.
 FREED_NODES = 1_024  # at once
 THREADS_MAX = 2  # for the long texts, and as many for the others
+KEPT_STACK_BYTES = 32 << 20
+CALLING_THREADS_MAX = 128
 
 _PURPOSE = "parse a statement of this length"
-_THREADS = Threads("argosy-parser", THREADS_MAX, _PURPOSE)
-_LONG_THREADS = Threads("argosy-parser", THREADS_MAX, _PURPOSE)
+_THREADS = Threads("argosy-parser", THREADS_MAX, _PURPOSE, KEPT_STACK_BYTES)
+_LONG_THREADS = Threads("argosy-parser", THREADS_MAX, _PURPOSE, KEPT_STACK_BYTES)
+_thread_numbers = count()
+
+
+class _Caller(threading.local):
+    """The state of each thread that parses."""
+
+    def __init__(self) -> None:
+        self.may_call_library = next(_thread_numbers) < CALLING_THREADS_MAX
+
+
+_caller = _Caller()
 
 
 class _ParseResult(ctypes.Structure):
@@ -65,7 +83,7 @@ def parse_tree(text: str) -> Iterator[list[Node]]:
 def _parse(text: str, nodes: list[Node]) -> list[Node]:
     check_script(text)
     parse: Callable[[], list[Node]] = partial(pgparse.parse, text)
-    if len(text) <= SHORT_TEXT_CHARS:
+    if len(text) <= SHORT_TEXT_CHARS and _caller.may_call_library:
         return parse()
     stack_bytes = min(BASE_STACK_MEBIBYTES + check_tokens(text) // LEVELS_PER_MEBIBYTE, STACK_MEBIBYTES_MAX) << 20
     if len(text) <= LONG_TEXT_CHARS:

@@ -11,6 +11,7 @@ from argosy.runtime import sql_workspace
 from argosy.sql.base import memory
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, MemoryPool
+from argosy.sql.parser.pg_query import library
 from argosy.sql.parser.pg_query.script import parse_script
 from tests.sql.support.postgres_client import simple_query
 
@@ -120,6 +121,7 @@ def test_default_budget_follows_the_limits_of_the_process(monkeypatch, tmp_path)
 
 
 def test_stack_for_parsing_grows_with_the_operators_and_not_with_the_data(monkeypatch):
+    monkeypatch.setattr(library._LONG_THREADS, "_idle", [])
     sizes, stack_size = [], threading.stack_size
     monkeypatch.setattr(threading, "stack_size", lambda size: sizes.append(size) or stack_size(size))
     parse_script("INSERT INTO t VALUES " + ", ".join(["(1, 'text')"] * 20_000))

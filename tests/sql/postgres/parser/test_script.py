@@ -148,3 +148,28 @@ def test_an_insert_can_have_all_parameters():
 def test_the_other_dialect_does_not_import_pgparse():
     program = "import sys, argosy.dbapi, argosy.sql.session.session; sys.exit('pgparse' in sys.modules)"
     subprocess.run([sys.executable, "-c", program], check=True)
+
+
+MANY_THREADS = """
+import os, signal, sys, threading
+from argosy.sql.parser.pg_query.script import parse_script
+
+text, parsed = "SELECT 1" + " " * int(sys.argv[1]), []
+for _ in range(1100):
+    thread = threading.Thread(target=lambda: parsed.extend(parse_script(text)))
+    thread.start()
+    thread.join()
+assert len(parsed) == 1100
+import ssl
+ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+if not os.fork():
+    signal.alarm(100)
+    os._exit(len(parse_script(text)) - 1)
+assert os.wait()[1] == 0
+"""
+
+
+@pytest.mark.parametrize("length", [0, 3_000, 20_000])
+def test_tls_and_forks_work_after_many_threads_have_parsed(length):
+    result = subprocess.run([sys.executable, "-c", MANY_THREADS, str(length)], capture_output=True, text=True)
+    assert result.returncode == 0, result.stderr

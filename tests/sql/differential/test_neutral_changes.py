@@ -5,7 +5,7 @@ import pytest
 from tests.postgres_differential.histories.differences import find_difference
 from tests.postgres_differential.histories.generator import ISOLATION_LEVELS, generate
 from tests.postgres_differential.histories.model import TABLE_NAMES
-from tests.postgres_differential.histories.subjects import FAILED, running_node
+from tests.postgres_differential.histories.subjects import FAILED, IDLE, running_node
 from tests.shortcuts.patching import set_global
 from tests.shortcuts.variation import Variation
 from tests.sql.support.shrinking import shrink_engine
@@ -90,6 +90,36 @@ class Spilling(Unchanged):
         )
 
 
+class BufferedIndexes(Unchanged):
+    """Each transaction first rebuilds the secondary indexes, which are then unpublished while their tables are not."""
+
+    def after_setup(self):
+        engine = self.argosy.engine
+        engine.load_limits = engine.load_limits._replace(inline_index_rows=0)
+        self.record = self.argosy.record
+        self.monkeypatch.setattr(self.argosy, "record", self.record_after_rebuild)
+
+    def record_after_rebuild(self, text, data=""):
+        if self.argosy.status != IDLE:
+            return self.record(text, data)
+        begun = self.record("BEGIN")
+        for table in self.argosy.send("SELECT tablename::text FROM pg_tables WHERE schemaname = 'public'").rows:
+            self.execute(f"REINDEX TABLE {table}")
+        if text == "BEGIN":
+            return begun
+        outcome = self.record(text, data)
+        ended = self.record("COMMIT")
+        outcome.notices += ended.notices
+        return ended if ended.state else outcome
+
+
+class SpilledIndexes(BufferedIndexes):
+    def after_setup(self):
+        super().after_setup()
+        engine = self.argosy.engine
+        engine.load_limits = engine.load_limits._replace(spill_bytes=200, inline_bytes=50)
+
+
 @pytest.fixture
 def default_variation():
     """Take the expected results from the product as it is released."""
@@ -138,6 +168,16 @@ def test_no_result_changes_with_tiny_limits_and_fewer_shortcuts(node, seed, isol
     expected = run_history(node, seed, Unchanged, isolation=isolation)
     with Variation.of_seed(f"{seed} {isolation}", tiny=1 + seed % 3).applied():
         run_history(node, seed, Unchanged, expected, isolation)
+
+
+@pytest.mark.parametrize("isolation", sorted(set(ISOLATION_LEVELS)))
+@pytest.mark.parametrize(
+    "seed", [pytest.param(each, marks=[pytest.mark.long] * (each >= SEEDS)) for each in range(LONG_SEEDS // 4)]
+)
+def test_no_result_changes_with_unpublished_indexes(node, seed, isolation):
+    expected = run_history(node, seed, Unchanged, isolation=isolation)
+    for variant_class in (BufferedIndexes, SpilledIndexes):
+        run_history(node, seed, variant_class, expected, isolation)
 
 
 @pytest.mark.parametrize("width", [1, 300], ids=["inline", "spilled"])

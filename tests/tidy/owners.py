@@ -100,6 +100,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (
+        "sql_lite_frontend/parser/pg_query/library.py",
         "argosy/backup/storage/s3.py",
         "node/storage/state/cold/fetcher.py",
         "sql_lite_frontend/base/pausing.py",
@@ -127,6 +128,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "queue": (
+        "sql_lite_frontend/base/pausing.py",
         "argosy/backup/storage/s3.py",
         "node/storage/state/cold/fetcher.py",
         "sql_lite_frontend/base/stacks.py",

@@ -3,7 +3,7 @@
 The library serializes its tree recursively and does not check its stack, so a chain such as `1+1+…` can crash the
 process. A short text cannot nest deeply enough for that. A long one is first checked against the limits, and then
 parsed in a thread whose stack holds the deepest tree that its tokens could form. A stack counts against a limit on the
-process's memory even if it is not used, so it is no larger than that.
+process's memory even if it is not used, so a new one is no larger than that.
 
 Each thread that calls the library also uses up a pthread key for good. A process has 1,024 of them on Linux, and
 OpenSSL cannot start without any. The parser's threads are therefore reused, and only some other threads call it.

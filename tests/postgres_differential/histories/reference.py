@@ -11,6 +11,8 @@ SETTINGS = dict.fromkeys(("fsync", "jit", "enable_indexscan", "enable_bitmapscan
 SETTINGS["log_min_messages"] = "fatal"
 STATUSES = {TransactionStatus.IDLE: IDLE, TransactionStatus.INTRANS: IN_TRANSACTION, TransactionStatus.INERROR: FAILED}
 ORDERS = ("id", "id DESC", *(f"md5(id::text || {salt})" for salt in range(6)))
+# A join can return its rows in an order of its own, so the orders also take turns with these.
+JOIN_METHODS = ("nestloop", "hashjoin", "mergejoin")
 # The rows are inserted again, while neither triggers nor NOT VALID checks apply. CLUSTER would refuse pending checks.
 REORDER_ROWS = """DO $$ DECLARE columns text; checks int; target regclass := to_regclass('{table}'); BEGIN
     IF target IS NULL THEN RETURN; END IF;
@@ -93,4 +95,7 @@ class Postgres(Subject):
             self._connection.execute(REORDER_FOREIGN_KEYS.format(salt=ORDERS.index(order)))
             if not checks_foreign_keys:
                 self._connection.execute(DISABLE_CHECKS)
+            for index, method in enumerate(JOIN_METHODS):
+                is_enabled = index == ORDERS.index(order) % len(JOIN_METHODS)
+                self._connection.execute(f"SET enable_{method} = {is_enabled}")
         return self.run(steps[-1])

@@ -11,6 +11,7 @@ from queue import SimpleQueue
 from types import CodeType
 from typing import NamedTuple, TypeVar
 
+from argosy.node.base.fork import fork_registry
 from argosy.sql.base.errors import SqlError
 
 T = TypeVar("T")
@@ -21,7 +22,7 @@ POLL_SECONDS = 0.004
 PAUSABLE: dict[int, CodeType] = {}  # by identity
 # Suspends the running statement for some seconds. It returns False at once where that is not possible.
 try_pause = ContextVar[Callable[[float], bool]]("try_pause", default=lambda seconds: False)
-_stack_size_lock = threading.Lock()  # The size for new threads is a setting of the process.
+_start_lock = threading.Lock()  # The size for new threads is a setting of the process.
 
 
 def pausable(function: F) -> F:
@@ -33,7 +34,6 @@ def pausable(function: F) -> F:
 class _Worker(NamedTuple):
     """A thread that runs its tasks until it gets None."""
 
-    thread: threading.Thread
     stack_bytes: int
     tasks: SimpleQueue[Callable[[], None] | None]
 
@@ -48,14 +48,25 @@ class Threads:
     def __init__(self, name: str, count: int, purpose: str, kept_stack_bytes: int = 0) -> None:
         self._name = name
         self._purpose = purpose
-        self._free = threading.Semaphore(count)
+        self._count = count
+        self._calls: set[object] = set()  # After Ctrl-C, a caller could not tell whether it held a semaphore.
         self._kept_stack_bytes = kept_stack_bytes
         self._idle: list[_Worker] = []
+        fork_registry.add(self)
+
+    def release_after_fork(self) -> None:
+        """Forget the parent's threads and calls, which do not exist in the child."""
+        global _start_lock
+        _start_lock = threading.Lock()
+        self._calls.clear()
+        self._idle.clear()
+        fork_registry.add(self)
 
     def call(self, function: Callable[[], T], stack_bytes: int = 0) -> T:
         """Wait for a free thread, and return the result of a function in it. Raises its error, or 53200."""
         outcomes: list[T | Exception] = []
-        finished = threading.Event()
+        finished = threading.Lock()  # Ctrl-C can leave an Event locked, which would block the worker.
+        finished.acquire()
 
         def run() -> None:
             try:
@@ -66,24 +77,34 @@ class Threads:
                 self._idle.append(worker)
             else:
                 worker.tasks.put(None)
-            self._free.release()
-            finished.set()
+            self._calls.discard(finished)
+            finished.release()
 
-        _wait(lambda seconds: self._free.acquire(timeout=seconds))
-        with _stack_size_lock:
-            worker = self._take_worker(stack_bytes)
-            worker.tasks.put(run)
-        _wait(finished.wait)
+        try:
+            _wait(lambda seconds: self._admit_or_sleep(finished, seconds))
+            with _start_lock:
+                worker = self._take_worker(stack_bytes)
+                worker.tasks.put(run)
+        except BaseException:
+            self._calls.discard(finished)
+            raise
+        _wait(lambda seconds: finished.acquire(timeout=seconds))
         outcome = outcomes.pop()
         if isinstance(outcome, Exception):
             raise outcome
         return outcome
 
+    def _admit_or_sleep(self, call: object, seconds: float) -> bool:
+        with _start_lock:
+            if len(self._calls) < self._count:
+                self._calls.add(call)
+                return True
+        threading.Event().wait(seconds)
+        return False
+
     def _take_worker(self, stack_bytes: int) -> _Worker:
         while self._idle and stack_bytes < self._kept_stack_bytes:
             worker = self._idle.pop()
-            if not worker.thread.is_alive():  # A forked child has none of its parent's threads.
-                continue
             if worker.stack_bytes >= stack_bytes:
                 return worker
             worker.tasks.put(None)
@@ -93,11 +114,10 @@ class Threads:
         try:
             thread.start()
         except RuntimeError:
-            self._free.release()
             raise SqlError("53200", f"not enough memory to {self._purpose}") from None
         finally:
             threading.stack_size(previous)
-        return _Worker(thread, stack_bytes, tasks)
+        return _Worker(stack_bytes, tasks)
 
 
 def _run_tasks(tasks: SimpleQueue[Callable[[], None] | None]) -> None:

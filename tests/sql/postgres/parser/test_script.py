@@ -173,3 +173,49 @@ assert os.wait()[1] == 0
 def test_tls_and_forks_work_after_many_threads_have_parsed(length):
     result = subprocess.run([sys.executable, "-c", MANY_THREADS, str(length)], capture_output=True, text=True)
     assert result.returncode == 0, result.stderr
+
+
+BUSY_FORK = """
+import os, signal, threading
+from argosy.sql.base import pausing
+
+threads = pausing.Threads("test", 1, "test")
+for generation in range(2):
+    started = threading.Event()
+    threading.Thread(target=threads.call, args=(lambda: started.set() or threading.Event().wait(),)).start()
+    started.wait()
+    pausing._start_lock.acquire()
+    if os.fork():
+        os._exit(bool(os.wait()[1]))
+    signal.alarm(20)
+    assert threads.call(lambda: 7) == 7
+os._exit(0)
+"""
+
+
+def test_a_forked_child_does_not_wait_for_the_calls_of_its_parent():
+    subprocess.run([sys.executable, "-c", BUSY_FORK], check=True)
+
+
+INTERRUPTED_CALLS = """
+import contextlib, itertools, signal, sys
+from argosy.sql.base.pausing import Threads
+
+def interrupt(frame, event, argument):
+    if event in ("call", "c_return") and next(events) == position:
+        raise KeyboardInterrupt
+
+threads = Threads("test", 1, "test", kept_stack_bytes=1)
+for position in range(60):
+    signal.alarm(20)
+    assert threads.call(lambda: position) == position
+    events = itertools.count()
+    with contextlib.suppress(KeyboardInterrupt):
+        sys.setprofile(interrupt)
+        threads.call(str)
+        sys.setprofile(None)
+"""
+
+
+def test_ctrl_c_at_any_point_of_a_call_leaves_the_threads_usable():
+    subprocess.run([sys.executable, "-c", INTERRUPTED_CALLS], check=True)

@@ -1,6 +1,7 @@
 """`backupN` is a full and an incremental backup in format N. Every release must restore them, so never rewrite one."""
 
 from contextlib import closing
+from datetime import datetime
 
 import pytest
 
@@ -32,6 +33,17 @@ def test_format_2_restores(tmp_path):
     with argosy.open(tmp_path) as db:
         assert dict(db.scan()) == {b"kept": b"1", b"day": b"2", b"year": b"3"}
         assert ttls_in_hours(db) == {b"day": 24, b"year": 365 * 24}
+
+
+def test_format_2_refuses_the_times_after_a_clock_step_of_unknown_size(tmp_path):
+    source = FIXTURE.with_name("backup2_clock_step")  # The clock was set back by 4 s while the database was closed.
+    between_backups = datetime.fromisoformat("2026-12-31T18:43:24Z")
+    with pytest.raises(argosy.BackupError, match="set back by an unknown amount"):
+        argosy.restore(source, tmp_path / "refused", at=between_backups)
+    for number, value in ((1, b"before"), (2, b"after")):
+        argosy.restore(source, tmp_path / str(number), backup=number)
+        with argosy.open(tmp_path / str(number)) as db:
+            assert dict(db.scan()) == {b"key": value}
 
 
 def test_format_3_restores(tmp_path):

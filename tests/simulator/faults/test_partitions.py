@@ -137,6 +137,30 @@ def test_heartbeats_alone_route_around_a_partition(cut: str) -> None:
     assert seconds < OUTAGE_SECONDS_MAX, probe
 
 
+@pytest.mark.parametrize("fault", ["pause", "cut"])
+@pytest.mark.parametrize("node", [1, 2])
+def test_commit_does_not_wait_long_for_a_silent_coordinator(fault: str, node: int) -> None:
+    """The client's probe goes through a proxy, whose refusal says nothing about the coordinator."""
+    harness = ProbedCluster(reports_loss=False)
+    harness.probe()
+    name = f"n{node}"
+    left, right = PREFIXES[node - 1 : node + 1]
+    attempts = []
+
+    def write(transaction: KvTransaction) -> Coro[None]:
+        yield from _swap(left + b"!", right + b"!", transaction)
+        if not attempts and fault == "pause":
+            harness.cluster.nodes[node - 1].pause(12.0)
+        elif not attempts:
+            harness.network.block(both_directions(name, *sorted({"n1", "n2", "n3", "client"} - {name})))
+        attempts.append(harness.world.now)
+
+    harness.client.spawn(harness.client.database.run(write))
+    harness.world.run(10.0)
+    assert len(attempts) == 2
+    assert attempts[1] - attempts[0] < 5.0
+
+
 @pytest.mark.parametrize("seed", range(4))
 def test_each_cut_of_a_flapping_link_causes_a_short_outage(seed: int) -> None:
     """A link that is up for less than a request's timeout may fail again before the retry. The outages add up."""

@@ -404,9 +404,10 @@ class TxnCommitter:
             )
             if type(status) is TxnStatusResponse and status.commit_ts is not None:
                 return Committed(status.commit_ts) if status.commit_ts else TxnAborted(), 0.0
-            if status is not None:
+            if status is None:
+                liveness_timeout = 0.0
+            elif status != NotLeader(descriptor.group_id, 0):  # A proxy that cannot reach the node sends that reply.
                 return None, OPERATION_TIMEOUT_SECONDS
-            liveness_timeout = 0.0
         if reply is None:
             router.record_failure(descriptor, node, None)  # Another node may know the outcome.
         return reply, liveness_timeout

@@ -59,7 +59,7 @@ class Finding:
 class CheckReport:
     """The outcome of a check. `advice` is the next step if there is damage."""
 
-    ranges: int = 0
+    ranges: set[int] = field(default_factory=set)  # by id, because two stores can hold the same range
     rows: int = 0
     damaged: list[Finding] = field(default_factory=list)
     unchecked: list[Finding] = field(default_factory=list)
@@ -73,13 +73,14 @@ class CheckReport:
     def print(self, as_json: bool) -> None:
         """Print the findings and a summary."""
         if as_json:
-            output.print_json({"sound": self.ok, **asdict(self)})
+            output.print_json({"sound": self.ok, **asdict(self), "ranges": len(self.ranges)})
             return
         for label, findings in (("DAMAGED", self.damaged), ("NOT CHECKED", self.unchecked)):
             for each in findings:
                 click.echo(f"{label}: {each}")
         if self.ok:
-            rows, ranges = output.format_count(self.rows, "stored row"), output.format_count(self.ranges, "range")
+            rows = output.format_count(self.rows, "stored row")
+            ranges = output.format_count(len(self.ranges), "range")
             click.echo(f"no damage: checked {rows} in {ranges} and the placement driver")
         if self.advice:
             click.echo(self.advice)
@@ -161,7 +162,7 @@ def check_cluster(session: AdminSession) -> CheckReport:
         router.range_cache.update_addresses((each.node, each.address) for each in request(ListNodes()).nodes)
         groups: dict[int, RangeDescriptor | None] = {PD_GROUP_ID: None}
         groups.update((each.descriptor.group_id, each.descriptor) for each in list_ranges(request))
-        report = CheckReport(len(groups) - 1)
+        report = CheckReport(groups.keys() - {PD_GROUP_ID})
         for done, (group_id, descriptor) in enumerate(groups.items()):
             progress(done, len(groups))
             nodes = router.range_cache.pd_nodes if descriptor is None else [each.node for each in descriptor.replicas]
@@ -221,7 +222,8 @@ def check_directory(data: Path, salvage_to: Path | None = None) -> CheckReport:
     total, stores = CheckReport(), store_directories(data).values()
     for store in stores:
         report = _check_node(store, salvage_to and salvage_to / store.relative_to(data))
-        total.ranges, total.rows = total.ranges + report.ranges, total.rows + report.rows
+        total.ranges |= report.ranges
+        total.rows += report.rows
         prefix = f"in {store}: " if len(stores) > 1 else ""
         total.damaged += [replace(each, problem=prefix + each.problem) for each in report.damaged]
         total.advice = "\n".join(filter(None, [total.advice, report.advice and prefix + report.advice]))
@@ -252,7 +254,7 @@ def _check_stores(directory: DataDir, report: CheckReport, salvage_to: Path | No
     replica_states = decode_replica_states(inspection.records.items(), path)
     damage = assess_damage(path, inspection, affected_groups)
     ranges = stored_ranges(replica_states)
-    report.ranges, report.rows = len(ranges.keys() - {PD_GROUP_ID}), inspection.rows
+    report.ranges, report.rows = ranges.keys() - {PD_GROUP_ID}, inspection.rows
     problem = inspection.problem or "its rows differ from those of the majority"
     for group_id in sorted({*damage.replaceable, *damage.irreplaceable}):
         report.damaged.append(_range_finding(group_id, ranges[group_id], None, problem))

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -170,6 +171,13 @@ def test_directory_grows_to_two_cores_and_shrinks_again(machine, tmp_path):
     (one.data / "store2").rename(tmp_path / "removed")
     with argosy.open(one.data) as db:
         assert [db.get(key) for key in KEYS] == [key.encode() for key in KEYS]
+
+
+def test_check_counts_a_range_once_if_two_stores_hold_it(tmp_path):
+    """A store keeps its replica for a moment after the range has moved to another."""
+    argosy.open(tmp_path / "data").close()
+    shutil.copytree(tmp_path / "data", tmp_path / "second").rename(tmp_path / "data/store2")
+    assert json.loads(cli("check", "--data", tmp_path / "data", "--json"))["ranges"] == 1
 
 
 def test_no_store_joins_if_the_port_of_one_is_taken(tmp_path):

@@ -36,7 +36,7 @@ help:
 	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
-	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (8 minutes). Options: SEED=, COUNT=, DURATION=."
+	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (18 minutes). Options: SEED=, COUNT=, DURATION=."
 	@echo "make test-restarts  Restart random SQL statements at each of their waits, and compare the results (6 minutes). Option: SEED=."
 	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
 	@echo "make release-check  Run all long checks, or resume them, and print one table (2.5 hours). Options: ONLY=soak, FULL=1."

@@ -1,5 +1,6 @@
 """The command `argosy cert`, which creates the cluster's certificate authority (CA) and its certificates."""
 
+import os
 import sys
 from contextlib import suppress
 from typing import Any
@@ -72,7 +73,7 @@ def node(folder: str, authority: str, days: int, hosts: tuple[str, ...]) -> None
     """Write node.crt, node.key and ca.crt to FOLDER, for `argosy start --tls-dir FOLDER`.
 
     If FOLDER already has a key, its certificate is renewed, by default for the same hosts. A running node picks it up
-    without a restart.
+    without a restart. A renewal by another CA also replaces the key.
     """
     with suppress(NodeError):  # There is no earlier certificate.
         hosts = hosts or read_certificates(folder, "node.crt")[0].hosts
@@ -89,7 +90,7 @@ def client(folder: str, authority: str, days: int, user: str | None) -> None:
 
     The certificate cannot be used to run a node. It permits all reads, writes and operator commands until `argosy auth
     enable`, and then what the roles of its user permit. Without --user, that user is "client". If FOLDER already has a
-    key, its certificate is renewed, by default for the same user.
+    key, its certificate is renewed, by default for the same user. A renewal by another CA also replaces the key.
     """
     if user is None:
         with suppress(NodeError):  # There is no earlier certificate.
@@ -102,12 +103,15 @@ def client(folder: str, authority: str, days: int, user: str | None) -> None:
 def _issue(
     directory: str, ca_directory: str, days: int, name: str, user: str = "", hosts: tuple[str, ...] = ()
 ) -> None:
+    had_key = os.path.exists(os.path.join(directory, f"{name}.key"))
     created = create_certificate(ca_directory, directory, name, name == "node", days, user, hosts)
     cert_expiry, ca_expiry = (
         read_certificates(*location)[0].expires for location in ((directory, f"{name}.crt"), (ca_directory, "ca.crt"))
     )
     expiry = cert_expiry if cert_expiry <= ca_expiry else f"{ca_expiry}, when its CA expires"
-    if created:
+    if created and had_key:
+        click.echo(f"renewed {name}.crt in {directory} with a new {name}.key for the new CA; it expires on {expiry}")
+    elif created:
         click.echo(f"wrote {name}.crt, {name}.key and ca.crt to {directory}; {name}.crt expires on {expiry}")
     else:
         click.echo(f"renewed {name}.crt in {directory} with the existing key; it expires on {expiry}")

@@ -8,7 +8,9 @@ cut. macOS also lacks `os.fdatasync` and `os.posix_fallocate`. The LMDB that py-
 import errno
 import fcntl
 import os
+from contextlib import suppress
 from pathlib import Path
+from stat import S_IMODE
 from typing import Final
 
 UNSUPPORTED_ERRNOS: Final = frozenset((errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY))
@@ -73,11 +75,25 @@ def make_directory(path: Path) -> None:
         ) from error
 
 
-def write_atomic(directory: Path, name: str, content: bytes, mode: int = 0o600) -> None:
-    """Replace a file's content durably and atomically: after a crash it has either the old or the new content."""
+def copy_owner(descriptor: int, model: os.stat_result) -> None:
+    """Give an open file the user and the group of `model`, if this process is allowed to."""
+    with suppress(OSError):
+        os.fchown(descriptor, model.st_uid, model.st_gid)
+
+
+def write_atomic(
+    directory: Path, name: str, content: bytes, mode: int = 0o600, like: os.stat_result | None = None
+) -> None:
+    """Replace a file's content durably and atomically: after a crash it has either the old or the new content.
+
+    With `like`, the file gets that owner and those permissions.
+    """
     temporary = directory / f"{name}.new"
     fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, mode)
     try:
+        if like is not None:
+            os.fchmod(fd, S_IMODE(like.st_mode))
+            copy_owner(fd, like)
         written = os.write(fd, content)
         if written != len(content):
             raise OSError(f"only {written} of {len(content)} bytes could be written")

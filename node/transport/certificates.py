@@ -13,6 +13,7 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding
@@ -44,7 +45,7 @@ class CertificateInfo:
     expires_at: float = 0.0
     hosts: tuple[str, ...] = ()
 
-    key_id: str = ""  # A renewed certificate has the same key, and therefore the same id.
+    key_id: str = ""  # A renewal by the same authority keeps the key, and therefore the id.
 
 
 def read_certificates(directory: str | Path, pattern: str = "*.crt") -> list[CertificateInfo]:
@@ -154,9 +155,11 @@ def create_certificate(
 ) -> bool:
     """Write `<name>.crt`, `<name>.key` and a copy of `ca.crt` into `directory`, signed by the CA in `ca_directory`.
 
-    Only with `is_node` may the holder accept connections and act as a node. An existing key is kept, and its
-    certificate is replaced atomically. The common name is `user`, or else `name`. HTTPS clients accept the
-    certificate for `hosts`. Returns whether a new key was created. Raises `NodeError`.
+    Only with `is_node` may the holder accept connections and act as a node. The common name is `user`, or else `name`.
+    HTTPS clients accept the certificate for `hosts`. Returns whether a new key was created. Raises `NodeError`.
+
+    An existing key is kept, unless another authority has certified it. Replacing the authority is the remedy for a
+    stolen key, and a node shows its new certificate to anyone, including the thief.
     """
     names = [_alternative_name(host) for host in dict.fromkeys(hosts)]
     issuer, issuer_key = _load_authority(Path(ca_directory))
@@ -168,7 +171,7 @@ def create_certificate(
             "authority's ca.crt to that file"
         )
     key_file = directory / f"{name}.key"
-    is_new_key = not key_file.exists()
+    is_new_key = not key_file.exists() or _has_other_issuer(directory / f"{name}.crt", issuer)
     key = ec.generate_private_key(ec.SECP256R1()) if is_new_key else _load_key(key_file)
     usages = [ExtendedKeyUsageOID.CLIENT_AUTH] + [ExtendedKeyUsageOID.SERVER_AUTH] * is_node
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, user or name)])
@@ -181,12 +184,29 @@ def create_certificate(
     )
     if names:
         builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
-    if is_new_key:
-        _write_new_file(key_file, _encode_key(key))
+    if is_new_key:  # The key comes first, so that an interrupted command can be repeated.
+        _replace_key(key_file, key)
     _replace_certificate(directory / f"{name}.crt", builder.sign(issuer_key, hashes.SHA256()))
     if not trusted.exists():
         _write_new_file(trusted, issuer.public_bytes(Encoding.PEM))
     return is_new_key
+
+
+def _has_other_issuer(file: Path, issuer: x509.Certificate) -> bool:
+    """Return whether a certificate file exists and lacks the signature of `issuer`. Authorities can share a name."""
+    try:
+        _load_certificates(file)[0].verify_directly_issued_by(issuer)
+    except (NodeError, ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+        return file.exists()
+    return False
+
+
+def _replace_key(path: Path, key: _Key) -> None:
+    """Write a key with the owner and the permissions of the previous one, since the node may run as another user."""
+    try:
+        write_atomic(path.parent, path.name, _encode_key(key), like=path.stat() if path.exists() else None)
+    except OSError as error:
+        raise NodeError(f"cannot write {path}: {error.strerror}") from error
 
 
 def _replace_certificate(path: Path, certificate: x509.Certificate) -> None:

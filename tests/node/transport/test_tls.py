@@ -36,6 +36,10 @@ def ours(certs: Path) -> TlsContexts:
     return TlsContexts(certs / "ours")
 
 
+def trust(directory: Path, *authorities: Path) -> None:
+    (directory / "ca.crt").write_bytes(b"".join((each / "ca.crt").read_bytes() for each in authorities))
+
+
 def test_nodes_and_clients_exchange_frames_over_tls(network: LoopbackNetwork, ours: TlsContexts, certs: Path) -> None:
     first, second = network.add_endpoint(node_hello(1), ours), network.add_endpoint(node_hello(2), ours)
     client = network.add_endpoint(client_hello(), TlsContexts(certs / "ours", "client"))
@@ -202,6 +206,20 @@ def test_private_keys_are_owner_only_and_never_overwritten(certs: Path) -> None:
     assert (certs / "ours" / "node.crt").read_bytes() != certificate
     assert (certs / "ours" / "node.crt").stat().st_mode & stat.S_IROTH, "the node may run as another user"
     TlsContexts(certs / "ours")
+
+
+@pytest.mark.parametrize("name", ["node", "client"])
+def test_new_authority_gets_a_new_key_with_the_old_permissions(certs: Path, tmp_path: Path, name: str) -> None:
+    create_certificate(certs / "ours-authority", tmp_path, name)
+    key = tmp_path / f"{name}.key"
+    key.chmod(0o640)
+    stolen = key.read_bytes()
+    trust(tmp_path, certs / "ours", certs / "theirs")
+    assert create_certificate(certs / "theirs-authority", tmp_path, name)
+    assert key.read_bytes() != stolen
+    assert stat.S_IMODE(key.stat().st_mode) == 0o640
+    TlsContexts(tmp_path, name)
+    assert not create_certificate(certs / "theirs-authority", tmp_path, name)
 
 
 def test_invalid_private_key_is_not_certified(certs: Path, tmp_path: Path) -> None:

@@ -1,5 +1,6 @@
 """The state of one connection: its socket, frame decoder, outgoing buffers and TLS session."""
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from argosy.node.base.config import OUTBOX_BYTES_MAX
@@ -11,10 +12,11 @@ from argosy.node.transport.handshake import HELLO_BYTES_MAX
 from argosy.node.transport.large_messages import LargeMessageQueue
 
 if TYPE_CHECKING:
-    from argosy.node.transport.tls import TlsPipe
+    from argosy.node.transport.tls import TlsContexts, TlsPipe
 
 # OpenSSL's memory buffer never shrinks, so each connection would keep as much as the largest amount encrypted at once.
 ENCRYPT_CHUNK_BYTES: Final = 256 << 10
+TRUST_CHECK_SECONDS: Final = 1.0  # The time between checks for authorities that were removed from `ca.crt`.
 
 
 class Connection:
@@ -175,3 +177,13 @@ class Connection:
             self.write(self.last_sent_at)
         except (OSError, Malformed):
             pass
+
+
+def distrusted(connections: Iterable[Connection], contexts: "TlsContexts") -> list[Connection]:
+    """Return the connections that rest on an authority which has been removed from `ca.crt`."""
+    inbound, outbound = contexts.server_context, contexts.client_context
+    return [
+        conn
+        for conn in connections
+        if conn.tls is not None and not conn.tls.is_trusted_by(outbound if conn.outbound else inbound)
+    ]

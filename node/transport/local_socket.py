@@ -31,10 +31,12 @@ _UCRED: Final = struct.Struct("iII")  # Linux's `struct ucred`: the process, use
 class LocalListener(Listener):
     """A listener on the socket of a data directory, whose lock the caller holds until after `close`."""
 
-    def __init__(self, directory: Path, as_file: bool, poller: Poller, on_ready: Callable[[], None]) -> None:
+    def __init__(
+        self, directory: os.PathLike[str], as_file: bool, poller: Poller, on_ready: Callable[[], None]
+    ) -> None:
         """Listen on the socket file if `as_file` is set and the file system allows it. Raises `OSError`."""
         self._directory = directory
-        self._owner = directory.stat().st_uid
+        self._owner = os.stat(directory).st_uid
         self._pid = os.getpid()
         _remove_socket_file(directory)  # A killed node has left it.
         super().__init__(_listen(directory, as_file), poller, on_ready)
@@ -51,9 +53,9 @@ class LocalListener(Listener):
             _remove_socket_file(self._directory)
 
 
-def connect_local(directory: Path) -> Socket:
+def connect_local(directory: os.PathLike[str]) -> Socket:
     """Return a non-blocking socket that is connected to the directory's node. Raises `OSError`, and never waits."""
-    status = directory.stat()
+    status = os.stat(directory)
     try:
         return _connect(status.st_uid, lambda sock: _with_file_address(directory, sock.connect))
     except OSError as error:
@@ -75,14 +77,14 @@ def _connect(owner: int, connect: Callable[[Socket], None]) -> Socket:
     return sock
 
 
-def _listen(directory: Path, as_file: bool) -> Socket:
+def _listen(directory: os.PathLike[str], as_file: bool) -> Socket:
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         sock.setblocking(False)
         if not (as_file and _bind_file(sock, directory)):
             if not _IS_LINUX:
                 raise OSError(errno.EAFNOSUPPORT, "only Linux has abstract sockets")
-            sock.bind(_abstract_address(directory.stat()))
+            sock.bind(_abstract_address(os.stat(directory)))
         sock.listen(BACKLOG)
     except BaseException:
         sock.close()
@@ -90,7 +92,7 @@ def _listen(directory: Path, as_file: bool) -> Socket:
     return sock
 
 
-def _bind_file(sock: Socket, directory: Path) -> bool:
+def _bind_file(sock: Socket, directory: os.PathLike[str]) -> bool:
     """Bind the socket file. Returns False if that fails and an abstract socket can take its place."""
     try:
         if _IS_LINUX:
@@ -100,13 +102,13 @@ def _bind_file(sock: Socket, directory: Path) -> bool:
         if not _IS_LINUX:
             raise
         return False  # The disk is full, or the file system has no sockets.
-    os.chmod(directory / SOCKET_FILE, SOCKET_MODE)  # No peer can connect before `listen`.
+    os.chmod(Path(directory, SOCKET_FILE), SOCKET_MODE)  # No peer can connect before `listen`.
     return True
 
 
-def _with_file_address(directory: Path, use: Callable[[bytes], None]) -> None:
+def _with_file_address(directory: os.PathLike[str], use: Callable[[bytes], None]) -> None:
     """Call `use` with an address of the socket file. On Linux, a descriptor of the directory shortens a long path."""
-    address = os.fsencode(directory / SOCKET_FILE)
+    address = os.fsencode(Path(directory, SOCKET_FILE))
     if len(address) <= SOCKET_PATH_BYTES_MAX or not _IS_LINUX:
         use(address)
         return
@@ -121,10 +123,10 @@ def _abstract_address(directory: os.stat_result) -> bytes:
     return b"\x00argosy/%d/%d" % (directory.st_dev, directory.st_ino)
 
 
-def _remove_socket_file(directory: Path) -> None:
+def _remove_socket_file(directory: os.PathLike[str]) -> None:
     with suppress(OSError):
-        if stat.S_ISSOCK((directory / SOCKET_FILE).lstat().st_mode):
-            (directory / SOCKET_FILE).unlink()
+        if stat.S_ISSOCK(Path(directory, SOCKET_FILE).lstat().st_mode):
+            Path(directory, SOCKET_FILE).unlink()
 
 
 def _is_trusted(sock: Socket, owner: int) -> bool:

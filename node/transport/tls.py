@@ -7,6 +7,7 @@ are not compared with addresses. The common name of a client certificate is its 
 
 import logging
 import ssl
+import sys
 from collections.abc import Iterable
 from contextlib import suppress
 from os import PathLike
@@ -160,13 +161,39 @@ class TlsPipe:
     2. The caller must transmit `outgoing()` after every `receive` and `send`.
     """
 
-    __slots__ = ("_incoming", "_outgoing", "_ssl_object", "established")
+    __slots__ = ("_incoming", "_outgoing", "_ssl_object", "_trusted_by", "established")
 
     def __init__(self, context: ssl.SSLContext, server_side: bool) -> None:
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         self._ssl_object = context.wrap_bio(self._incoming, self._outgoing, server_side=server_side)
+        self._trusted_by = context
         self.established = False
+
+    def is_trusted_by(self, context: ssl.SSLContext) -> bool:
+        """Return whether `context`, the current one, still has the authorities that vouched for the peer.
+
+        An unfinished handshake could yet rest on any of the authorities with which it began.
+        """
+        if context is self._trusted_by:
+            return True
+        authorities = set(context.get_ca_certs(binary_form=True))
+        removed = set(self._trusted_by.get_ca_certs(binary_form=True)) - authorities
+        if not self.established:
+            return not removed
+        if self.peer_certificate() is not None:
+            chain = self._verified_chain()
+            if authorities.isdisjoint(chain) or not removed.isdisjoint(chain):
+                return False
+        self._trusted_by = context
+        return True
+
+    def _verified_chain(self) -> list[bytes]:
+        """Return the peer's certificate and those of its authorities, in DER. A resumed session has none."""
+        if sys.version_info >= (3, 13):
+            return self._ssl_object.get_verified_chain()
+        chain = vars(self._ssl_object)["_sslobj"].get_verified_chain()  # Python 3.13 made this method public.
+        return [ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in chain or ()]
 
     def receive(self, received: bytes | memoryview) -> bytes:
         """Return the plaintext that these bytes complete. Raises `Malformed` for invalid TLS or a bad certificate."""

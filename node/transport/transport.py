@@ -14,7 +14,7 @@ decides when to dial again.
 from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
+from os import PathLike
 from typing import TYPE_CHECKING, Any, Final
 
 from argosy.node.base.codec import encode
@@ -33,7 +33,7 @@ from argosy.node.protocol.events import (
 )
 from argosy.node.protocol.messages import OVERLOADED
 from argosy.node.transport.address import is_ip_literal
-from argosy.node.transport.connection import Connection
+from argosy.node.transport.connection import TRUST_CHECK_SECONDS, Connection, distrusted
 from argosy.node.transport.descriptor_limits import descriptor_budget
 from argosy.node.transport.frame import encode_frame, encode_frames
 from argosy.node.transport.handshake import (
@@ -86,6 +86,7 @@ class Transport:
     6. Clients and incoming handshakes never take the descriptors that are reserved for the node
        (node/transport/descriptor_limits.py).
     7. With an `input_budget`, a client's incomplete message that does not fit waits, or is skipped and rejected.
+    8. A connection is not used for longer than TRUST_CHECK_SECONDS after the removal of its peer's authority.
     """
 
     def __init__(
@@ -123,6 +124,7 @@ class Transport:
         self._local_listener: Listener | None = None
         self._listeners: list[Listener] = []  # Those of the two that exist.
         self._now = 0.0
+        self._trust_check_at = 0.0
         self.large_frame_at = float("-inf")  # The last time at which a large frame was being sent or received.
         self.last_error = ""
         self.input_budget: InputBudget | None = None
@@ -150,6 +152,8 @@ class Transport:
     def poll(self, now: float, timeout: float = 0.0) -> list[Any]:
         """Return the pending events, waiting up to `timeout` if there are none. `now` is the node's clock."""
         self._now = now
+        if self.tls is not None and now >= self._trust_check_at:
+            self._drop_distrusted(self.tls)
         for conn, mask in self._poller.select(0.0 if self._events or self._resolved else timeout):
             if type(conn) is not Connection:
                 conn()
@@ -211,7 +215,7 @@ class Transport:
         self._listeners.append(self._listener)
         return self._listener.address
 
-    def listen_local(self, directory: Path, as_file: bool) -> None:
+    def listen_local(self, directory: PathLike[str], as_file: bool) -> None:
         """Listen on the Unix socket of a locked data directory (node/transport/local_socket.py). Raises `OSError`.
 
         Its peers use no TLS, and have only the rights of a client.
@@ -266,7 +270,7 @@ class Transport:
             self._resolve(address, resolved)
         return conn.conn_id
 
-    def dial_local(self, node: int, directory: Path, now: float) -> None:
+    def dial_local(self, node: int, directory: PathLike[str], now: float) -> None:
         """Connect to the node of a data directory through its Unix socket. The events are those of `dial`."""
         assert self.tls is None, "the socket of a data directory has no TLS"
         self._now = now
@@ -536,6 +540,8 @@ class Transport:
     def flush(self, now: float) -> None:
         """Write the buffered frames as far as the kernel accepts them. Later polls write the rest."""
         self._now, dirty, self._dirty = now, self._dirty, {}
+        if self.tls is not None and now >= self._trust_check_at:  # An idle client sends before it polls.
+            self._drop_distrusted(self.tls)
         for conn in dirty:
             # A connection that became full may need other events.
             if conn.socket is not None and (not conn.write_events or conn.is_full()):
@@ -574,6 +580,11 @@ class Transport:
             self._events.append(SendBacklog(conn.conn_id, size, conn.last_sent_at))
 
     # -- closing -----------------------------------------------------------------------------------------------------
+
+    def _drop_distrusted(self, contexts: "TlsContexts") -> None:
+        self._trust_check_at = self._now + TRUST_CHECK_SECONDS
+        for conn in distrusted(self._connections.values(), contexts):
+            self._drop(conn, "the authority of the peer's certificate was removed from ca.crt")
 
     def _drop(self, conn: Connection, reason: str) -> None:
         """Close a connection and report it. A failed dial continues with its next endpoint, if it has one."""

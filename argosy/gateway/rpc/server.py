@@ -6,6 +6,7 @@ therefore wakes no task of its own, unless its client reads slowly.
 
 import logging
 import socket
+import ssl
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
@@ -23,6 +24,7 @@ from argosy.gateway.rpc.h2_state import PREFACE
 from argosy.gateway.rpc.http1 import Http1Connection
 from argosy.gateway.rpc.http2 import Http2Connection, StreamCount
 from argosy.node.base.permissions import NODE_CERTIFICATE
+from argosy.node.transport.connection import TRUST_CHECK_SECONDS
 from argosy.node.transport.tls import TlsPipe
 
 ALPN_PROTOCOLS: Final = ["h2", "http/1.1"]
@@ -70,6 +72,11 @@ class _Client:
                 self.connection = None
                 self._set_reading(False)
                 connection.close()
+
+    def close_if_distrusted(self, context: ssl.SSLContext) -> None:
+        """End the connection if the current TLS context lacks the authority of the client's certificate."""
+        if self._channel.tls is not None and not self._channel.tls.is_trusted_by(context):
+            self._fail(Disconnected())
 
     def _peer(self) -> Peer:
         host, tls = self._channel.host, self._channel.tls
@@ -161,6 +168,14 @@ class _Server:
             for client in clients:
                 client.flush()
 
+    async def close_distrusted(self) -> None:
+        """Close the connections whose authorities are removed from `ca.crt`, until cancelled."""
+        while self._certificate is not None:
+            await trio.sleep(TRUST_CHECK_SECONDS)
+            context = self._certificate.context()
+            for client in self._clients:
+                client.close_if_distrusted(context)
+
     async def serve_connection(
         self, accepted: socket.socket, host: str, count_connections: Callable[[int], None]
     ) -> None:
@@ -205,6 +220,7 @@ async def serve_rpc(
     listener.setblocking(False)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(server.flush)
+        nursery.start_soon(server.close_distrusted)
         while True:
             await trio.lowlevel.wait_readable(listener)
             if (accepted := await accept(listener)) is not None:

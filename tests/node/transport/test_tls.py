@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from argosy.node.base.errors import AddressError, Malformed, NodeError
 from argosy.node.protocol.events import Connected, Disconnected, Frame, FrameKind
 from argosy.node.transport.certificates import create_ca, create_certificate, read_certificates
+from argosy.node.transport.connection import TRUST_CHECK_SECONDS
 from argosy.node.transport.frame import encode_frame
 from argosy.node.transport.handshake import encode_hello
 from argosy.node.transport.tls import READ_BYTES_MAX, TlsContexts, TlsPipe
@@ -264,6 +265,42 @@ def test_authority_can_be_rotated_while_both_are_trusted(
     endpoints[0].transport.dial(2, endpoints[1].listen(), network.now)
     network.run_until(lambda: endpoints[0].events)
     assert endpoints[0].connections(), endpoints[0].transport.last_error
+
+
+@pytest.mark.parametrize("outbound", [False, True])
+def test_removing_an_authority_closes_only_its_connections(
+    network: LoopbackNetwork, certs: Path, tmp_path: Path, outbound: bool
+) -> None:
+    endpoints = []
+    for number, name in enumerate(("ours", "ours", "theirs"), 1):
+        create_certificate(certs / f"{name}-authority", tmp_path / str(number))
+        trust(tmp_path / str(number), certs / "ours", certs / "theirs")
+        endpoints.append(network.add_endpoint(node_hello(number), TlsContexts(tmp_path / str(number))))
+    node, *peers = endpoints
+    address = node.listen()
+    for peer in peers:
+        if outbound:
+            node.transport.dial(peer.hello.node, peer.listen(), network.now)
+        else:
+            peer.transport.dial(1, address, network.now)
+    network.run_until(lambda: len(node.connections()) == 2 and all(peer.connections() for peer in peers))
+    trust(tmp_path / "1", certs / "ours")
+    network.now += TRUST_CHECK_SECONDS
+    for conn_id in node.connections():
+        node.transport.send(conn_id, FrameKind.RAFT, (raft_row(b"secret"),))
+    network.run_until(lambda: peers[0].events_of(Frame) and not peers[1].connections())
+    assert list(node.connections().values()) == [2]
+    assert not peers[1].events_of(Frame)
+    assert "removed from ca.crt" in node.transport.last_error
+
+
+def test_unfinished_handshake_survives_only_added_authorities(certs: Path, tmp_path: Path) -> None:
+    create_certificate(certs / "ours-authority", tmp_path)
+    pipe = TlsContexts(tmp_path).new_pipe(server_side=True)
+    trust(tmp_path, certs / "ours", certs / "theirs")
+    assert pipe.is_trusted_by(TlsContexts(tmp_path).server_context)
+    trust(tmp_path, certs / "theirs")
+    assert not pipe.is_trusted_by(TlsContexts(tmp_path).server_context)
 
 
 def test_unwritable_certificate_path_is_reported(certs: Path) -> None:

@@ -65,6 +65,13 @@ class Dispatchable:
     # request that has gained a field overrides this with a property, which is higher if the field is set.
     since: ClassVar[int] = 1
 
+    def known_since(self) -> int:
+        """Return the cluster version that a node must support to decode this request with the fields that are set.
+
+        A request overrides this if it may be served before the whole cluster has that version (rule UP7).
+        """
+        return self.since
+
     def key_access(self) -> KeyAccess | None:
         """Return all that a request with the permission "keys" reads and writes. With None, it needs an admin."""
         return None

@@ -10,7 +10,7 @@ from enum import IntEnum
 from typing import Any, NamedTuple
 
 from argosy.node.base.codec import FastStruct
-from argosy.node.protocol.versions import WIRE_VERSIONS, VersionRange
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, WIRE_VERSIONS, VersionRange
 from argosy.node.raft.messages import Entry
 
 
@@ -50,7 +50,7 @@ class Hello:
 
     `routes` has the placement driver's members as the sender last knew them, as (node, address) pairs. `expected_node`
     is the node that the dialer wants to reach, or at most 0 for any node. `wire_versions` are those that the sender
-    supports.
+    supports, and `highest_version` is its highest cluster version, or 0 for releases up to 0.5.0.
     """
 
     role: int
@@ -61,6 +61,7 @@ class Hello:
     routes: tuple[tuple[int, str], ...]
     expected_node: int = 0
     wire_versions: VersionRange = WIRE_VERSIONS
+    highest_version: int = CLUSTER_VERSIONS.highest
 
 
 # -- events ------------------------------------------------------------------------------------------------------

@@ -145,12 +145,6 @@ class VersionGate:
         self.version, self.promised = version, promised
         return True
 
-    def refusal_to_send(self, message: Dispatchable) -> Unsupported | None:
-        """Return the reply to an oversized request if its target may run an earlier release, and otherwise None."""
-        if self.promised >= self.sizes_version or not (part := self.oversized_part(message)):
-            return None
-        return Unsupported(f"{part} needs cluster version {self.sizes_version}; {FINALIZE_ADVICE}")
-
     def refusal(self, message: Dispatchable) -> Message | None:
         """Return the reply to a request that the cluster version does not allow, or None.
 

@@ -13,7 +13,9 @@ from argosy.node.base.config import DIAL_SLOW_SECONDS, FRAME_BYTES_MAX, MESSAGE_
 from argosy.node.protocol.events import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Effects, FrameKind
 from argosy.node.protocol.messages import OVERLOADED, Refused
 from argosy.node.protocol.raft_codec import RaftRow
+from argosy.node.protocol.versions import VersionGate
 from argosy.node.raftstore.proxy import wrap_for_proxy
+from argosy.node.raftstore.send_gate import SendGate, Withheld
 from argosy.node.replica.context import PeerConnections
 from argosy.node.transport.heartbeat import ALIVE, FailureDetector
 from argosy.node.transport.redial import RedialBackoff
@@ -35,10 +37,18 @@ class Outbox(PeerConnections):
     3. Requests for a node go through a third node while the direct connection is lost or suspect
        (node/transport/heartbeat.py), and once a dial has taken DIAL_SLOW_SECONDS. The third node may still be connected
        to it.
+    4. A request that its receiver may not know goes to `on_withheld` instead (rule UP7).
     """
 
-    def __init__(self, lookup_address: Callable[[int], str | None], rng: Callable[[], float] = float) -> None:
+    def __init__(
+        self,
+        lookup_address: Callable[[int], str | None],
+        rng: Callable[[], float] = float,
+        versions: VersionGate | None = None,
+    ) -> None:
         super().__init__()
+        self.gate = SendGate(versions or VersionGate())
+        self.on_withheld: Callable[[Withheld], None] = lambda withheld: None
         self._lookup_address = lookup_address
         self.node_by_connection: dict[int, int] = {}
         self._replies: dict[int, list[tuple[int, bytes]]] = {}  # By connection. The next three are by node.
@@ -113,6 +123,7 @@ class Outbox(PeerConnections):
             node = self.node_by_connection.pop(conn_id, 0)
             self._replies.pop(conn_id, None)
             self.unfragmented.discard(conn_id)
+            self.gate.older.pop(conn_id, None)
             self.detector.clear(conn_id)
             if self.connection_by_node.get(node) == conn_id:
                 del self.connection_by_node[node]
@@ -263,6 +274,10 @@ class Outbox(PeerConnections):
     def _drain_rows(self, kind: int, rows: dict[int, list[Any]], effects: Effects, now: float) -> None:
         for node in rows:
             conn_id = self.connection_by_node[node]
-            effects.sends.append((conn_id, kind, tuple(rows[node])))
-            self.detector.watch(conn_id, now)
+            payload = rows[node]
+            if kind == REQUESTS and conn_id in self.gate.older:
+                payload = self.gate.filter(conn_id, payload, self.on_withheld)
+            if payload:
+                effects.sends.append((conn_id, kind, tuple(payload)))
+                self.detector.watch(conn_id, now)
         rows.clear()

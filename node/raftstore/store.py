@@ -52,6 +52,7 @@ from argosy.node.raftstore.local_reads import LOCAL_CONNECTION, LocalReader
 from argosy.node.raftstore.outbox import OVERLOADED_BODY, Outbox
 from argosy.node.raftstore.page_waits import PageWaits
 from argosy.node.raftstore.scrub import Scrubber
+from argosy.node.raftstore.send_gate import Withheld
 from argosy.node.replica.context import OutgoingMessages, StoreContext
 from argosy.node.replica.leader_drain import drain_leaders_on_full_disk
 from argosy.node.replica.lifecycle import ReplicaManager
@@ -100,7 +101,8 @@ class Store(StoreContext):
         self.on_reply: Callable[[Request, object], None] | None = None
         # Describes the node's gateway processes that do not serve. Heartbeats report them to the placement driver.
         self.gateway_problems: Callable[[], tuple[str, ...]] = tuple
-        self.outbox = Outbox(hooks.routes.address, rng)
+        self.outbox = Outbox(hooks.routes.address, rng, hooks.versions)
+        self.outbox.on_withheld = self._on_withheld
         self.admission = RequestAdmission(settings.memory_scale)
         self.local_reader = LocalReader(self)
         self.coroutines = CoroutineRunner(self._send_request, self.local_reader.try_read)
@@ -170,6 +172,7 @@ class Store(StoreContext):
             identity.incarnation,
             identity.address,
             self.hooks.routes.pd_addresses(),
+            highest_version=self.hooks.versions.supported.highest,
         )
 
     def spawn(self, now: float, coroutine: Coro[Any], done: DoneCallback) -> bool:
@@ -353,6 +356,7 @@ class Store(StoreContext):
         if event.wire_version < FRAGMENTS_WIRE_VERSION:
             self.outbox.unfragmented.add(event.conn_id)
         if event.hello.role == PeerRole.NODE:
+            self.outbox.gate.on_connected(event)
             self.outbox.on_connected(event.hello.node, event.conn_id)
             self.hooks.routes.update_pd_nodes(event.hello.routes)
         elif event.user:
@@ -490,8 +494,6 @@ class Store(StoreContext):
                     self.now,
                 )
             )
-        elif (refusal := self.hooks.versions.refusal_to_send(instruction.message)) is not None:
-            self._resumptions.append((self.coroutines.on_reply, request_id, refusal))
         else:
             body = encode(instruction.message)
             self.coroutines.record_transfer(node, len(body))
@@ -499,6 +501,11 @@ class Store(StoreContext):
             self.outbox.send_request(
                 node, (request_id, instruction.group_id, instruction.range_version, body), self.now, direct
             )
+
+    def _on_withheld(self, withheld: Withheld) -> None:
+        """Answer a request that was not sent. Its sender retries if the cluster version may just have risen."""
+        refusal = self.hooks.versions.refusal(withheld.message) or withheld.refusal
+        self._resumptions.append((self.coroutines.on_reply, withheld.row[0], refusal))
 
     def send_raft(self, outgoing: Sequence[OutgoingMessages]) -> None:
         """Send the Raft messages of these replicas when this step ends."""

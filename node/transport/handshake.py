@@ -4,6 +4,8 @@ The dialer sends HELLO. The listener answers with WELCOME, or with REFUSED and a
 wire versions, and both use the highest that they share. Fields that a later release appends to a Hello are ignored.
 """
 
+from dataclasses import replace
+
 from argosy.node.protocol.events import FrameKind, Hello, PeerRole
 from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION, VersionRange
 
@@ -31,7 +33,7 @@ def decode_hello(payload: object) -> Hello | None:
             tuple(routes),
             int(expected_node),
             (int(lowest), int(highest)),
-            *_,
+            *later,
         ):
             pass
         case _:
@@ -42,7 +44,11 @@ def decode_hello(payload: object) -> Hello | None:
     wire_versions = VersionRange(lowest, highest)
     if not valid_routes or role not in (PeerRole.NODE, PeerRole.CLIENT) or not wire_versions.is_valid():
         return None
-    return Hello(role, cluster, node, incarnation, address, routes, expected_node, wire_versions)
+    hello = Hello(role, cluster, node, incarnation, address, routes, expected_node, wire_versions, highest_version=0)
+    match later:
+        case (int(highest_version), *_):
+            return replace(hello, highest_version=highest_version)
+    return hello
 
 
 def encode_hello(hello: Hello) -> tuple[object, ...]:
@@ -56,6 +62,7 @@ def encode_hello(hello: Hello) -> tuple[object, ...]:
         hello.routes,
         hello.expected_node,
         (hello.wire_versions.lowest, hello.wire_versions.highest),
+        hello.highest_version,
     )
 
 

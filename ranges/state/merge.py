@@ -16,6 +16,7 @@ from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StopGroup, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import SUMMARIES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -103,6 +104,10 @@ class CommitMerge(_MergeCommand, Message, frozen=True, tag=Tag.COMMIT_MERGE):
     size: int
     configuration_version: int
     summary: bytes = b""
+
+    def known_since(self) -> int:
+        """Return the version that has the fields which are set."""
+        return SUMMARIES_VERSION if self.summary else self.since
 
     def check(self) -> None:
         """Raise ValueError if the summary is malformed."""

@@ -12,6 +12,7 @@ from argosy.node.protocol.versions import (
     OPERATIONS_VERSION,
     PLANES_VERSION,
     SUMMARIES_VERSION,
+    WARMING_VERSION,
     VersionRange,
 )
 from argosy.ranges.base.descriptor import RangeDescriptor
@@ -19,6 +20,7 @@ from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.config import (
     JOIN_TOKEN_BYTES,
     LEADER_PREFERENCES_MAX,
+    LOCALITIES_DIGEST_VERSION,
     RANGES_PER_LOOKUP_MAX,
     REASON_CHARACTERS_MAX,
     RELAYED_TIMESTAMPS_MAX,
@@ -85,6 +87,10 @@ class GetRoutes(PdQuery, Message, frozen=True, tag=Tag.GET_ROUTES):
     count: int
     localities_digest: bytes = b""
     permission: ClassVar[Permission] = "user"
+
+    def known_since(self) -> int:
+        """Return the version that has the fields which are set."""
+        return LOCALITIES_DIGEST_VERSION if self.localities_digest else self.since
 
     def check(self) -> None:
         """Raise ValueError if the count is out of range."""
@@ -199,6 +205,12 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     versions: NodeVersions = FIRST_NODE_VERSIONS
     gateway_problems: tuple[str, ...] = ()
     is_warming: bool = False
+
+    def known_since(self) -> int:
+        """Return the version that has the fields which are set."""
+        if self.is_warming:
+            return WARMING_VERSION
+        return OPERATIONS_VERSION if self.gateway_problems else self.since
 
     def check(self) -> None:
         """Raise ValueError if a field exceeds its limit."""

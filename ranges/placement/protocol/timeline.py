@@ -60,6 +60,10 @@ class GetPastTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_PAST_TIMESTAMP
         """The cluster version that understands the query."""
         return SHARING_VERSION if self.below_ts else TIMELINE_VERSION
 
+    def known_since(self) -> int:
+        """Return the version that has the fields which are set."""
+        return self.since if self.time_of_day is None else SHARING_VERSION
+
     def check(self) -> None:
         """Raise ValueError if the age is out of range."""
         require(0 <= self.seconds < inf, "the age of a snapshot must be finite and not negative")

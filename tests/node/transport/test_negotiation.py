@@ -36,7 +36,8 @@ def test_without_a_shared_version_both_sides_learn_both_ranges(network):
 def test_hello_may_have_later_fields():
     payload = encode_hello(node_hello(1))
     assert decode_hello((*payload, "more", (1, 2))) == node_hello(1)
-    assert decode_hello((*payload[:-1], (2, 1))) is None
+    assert decode_hello(payload[:8]).highest_version == 0
+    assert decode_hello((*payload[:7], (2, 1))) is None
 
 
 def test_release_without_negotiation_is_refused():

@@ -7,6 +7,7 @@ from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Send
 from argosy.node.protocol.events import Connected, Hello, PeerRole
 from argosy.node.protocol.versions import VersionRange
+from argosy.node.raftstore import send_gate
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.base.keys import ETCD_SPACE, USER_SPACE, count_fitting, encode_key, key_weight
 from argosy.ranges.base.sizes import LONG_KEY, too_old
@@ -26,6 +27,7 @@ EARLIER = VersionRange(1, 5)
 def test_nodes_refuse_to_store_long_keys_and_large_values_below_version_6(monkeypatch):
     monkeypatch.setattr(simulation, "CLUSTER_VERSIONS", EARLIER)
     monkeypatch.setattr(wiring, "CLUSTER_VERSIONS", EARLIER)
+    monkeypatch.setattr(send_gate, "CLUSTER_VERSIONS", EARLIER)  # The client has the node's release.
     run = simulation.Simulation(1, nodes=1, faults=())
     run.cluster.nodes[0].supported_versions = EARLIER
     run.bootstrap()
@@ -84,6 +86,7 @@ def test_a_node_sends_no_oversized_request_while_a_peer_may_run_an_earlier_relea
     run.world.run(3.0)
 
     def proxied_read():
+        run.admin_client.client._gate.older.clear()
         return (yield Send(1, 0, 0, ProxyRequest(2, 1, 1, encode(ReadRequest((USER_SPACE + LONG,), 0))), 5.0))
 
     assert run._run_until_done("the read", 30.0, proxied_read()) == too_old(LONG_KEY)

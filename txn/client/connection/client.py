@@ -11,9 +11,9 @@ from typing import Any
 from argosy.node.base.codec import encode
 from argosy.node.base.config import DIAL_SLOW_SECONDS, LARGE_MESSAGE_BYTES, PD_GROUP_ID
 from argosy.node.base.coroutine import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
-from argosy.node.base.errors import Malformed
+from argosy.node.base.errors import Malformed, PermissionDenied, RequestRejected
 from argosy.node.base.pauses import PauseMeter
-from argosy.node.protocol.access import ActAs
+from argosy.node.protocol.access import Denied
 from argosy.node.protocol.events import (
     HEARTBEAT,
     REPLIES,
@@ -29,27 +29,30 @@ from argosy.node.protocol.events import (
     SendBacklog,
 )
 from argosy.node.protocol.messages import OVERLOADED, Busy, NotLeader
-from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION, decode_request
+from argosy.node.protocol.versions import PLANES_VERSION, VersionGate
 from argosy.node.raftstore.inbox import decode_replies
-from argosy.node.raftstore.proxy import ProxyRequest, RequestRow, wrap_for_proxy
+from argosy.node.raftstore.proxy import RequestRow, wrap_for_proxy
+from argosy.node.raftstore.send_gate import SendGate, Withheld
 from argosy.node.transport.frame import decode_payload
 from argosy.node.transport.heartbeat import HEARTBEAT_INTERVAL_SECONDS, RECEIVING, FailureDetector
 from argosy.node.transport.redial import REDIAL_SECONDS, RedialBackoff
-from argosy.ranges.base.config import LEGACY_KEY_BYTES_MAX
+from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.locality import NO_LOCALITY
-from argosy.ranges.base.sizes import oversized_in_request, too_old
+from argosy.ranges.base.sizes import oversized_in_request
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, TimestampsResponse
 from argosy.ranges.placement.protocol.outage import GetNodeRoutes
+from argosy.ranges.placement.protocol.upgrade import GetClusterVersion, UpgradeStatus
 from argosy.ranges.routing.range_cache import RangeCache
-from argosy.ranges.routing.router import Router
+from argosy.ranges.routing.router import PD_SILENT_REASON, Router
 from argosy.txn.client.connection.flow_control import SendWindows
 
 RELAY_REDIAL_SECONDS = 0.02  # A dial to a relay stays on this machine, and fails at once.
 DIAL_TIMEOUT_SECONDS = 5.0  # A dial that takes longer is repeated.
 SEED_TIMEOUT_SECONDS = 1.0  # If a seed has not answered after this long, the next seed is dialed too.
 PD_REFRESH_SECONDS = 10.0  # how often an active client refreshes the placement driver's addresses
+VERSION_TIMEOUT_SECONDS = 2.0  # the longest wait of a request for the cluster version
 WAITING_REQUESTS_MAX = 10_000  # per node that is being dialed
 SEED_NODE = 0  # the node id for a dial to a seed address, which accepts any node
 # The number of unanswered timestamp batches to remember. Beyond it, the oldest batch is forgotten.
@@ -73,12 +76,13 @@ class Client:
     5. Requests are proxied through another node while the connection to their target is lost or suspect
        (`node/transport/heartbeat.py`), or once a dial has taken DIAL_SLOW_SECONDS.
     6. A seed that answers may know only nodes that are gone. In that case each of the other seeds is dialed once too.
-    7. Requests pass through a send window (`txn/client/connection/flow_control.py`), except timestamp and route
-       requests, on which other requests depend.
+    7. Requests pass through a send window (`txn/client/connection/flow_control.py`), except those for timestamps,
+       routes and the cluster version, on which other requests depend.
     8. With `via_relay`, the only seed is the client's relay, which proxies the requests for all other nodes. Such a
        client never dials another address, and so needs no certificate.
     9. Requests to a node that has repeatedly been slow to answer heartbeats get longer timeouts.
     10. The client is in `locality`. If its owner sets none, it is where the first node that it ever reached is.
+    11. A request leaves only if its node is known to understand it (rule UP7).
     """
 
     def __init__(
@@ -101,7 +105,10 @@ class Client:
         self._seed_dials = 0  # the number of dials to seeds in progress
         self._connection_by_node: dict[int, int] = {}
         self._node_by_connection: dict[int, int] = {}
-        self._old_connections: set[int] = set()  # to nodes of a release with the earlier size limits
+        versions = VersionGate()
+        versions.sizes_version = SIZES_VERSION
+        versions.oversized_part = oversized_in_request
+        self._gate = SendGate(versions)
         self._outgoing: dict[int, list[RequestRow]] = {}
         self._awaiting_connection: dict[int, list[RequestRow]] = {}
         self._next_dial_at: dict[int, float] = {}
@@ -197,10 +204,7 @@ class Client:
                 self._on_disconnected(event)
         self._run_timers(now, effects)
         while (
-            self._starting
-            or self._unsent
-            or self._timestamp_waiters
-            or (self._old_connections and self._refuse_oversized())
+            self._starting or self._unsent or self._timestamp_waiters or (self._gate.older and self._withhold_unknown())
         ):
             starting, self._starting = self._starting, []
             for coroutine, done in starting:
@@ -233,17 +237,48 @@ class Client:
             self._pd_refresh_at = now + PD_REFRESH_SECONDS
             self._starting.append((self.router.refresh_pd_nodes(), None))
 
-    def _refuse_oversized(self) -> bool:
-        """Answer the outgoing requests that their nodes are too old for. Returns whether there were any."""
-        refused: dict[int, str] = {}
-        for conn_id in self._old_connections.intersection(self._outgoing):
-            rows = self._outgoing.pop(conn_id)
-            refused.update({row[0]: part for row in rows if (part := _oversized_in_body(row[3]))})
-            if kept := [row for row in rows if row[0] not in refused]:
-                self._outgoing[conn_id] = kept
-        for request_id in sorted(refused):
-            self._on_reply(request_id, too_old(refused[request_id]))
-        return bool(refused)
+    def _withhold_unknown(self) -> bool:
+        """Take the requests that their nodes may not know out of `_outgoing`. Returns whether there were any."""
+        for conn_id in sorted(self._gate.older.keys() & self._outgoing.keys()):
+            withheld: list[Withheld] = []
+            if allowed := self._gate.filter(conn_id, self._outgoing.pop(conn_id), withheld.append):
+                self._outgoing[conn_id] = allowed
+            if withheld:
+                self.start_task(self._send_or_refuse(conn_id, [each.row for each in withheld]))
+        return bool(self._starting)
+
+    def _send_or_refuse(self, conn_id: int, rows: list[RequestRow]) -> Coro[None]:
+        """Decide on withheld requests, by the current cluster version if their node has not announced its own."""
+        coroutines = self.coroutines
+        for row in rows:
+            coroutines.start_timeout(row[0], coroutines.now + VERSION_TIMEOUT_SECONDS)
+        failure = None if self._gate.older[conn_id] else (yield from self._learn_cluster_version())
+        for row in rows:
+            coroutines.start_timeout(row[0], coroutines.now)
+        if conn_id not in self._gate.older:
+            self._unsent += rows
+            return
+        withheld: list[Withheld] = []
+        for row in self._gate.filter(conn_id, rows, withheld.append):
+            if coroutines.is_abandoned(row[0]):
+                self._unsent.append(row)
+            else:
+                self._outgoing.setdefault(conn_id, []).append(row)
+        for each in withheld:
+            self._on_reply(each.row[0], failure or each.refusal)
+
+    def _learn_cluster_version(self) -> Coro[Busy | Denied | None]:
+        """Ask for the cluster version. If that fails, return the reply for the requests that depend on it."""
+        try:
+            reply = yield from self.router.call_pd(GetClusterVersion(), VERSION_TIMEOUT_SECONDS)
+        except PermissionDenied as denial:
+            return Denied(denial.user, str(denial))
+        except RequestRejected:
+            reply = None
+        if not isinstance(reply, UpgradeStatus):
+            return Busy(PD_SILENT_REASON)
+        self._gate.versions.version = max(self._gate.versions.version, reply.version)
+        return None
 
     def _send_outgoing(self, now: float, effects: Effects) -> None:
         for conn_id, rows in self._outgoing.items():
@@ -337,8 +372,9 @@ class Client:
         self._disconnected.discard(hello.node)
         self._dial_slow_at.pop(hello.node, None)
         self._node_by_connection[conn_id] = hello.node
-        if event.wire_version < FRAGMENTS_WIRE_VERSION:
-            self._old_connections.add(conn_id)
+        self._gate.on_connected(event)
+        if not hello.highest_version and self._gate.versions.version < PLANES_VERSION:
+            self.start_task(self._learn_cluster_version())  # It cannot be learned during an outage, which needs it.
         self._seed_dials, self._first_node = 0, self._first_node or hello.node
         if self._via_relay:
             self._relay_node = hello.node
@@ -357,7 +393,7 @@ class Client:
         self._dial_slow_at.pop(node, None)
         self._detector.clear(event.conn_id)
         self._pauses.pop(event.conn_id, None)
-        self._old_connections.discard(event.conn_id)
+        self._gate.older.pop(event.conn_id, None)
         if event.conn_id == -1:
             if node == SEED_NODE:
                 self._seed_dials = max(0, self._seed_dials - 1)
@@ -386,7 +422,7 @@ class Client:
     def _send(self, request_id: int, instruction: Send) -> None:
         if type(instruction.message) is GetTimestamps:
             self._timestamp_waiters.setdefault(instruction.node, []).append((request_id, instruction.message.count))
-        elif type(instruction.message) in (GetRoutes, GetNodeRoutes):
+        elif type(instruction.message) in (GetRoutes, GetNodeRoutes, GetClusterVersion):
             self._send_request(
                 instruction.node,
                 (request_id, instruction.group_id, instruction.range_version, encode(instruction.message)),
@@ -497,16 +533,6 @@ class Client:
             if node != SEED_NODE and node not in self._disconnected:
                 self._dial_slow_at[node] = now + DIAL_SLOW_SECONDS
             effects.dials.append((node, address))
-
-
-def _oversized_in_body(body: bytes) -> str:
-    """Return the part of an encoded request, or of the one that it wraps, that exceeds the earlier size limits."""
-    if 2 * len(body) <= LEGACY_KEY_BYTES_MAX:
-        return ""
-    message = decode_request(body)
-    if type(message) is ProxyRequest or type(message) is ActAs:
-        return _oversized_in_body(message.body)
-    return oversized_in_request(message)
 
 
 def _add_frames(effects: Effects, conn_id: int, rows: list[RequestRow]) -> None:

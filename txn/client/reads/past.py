@@ -3,11 +3,13 @@
 A time of day is looked up by the client's clock, as an age, and by the cluster's. The older result counts (rule O7).
 """
 
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
 
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.versions import SHARING_VERSION
 from argosy.ranges.placement.protocol.timeline import GetPastTimestamp, PastTimestamp
@@ -36,8 +38,9 @@ def open_snapshot(database: KvDatabase, at: PointInTime | None, staleness: Durat
     period = yield from _find_period(database, age)
     found = [_moment_in(period, wall_time, age)]
     if isinstance(at, datetime) and period.accepts_time_of_day:
-        period = yield from _ask(database, GetPastTimestamp(0.0, time_of_day=wall_time - age), database.timeout)
-        found.append(_moment_in(period, wall_time - age, 0.0))
+        with suppress(ClusterTooOld):  # The leader's answer says nothing about the release of the next one.
+            period = yield from _ask(database, GetPastTimestamp(0.0, time_of_day=wall_time - age), database.timeout)
+            found.append(_moment_in(period, wall_time - age, 0.0))
     oldest_ts = min(read_ts for read_ts, _ in found)
     used = max(time for read_ts, time in found if read_ts == oldest_ts)
     return Snapshot((yield from database.snapshot(oldest_ts)), used)

@@ -10,6 +10,7 @@ import pytest
 
 import argosy.testing
 from argosy.node.protocol.versions import VersionRange
+from argosy.node.raftstore import send_gate
 from argosy.ranges.placement.catalog import timeline
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.catalog.wall_clock import WatchedClock
@@ -396,7 +397,7 @@ def test_thinning_hides_no_short_step_back(monkeypatch):
 
 
 def test_the_clock_of_the_cluster_counts_before_an_upgrade_is_finalized(monkeypatch):
-    for module in (simulation, sim_cluster, wiring):
+    for module in (simulation, sim_cluster, wiring, send_gate):
         monkeypatch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, 13))
     with idle_cluster(1) as (cluster, machines):
         wanted = datetime.fromtimestamp(cluster.now - 1, UTC)

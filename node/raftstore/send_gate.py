@@ -1,0 +1,81 @@
+"""The check that every outgoing request of a client or a node passes (rule UP7).
+
+A monitored node of release 0.5.0 or earlier stops when it gets a request that it does not know or that is invalid. A
+sender must therefore never find out by trying.
+"""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from argosy.node.base.codec import Dispatchable, Message
+from argosy.node.base.errors import Malformed
+from argosy.node.protocol.access import ActAs
+from argosy.node.protocol.events import Connected
+from argosy.node.protocol.messages import Refused
+from argosy.node.protocol.versions import (
+    CLUSTER_VERSIONS,
+    FINALIZE_ADVICE,
+    FRAGMENTS_WIRE_VERSION,
+    POSTGRES_VERSION,
+    UnservableRequest,
+    Unsupported,
+    VersionGate,
+    decode_request,
+)
+from argosy.node.raftstore.proxy import ProxyRequest, RequestRow
+
+
+class Withheld(NamedTuple):
+    """A request that must not be sent. `message` is the request itself, or the one inside it that is the reason."""
+
+    row: RequestRow
+    message: Dispatchable
+    refusal: Message
+
+
+class SendGate:
+    """The knowledge of which requests the node at the other end of each connection understands.
+
+    A node knows the requests of the version in its handshake, and those of any version that its cluster has reached.
+    `older` holds that first version for each connection to an earlier release, or 0 if the node has announced none.
+    Only the requests on these connections need `filter`.
+    """
+
+    def __init__(self, versions: VersionGate) -> None:
+        self.versions = versions
+        self.older: dict[int, int] = {}
+
+    def on_connected(self, event: Connected) -> None:
+        """Note the release of a node."""
+        if event.wire_version < FRAGMENTS_WIRE_VERSION:  # Only release 0.2.0 has that wire version.
+            self.older[event.conn_id] = POSTGRES_VERSION
+        elif event.hello.highest_version < CLUSTER_VERSIONS.highest:
+            self.older[event.conn_id] = event.hello.highest_version
+
+    def filter(self, conn_id: int, rows: list[RequestRow], withhold: Callable[[Withheld], None]) -> list[RequestRow]:
+        """Return the requests that an older node is known to understand, and pass the others to `withhold`."""
+        known_version = max(self.older[conn_id], self.versions.version)
+        allowed = []
+        for row in rows:
+            withheld = self._check(row, row[3], known_version)
+            if withheld is None:
+                allowed.append(row)
+            else:
+                withhold(withheld)
+        return allowed
+
+    def _check(self, row: RequestRow, body: bytes, known_version: int) -> Withheld | None:
+        try:
+            message = decode_request(body)
+        except Malformed as error:
+            message = UnservableRequest(Refused(str(error)))
+        if isinstance(message, UnservableRequest):
+            return Withheld(row, message, message.refusal)
+        needed = message.known_since()
+        subject = type(message).__name__
+        if needed <= known_version < self.versions.sizes_version and (part := self.versions.oversized_part(message)):
+            needed = self.versions.sizes_version
+            subject = part
+        if needed > known_version:
+            return Withheld(row, message, Unsupported(f"{subject} needs cluster version {needed}; {FINALIZE_ADVICE}"))
+        return self._check(row, message.body, known_version) if isinstance(message, ProxyRequest | ActAs) else None

@@ -1,8 +1,8 @@
 """The answers to the monitoring queries, from the counters and the state of a node."""
 
+from collections.abc import Callable
 from typing import Any, Final
 
-from argosy.node.base.clock import Clock
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
 from argosy.node.protocol.messages import Done, Refused
@@ -25,9 +25,11 @@ _NOT_READY_STATES: Final = {"draining": "is drained", "leaving": "is being decom
 class Collector:
     """The meters of one node, which run from its creation on."""
 
-    def __init__(self, store: Store, sources: MetricSources, endpoint: MonitoringEndpoint) -> None:
+    def __init__(
+        self, store: Store, sources: MetricSources, endpoint: MonitoringEndpoint, now: Callable[[], float]
+    ) -> None:
         self._store, self._sources, self._endpoint = store, sources, endpoint
-        self._requests, self._fsyncs = RequestMeter(Clock().now), Histogram()
+        self._requests, self._fsyncs = RequestMeter(now), Histogram()
         self._catch_up = CatchUp(store)
         store.on_reply = self._requests.on_reply
         if isinstance(sources.log_store, LogStore):

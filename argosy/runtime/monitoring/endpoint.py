@@ -4,7 +4,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from argosy.node.base.clock import wall_time
+from argosy.node.base.clock import Clock, wall_time
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.ports import LogStorePort
 from argosy.node.protocol.state_machine import Request
@@ -64,12 +64,12 @@ class MonitoringEndpoint:
             tuple((each.group_id, each.mvcc.statistics.summary()) for each in led_ranges(self._store()))
         )
 
-    def start(self) -> "Collector":
-        """Start counting and timing requests, unless that has begun already."""
+    def start(self, now: Callable[[], float] | None = None) -> "Collector":
+        """Start counting and timing requests, unless that has begun already. `now` replaces the real clock."""
         if self._collector is None:
             from argosy.runtime.monitoring import collector
 
-            self._collector = collector.Collector(self._store(), self._sources, self)
+            self._collector = collector.Collector(self._store(), self._sources, self, now or Clock().now)
         return self._collector
 
     def __call__(self, request: Request) -> Coro[Any]:

@@ -7,8 +7,9 @@ SAMPLE_STRIDE, which then stands for that many.
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
+from argosy.node.base.codec import Dispatchable, Message
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.placement.protocol.requests import PdRequest, PdService
@@ -76,7 +77,7 @@ class _ClassMeter:
 
     __slots__ = ("countdown", "kind", "replies", "sampled_at", "stride")
 
-    def __init__(self, request_class: Any) -> None:
+    def __init__(self, request_class: type[Dispatchable]) -> None:
         self.kind = KINDS.get(_tag(request_class)) or _KIND_BY_PERMISSION.get(request_class.permission, "other")
         self.replies: defaultdict[type, int] = defaultdict(int)
         self.countdown = self.stride = 1
@@ -133,6 +134,7 @@ class RequestMeter:
         return {kind: histogram.buckets() for kind, histogram in self._latencies.items()}
 
 
-def _tag(message_class: Any) -> int:
-    tag: int = message_class.__struct_config__.tag
-    return tag
+def _tag(message_class: type) -> int:
+    """Return the tag of a class, or 0 for the stand-in of a request that is unknown or invalid."""
+    tag = message_class.__struct_config__.tag if issubclass(message_class, Message) else None
+    return tag if isinstance(tag, int) else 0

@@ -25,6 +25,7 @@ from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.messages import SetLeaderPreferences
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, RelayLimits
 from argosy.runtime.addresses import SavedAddresses
+from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.runtime.wiring import bootstrap_data, build_store
 from argosy.testing.checkers.history import Violation
 from argosy.testing.faults.admin import AdminOperations
@@ -424,6 +425,7 @@ class Simulation:
             versions=VersionGate(node.supported_versions, *node.saved_versions, node.save_versions),
             relay_limits=self.relay_limits,
         )
+        monitoring_of(store).start(lambda: store.now)
         if self._watch_checker is not None:
             self._watch_checker.attach(store)
             TurnChecker(store).attach()

@@ -15,6 +15,7 @@ from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.placement.protocol.messages import SetPdVoters
 from argosy.ranges.placement.protocol.outage import GetNodeReport, NodeReport
 from argosy.runtime import wiring
+from argosy.runtime.monitoring.messages import GetNodeMetrics
 from argosy.testing.runner import simulation
 from argosy.testing.sim.cluster import SimNode
 from argosy.txn.requests.get import GetRequest
@@ -78,3 +79,12 @@ def test_open_connection_follows_a_rise_of_the_cluster_version(mixed):
     first.restart()
     assert mixed.world.run(30.0, lambda: all(node.saved_versions[0] == 14 for node in others))
     assert reply_types(mixed, 2, GetNodeReport()) == {NodeReport}
+
+
+def test_monitored_node_refuses_and_counts_an_invalid_request(mixed):
+    def send(message):
+        return (yield Send(3, 0, 0, message, 5.0))
+
+    mixed.admin_client.client._gate.older.clear()
+    assert type(execute(mixed, send(GetRequest(())))) is Refused
+    assert ("other", "error", 1) in execute(mixed, send(GetNodeMetrics(True))).requests

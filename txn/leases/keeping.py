@@ -44,10 +44,7 @@ def put_keeping(database: KvDatabase, key: bytes, value: bytes, if_new: Lifetime
     expected = None if if_version is None else check_version(if_version)
 
     def put(transaction: KvTransaction) -> Coro[KvTransaction]:
-        current, version = yield from transaction.get_versioned(key)
-        if expected not in (None, version):
-            raise VersionMismatch(current, version)
-        yield from _replace(transaction, key, lambda _: value, if_new)
+        yield from _replace(transaction, key, lambda _: value, if_new, expected)
         return transaction
 
     return (yield from database.run(put)).timestamp
@@ -67,12 +64,20 @@ def add_keeping(database: KvDatabase, key: bytes, amount: object, if_new: Lifeti
 
 
 def _replace(
-    transaction: KvTransaction, key: bytes, change: Callable[[bytes | None], bytes], if_new: Lifetime
+    transaction: KvTransaction,
+    key: bytes,
+    change: Callable[[bytes | None], bytes],
+    if_new: Lifetime,
+    if_version: int | None = None,
 ) -> Coro[bytes]:
     """Write and return the changed value. A key that only awaits the cleanup of its lease counts as missing."""
     current, version = yield from transaction.get_versioned(key)
+    if if_version not in (None, version):
+        raise VersionMismatch(current, version)
     lease_id = 0 if current is None else (yield from _find_lease(transaction, key, version))
     if lease_id and not (yield from is_lease_live(transaction, lease_id)):
+        if if_version:
+            raise VersionMismatch(None, 0)
         current = None
     value = change(current)
     lifetime = if_new if current is None else Lifetime(lease_id)

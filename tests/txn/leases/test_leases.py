@@ -295,6 +295,18 @@ def test_a_put_keeps_the_lease_of_the_last_write(cluster, db, run, client, monke
     assert list(db.scan()) == [(b"a", b"still")]
 
 
+def test_a_compare_and_set_does_not_revive_a_key_that_awaits_its_cleanup(cluster, db, run):
+    lease_id = db.lease(600).id
+    version = db.put("a", "1", lease=lease_id)
+    _, record_version = run(db._core.with_keyspace(COORDINATION_SPACE).get_versioned(record_key(lease_id)))
+    run(db.router.call(record_range_key(lease_id), ExpireLeases((lease_id,), (record_version,), True), 5.0))
+    assert db.get_versioned("a") == (b"1", version)
+    with pytest.raises(argosy.VersionMismatch, match="does not exist"):
+        db.put("a", "2", keep_ttl=True, if_version=version)
+    cluster.run_for(3)
+    assert db.get("a") is None
+
+
 def test_a_chosen_id_can_be_used_again_after_its_lease(db, run, client):
     lease_id = (1 << 64) - 1
     run(client.grant(5, False, lease_id))

@@ -307,6 +307,7 @@ class StoreDeadlines(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.STOR
     lease_ids: tuple[int, ...]
     since: ClassVar[int] = DEADLINES_VERSION
     allowed_when_disk_full: ClassVar[bool] = True  # Each lease has at most one small row.
+    needs_low_water_mark: ClassVar[bool] = False  # It chooses no timestamp, so it works without the placement driver.
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Read the deadlines and hold back the keep-alives in one step."""
@@ -361,6 +362,7 @@ class ResumeLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.RESUME
     lease_ids: tuple[int, ...]
     since: ClassVar[int] = 3
     allowed_when_disk_full: ClassVar[bool] = True  # It adds no row.
+    needs_low_water_mark: ClassVar[bool] = False  # It chooses no timestamp, so it works without the placement driver.
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal:
         """Propose the command."""

@@ -7,6 +7,7 @@ import argosy.testing
 from argosy.bench.scenarios.planes.outages import move_range_apart
 from argosy.cli.support.outage_status import fetch_outage_status
 from argosy.node.base.coroutine import Gather
+from argosy.testing.runner.simulation import SimClient
 from tests.simulator.outage_scenarios import SCENARIOS, OutageCluster, outcome_of
 from tests.simulator.zone_scenarios import KEYS
 
@@ -46,6 +47,71 @@ def test_only_work_without_new_timestamps_continues():
             cluster.crash(cluster.leader("a"))
             cluster.run_for(12)
             assert (snapshot["a"], lock.held) == (b"old", True)
+            for node in members:
+                cluster.restart(node)
+            cluster.run_for(12)
+            db["b"] = "new"
+            assert (next(watch).changes[0].value, db.get("expiring"), lock.held) == (b"new", None, True)
+
+
+def test_each_row_of_the_table_holds_after_a_failover_inside_the_outage():
+    def read_snapshot(**options):
+        with db.snapshot(**options) as new:
+            return new["a"]
+
+    def run_in_new_client(operation):
+        client = SimClient(ready.world, f"new{cluster.now}", [ready.cluster.nodes[cluster.leader("a") - 1].address])
+        results = []
+        client.spawn(outcome_of(operation(client.open_core())), results.append)
+        assert ready.advance(60.0, lambda: bool(results))
+        return results[0]
+
+    with argosy.testing.cluster(nodes=6, seed=1) as cluster:
+        db, ready = cluster.database, cluster._ready_cluster
+        db.runner.run(move_range_apart(db._core, set(cluster.nodes)))
+        version = db.put("a", "old")
+        cluster.run_for(11)
+        db.put("expiring", "", ttl=5)
+        members = list(db.router.range_cache.pd_nodes)[:2]
+        transaction = db._core.begin()
+        transaction.put(b"c", db.runner.run(transaction.get(b"a")))
+        # A lease of 30 s has a checkpoint from its grant on, which the new leader must erase to renew it.
+        with db.lock("lock", lease=db.lease(30)) as lock, db.watch(prefix="b") as watch, db.snapshot() as snapshot:
+            db["b"] = "old"
+            assert snapshot["a"] == next(watch).changes[0].value == b"old"
+            for node in members:
+                cluster.crash(node)
+            cluster.run_for(3)
+            for _ in range(2):
+                cluster.crash(leader := cluster.leader("a"))
+                cluster.run_for(5)
+                assert cluster.leader("a") not in (None, leader)
+                cluster.restart(leader)
+                cluster.run_for(5)
+            assert db.get("a") == snapshot["a"] == read_snapshot(staleness=60) == b"old"
+            assert (db.get_versioned("a"), db.get_many(["a", "expiring"])) == ((b"old", version), [b"old", b""])
+            assert db.runner.run(transaction.get(b"expiring")) == b""
+            assert run_in_new_client(lambda core: core.get(b"a")) == b"old"
+            status = run_in_new_client(lambda core: fetch_outage_status(core.router, 10.0)).to_json()
+            assert (status["silent"], status["leaderless"]) == (sorted(members), 0)
+            with pytest.raises((argosy.Unavailable, argosy.OutcomeUnknown)):
+                db.runner.run(transaction.commit())
+            stopped = (
+                lambda: list(db.scan("a", "b")),
+                lambda: db.put("a", "new"),
+                read_snapshot,
+                lambda: read_snapshot(staleness=20),
+                lambda: db.lease(5),
+                db.lock("other").try_acquire,
+                lambda: db.watch(prefix="c").next_batch(1),
+                watch.sync,
+                lambda: cluster.split("m"),
+                db.nodes,
+            )
+            for operation in stopped:
+                with pytest.raises(argosy.Unavailable):
+                    operation()
+                assert lock.held
             for node in members:
                 cluster.restart(node)
             cluster.run_for(12)

@@ -398,6 +398,7 @@ INPUT_HANDLERS: dict[type, Callable[[Raft, Any], str | None]] = {
     m.Compact: Raft.on_compact,
     m.Unquiesce: quiescence.on_unquiesce,
     m.Campaign: candidate.on_campaign,
+    m.Resign: leader.on_resign,
 }
 
 MESSAGE_HANDLERS: dict[type, Callable[[Raft, int, Any], None]] = {

@@ -34,6 +34,7 @@ from argosy.node.raft.messages import (
     Propose,
     RaftMessage,
     ReadIndex,
+    Resign,
     SnapshotOffer,
     SnapshotSent,
     SteppedDown,
@@ -76,6 +77,12 @@ def step_down(raft: "Raft", has_successor: bool = False) -> None:
             raft.send(progress.member.replica_id, SteppedDown(raft.term))
     raft.leader_state, raft.leader = None, 0
     raft.become_follower()
+
+
+def on_resign(raft: "Raft", _: Resign) -> None:
+    """Step down, if this replica leads."""
+    if raft.leader_state is not None:
+        step_down(raft)
 
 
 def on_persisted(raft: "Raft", leader: LeaderState) -> None:

@@ -333,6 +333,11 @@ class Campaign:
 
 
 @dataclass(frozen=True, slots=True)
+class Resign:
+    """A request that the leader step down, so that its followers hold an election at once."""
+
+
+@dataclass(frozen=True, slots=True)
 class Checkpoint:
     """A request to append an entry at which every replica computes a digest of its rows.
 
@@ -342,7 +347,7 @@ class Checkpoint:
 
 RaftInput = (
     Tick | Propose | ChangeMembership | ReadIndex | TransferLeadership | SupportGranted | SupportWithdrawn
-    | SnapshotSent | SnapshotApplied | SnapshotRejected | Compact | Unquiesce | Campaign | Checkpoint
+    | SnapshotSent | SnapshotApplied | SnapshotRejected | Compact | Unquiesce | Campaign | Resign | Checkpoint
 )  # fmt: skip
 
 

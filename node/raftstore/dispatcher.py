@@ -22,6 +22,7 @@ from argosy.node.protocol.disk_messages import DiskReport
 from argosy.node.protocol.messages import OVERLOADED, Busy, GroupNotFound, NotLeader, Refused
 from argosy.node.protocol.requests import CommandRequest, QueryRequest, ServiceRequest
 from argosy.node.protocol.state_machine import Request
+from argosy.node.raft.lease import is_sole_voter
 from argosy.node.raftstore.proxy import ProxyRequest, serve_proxy_request
 from argosy.node.replica.admin import handle_admin_request
 from argosy.node.replica.follower_reads import FollowerReads
@@ -163,7 +164,8 @@ class Dispatcher(DispatchQueues):
     def release_batches(self) -> bool:
         """Dispatch the batches that have finished waiting. Returns whether there were any."""
         if self._store.log_batcher.is_busy and self._last_sync_step != self._store.steps:
-            return False
+            is_stalled = self._store.log_batcher.stall_seconds > self._store.settings.disk_stall_seconds
+            return is_stalled and self._redirect_batches()
         ready = list(filterfalse(self._should_wait_for_batch, self.batched))
         oldest = self._store.now - REQUEST_TIMEOUT_SECONDS
         for group_id in ready:
@@ -172,6 +174,23 @@ class Dispatcher(DispatchQueues):
                 if request.arrived_at >= oldest:
                     self.dispatch_to_replica(request)
         return bool(ready)
+
+    def _redirect_batches(self) -> bool:
+        """Leave the commands that wait for a stalled disk to other nodes. Returns whether there were any.
+
+        These commands are in no log yet, so their leaders cannot see the stall. A sole voter keeps its commands.
+        """
+        store = self._store
+        count = self._batched_count
+        for group_id in list(self.batched):
+            replica = store.replicas.by_group.get(group_id)
+            if replica is not None:
+                if is_sole_voter(replica.raft):
+                    continue
+                replica.resign()
+            for request in self._pop_batch(group_id):
+                self.dispatch_to_replica(request)
+        return self._batched_count < count
 
     def reject_batched(self, reason: str) -> None:
         """Answer all batched commands with `Busy`, because the log store cannot write."""

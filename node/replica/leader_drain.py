@@ -1,4 +1,4 @@
-"""Transfer of leaderships away from a node whose disk is full or that is about to stop, so that writes continue.
+"""Transfer of leaderships away from a node whose disk is full or stalled, or that is about to stop.
 
 A group keeps its leader if the disks of all other voters are reported full too. Reports can be late, so a full node
 tries to transfer each group at most once in LEADER_DRAIN_RETRY_SECONDS.
@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from argosy.node.base.config import (
     DISK_SPACE_POLL_SECONDS,
+    DISK_STALL_WARNING_SECONDS,
     DRAIN_POLL_SECONDS,
     DRAIN_TIMEOUT_SECONDS,
     LEADER_DRAIN_RETRY_SECONDS,
@@ -31,12 +32,12 @@ def drain_leaders_on_full_disk(
     monitors: Sequence[DiskSpaceMonitor],
     reject_batched: Callable[[str], None],
 ) -> Coro[None]:
-    """Transfer leaderships away whenever this node is out of disk space, for as long as the node runs."""
+    """Transfer leaderships away whenever the disk is full or stalled, for as long as the node runs."""
     last_attempt_at: dict[int, float] = {}
     while True:
         yield Sleep(DISK_SPACE_POLL_SECONDS)
         reason = store.replicas.write_stall_reason()
-        if not reason:
+        if not reason and store.log_batcher.stall_seconds < DISK_STALL_WARNING_SECONDS:
             last_attempt_at.clear()
             continue
         # The log store may be blocked, and batched commands would wait just as long.

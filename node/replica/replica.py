@@ -46,6 +46,7 @@ from argosy.node.raft.messages import (
     Propose,
     ReadIndex,
     Ready,
+    Resign,
     TransferLeadership,
     Unquiesce,
 )
@@ -321,6 +322,11 @@ class Replica:
     def stop(self) -> None:
         """Redirect all waiting requests, because this replica is being removed."""
         self._on_leadership_lost()
+
+    def resign(self) -> None:
+        """Give up the leadership, if this replica has it. This must not be called while it handles a `Ready`."""
+        self.store.schedule(self)
+        self.raft.step(Resign())
 
     def transfer_leadership(self, target: int) -> str | None:
         """Start a leadership transfer to the replica `target`. Returns the reason if the Raft core refuses."""

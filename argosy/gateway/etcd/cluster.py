@@ -14,7 +14,7 @@ from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.shared import SharedQuery
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.messages import Done
+from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import ETCD_SPACE, MIN_KEY
 from argosy.ranges.placement.protocol import admin
 from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
@@ -86,6 +86,8 @@ class Cluster:
         """Return why the gateway's own node counts as stuck, or an empty text. This needs no quorum."""
         node = self._gateway.config.node
         reply = await self._gateway.ask_node(node, CheckNodeHealth(False), QUERY_SECONDS)
+        if type(reply) is Refused:
+            return reply.reason
         return "" if type(reply) is Done else f"node {node} has not answered within {QUERY_SECONDS:g} s"
 
     async def _query_view(self) -> ClusterView:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.config import DISK_STALL_TEXT, DISK_STALL_WARNING_SECONDS, PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.raftstore.store import Store
@@ -19,6 +19,7 @@ from argosy.txn.watch.endpoint import WatchEndpoint
 from argosy.txn.watch.messages import PollWatches
 
 PLACEMENT_DRIVER_SECONDS: Final = 1.0  # the timeout of a query to the placement driver
+HUNG_DISK_SECONDS: Final = 20.0  # A log write that takes this long fails the liveness check.
 _NOT_READY_STATES: Final = {"draining": "is drained", "leaving": "is being decommissioned", "removed": "was removed"}
 
 
@@ -38,7 +39,9 @@ class Collector:
     def serve(self, message: Any) -> Coro[Any]:
         """Serve a GetNodeMetrics or CheckNodeHealth."""
         if isinstance(message, CheckNodeHealth):
-            reason = (yield from self._not_ready_reason()) if message.readiness else ""
+            reason = self._disk_problem(DISK_STALL_WARNING_SECONDS if message.readiness else HUNG_DISK_SECONDS)
+            if message.readiness and not reason:
+                reason = yield from self._not_ready_reason()
             return Refused(f"node {self._store.identity.node} {reason}") if reason else Done()
         assert isinstance(message, GetNodeMetrics), f"unexpected request for the monitoring service: {message!r}"
         store, cluster = self._store, None
@@ -55,6 +58,13 @@ class Collector:
             () if message.events_after is None else self._endpoint.events_after(message.events_after),
             cluster if isinstance(cluster, ClusterStatusResponse) else None,
         )
+
+    def _disk_problem(self, seconds_max: float) -> str:
+        """Return a reason if a log write has taken this long, unless it only waits for space."""
+        seconds = self._store.log_batcher.stall_seconds
+        if seconds < seconds_max or any(each.write_error for each in self._store.replicas.disk_monitors):
+            return ""
+        return f"takes no writes: {DISK_STALL_TEXT} for {seconds:.0f} s"
 
     def _not_ready_reason(self) -> Coro[str]:
         """Return why clients should avoid this node, or an empty string.

@@ -55,7 +55,7 @@ class NodeMetricsResponse(Message, frozen=True, tag=Tag.NODE_METRICS_RESPONSE):
 
 
 class CheckNodeHealth(ServiceRequest, Message, frozen=True, tag=Tag.CHECK_NODE_HEALTH):
-    """A query that any running node answers with Done. With `readiness`, a node that is not ready replies Refused."""
+    """A query whether the node is live or, with `readiness`, ready. The reply is Done or Refused."""
 
     readiness: bool
     permission: ClassVar[Permission] = "inspect"

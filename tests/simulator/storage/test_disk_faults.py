@@ -5,11 +5,15 @@ from typing import Any
 
 import pytest
 
+import argosy.testing
 from argosy.node.base.config import FREE_BYTES_MIN, LEADER_DRAIN_RETRY_SECONDS
+from argosy.node.base.coroutine import Send
 from argosy.node.base.errors import DiskError
 from argosy.node.protocol.events import GroupRecord, LogRecord
+from argosy.node.protocol.messages import Done
 from argosy.node.raft.messages import Entry
 from argosy.ranges.base.keys import USER_SPACE
+from argosy.runtime.monitoring.messages import CheckNodeHealth
 from argosy.testing.sim.disk import DISK_CAPACITY_BYTES, CorruptBytes, MemoryLogStore, SimDisk
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.requests.put import Put
@@ -141,3 +145,29 @@ def test_flipped_bit_in_an_entry_fails_its_checksum() -> None:
 
 def _never(seconds: float, callback: Any) -> None:
     raise AssertionError("nothing is written here")
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_hung_disk_loses_its_leaders_and_fails_the_health_checks(seed: int, calm_network: None) -> None:
+    def is_healthy(readiness):
+        return type((yield Send(1, 0, 0, CheckNodeHealth(readiness), 3.0))) is Done
+
+    with argosy.testing.cluster(nodes=3, seed=seed) as cluster:
+        db, keys = cluster.database, "012345678"
+        for key in keys[1:]:
+            cluster.split(key)
+        cluster.run_for(25)
+        led = [key for key in keys if cluster.leader(key) == 1]
+        followed = next(key for key in keys if key not in led)
+        assert len(led) > 1
+        cluster._ready_cluster.cluster.nodes[0].stall_seconds = 30.0
+        started = cluster.now
+        for _ in range(8):  # These fill the log store's queue, so the next command is never proposed.
+            db[followed] = "value"
+        db[led[0]] = "value"
+        assert cluster.now - started < 3.5
+        cluster.run_for(4)
+        assert not {1, None} & {cluster.leader(key) for key in keys}
+        for live, ready in ((True, False), (False, False), (True, True)):
+            assert (db.runner.run(is_healthy(False)), db.runner.run(is_healthy(True))) == (live, ready)
+            cluster.run_for(16)

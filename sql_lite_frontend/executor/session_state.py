@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
 
 GENERATIONS_MAX = 8  # Transactions that set the same values share their generations of the settings.
+AT_COMMIT: Final = "="  # the prefix in `Modes.settings` of a value that outlasts the commit. No name starts with it.
 LAST_COUNTER: Final = "last counter"
 
 

@@ -8,7 +8,7 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SIZE_LIMIT
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
-from argosy.sql.executor.session_state import SessionState
+from argosy.sql.executor.session_state import AT_COMMIT, SessionState
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
 from argosy.sql.postgres.advisory import AdvisoryLocks
@@ -42,7 +42,6 @@ NOTICES_MAX = 1_000  # per statement
 SAVED_SETTINGS_BYTES_MAX = 32 << 20  # the older values that the savepoints of one transaction keep
 _ENTRY_BYTES = 40
 _TRANSACTION_MODES = ("transaction_read_only", "transaction_isolation", "transaction_deferrable")
-_AT_COMMIT = "="  # No name starts with this.
 
 
 class PostgresState(SessionState):
@@ -50,7 +49,7 @@ class PostgresState(SessionState):
 
     1. `reset_values` holds the values for RESET.
     2. Inside a transaction, SET changes only `modes`, which savepoints restore. Without LOCAL, it
-       adds a second entry there under the prefix `_AT_COMMIT`, which `commit_settings` makes permanent.
+       adds a second entry there under the prefix `AT_COMMIT`, which `commit_settings` makes permanent.
     """
 
     settings: PostgresSettings
@@ -177,7 +176,7 @@ class PostgresState(SessionState):
                 raise SqlError("54000", "too many settings were changed under savepoints", hint="commit more often")
         state.set_local(name, value)
         if not local:
-            state.set_local(_AT_COMMIT + name, value)
+            state.set_local(AT_COMMIT + name, value)
 
     def reset_all(self, state: TransactionState | None) -> None:
         """Execute RESET ALL."""
@@ -189,7 +188,7 @@ class PostgresState(SessionState):
 
     def commit_settings(self) -> None:
         """Keep the values that a committed transaction has set for the session."""
-        if changes := {name[1:]: value for name, value in self.modes.settings.items() if name[0] == _AT_COMMIT}:
+        if changes := {name[1:]: value for name, value in self.modes.settings.items() if name[0] == AT_COMMIT}:
             self.change_settings({**self.settings.session, **changes})
 
     def listing(self) -> list[tuple[str, str, str]]:

@@ -17,6 +17,7 @@ from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import bare_name, schema_of
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.generation.session_functions import SessionCalls
+from argosy.sql.executor.session_state import AT_COMMIT
 from argosy.sql.executor.stored_code import Firing
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser.utility.block_ast import Program
@@ -90,18 +91,22 @@ def _deeper(work: Coro[Value], state: TransactionState, place: object) -> Coro[V
 
 @contextmanager
 def _settings_of(routine: Routine, state: TransactionState) -> Iterator[None]:
-    """Apply the SET clauses of a function."""
-    before = state.session.modes.settings
+    """Apply the SET clauses of a function. Each ends with the function, unless its body has made a plain SET."""
+    session = state.session
+    before = session.modes.settings
+    markers = {AT_COMMIT + name: name for name, _ in routine.settings}
     try:
+        unmarked = {name: value for name, value in before.items() if name not in markers}
+        state.set_modes(replace(session.modes, settings=unmarked))
         for name, value in routine.settings:
-            state.session.set_config(name, value, True, state)
+            session.set_config(name, value, True, state)
         yield
     finally:
-        own = {name for name, _ in routine.settings}
-        kept = {name: value for name, value in state.session.modes.settings.items() if name not in own}
-        state.set_modes(
-            replace(state.session.modes, settings=kept | {name: before[name] for name in own if name in before})
-        )
+        after = session.modes.settings
+        ended = {each for marker, name in markers.items() if marker not in after for each in (marker, name)}
+        kept = {name: value for name, value in after.items() if name not in ended}
+        restored = {name: value for name, value in before.items() if name in ended}
+        state.set_modes(replace(session.modes, settings=kept | restored))
 
 
 class Runner:

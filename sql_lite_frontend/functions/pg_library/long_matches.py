@@ -25,10 +25,13 @@ _THREADS = tuple(Threads("argosy-match", THREADS_MAX, "search a text of this len
 Matches = list["Match[str]"]
 
 
-def find_in_threads(
-    compiled: "Pattern[str] | ShortestMatcher", text: str, position: int, timeout: float
+def find_in_batches(
+    compiled: "Pattern[str] | ShortestMatcher", text: str, position: int, timeout: float, in_threads: bool
 ) -> Iterator["Match[str]"]:
-    """Yield the matches from `position` on. Raises `TimeoutError` if a batch of them takes more than `timeout`."""
+    """Yield the matches from `position` on. Raises `TimeoutError` if a batch of them takes more than `timeout`.
+
+    The library counts the CPU time of the whole process, so no search may stay open while the caller has a match.
+    """
 
     def search(start: int, count: int, seconds: float) -> Matches:
         return list(islice(compiled.finditer(text, start, timeout=seconds), count))
@@ -36,7 +39,8 @@ def find_in_threads(
     count = 1
     repeated = 0  # A search that starts at an empty match finds it again.
     while True:
-        matches = _attempt(partial(search, position, repeated + count), timeout)[repeated:]
+        batch = partial(search, position, repeated + count)
+        matches = (_attempt(batch, timeout) if in_threads else batch(timeout))[repeated:]
         yield from matches
         if len(matches) < count:
             return

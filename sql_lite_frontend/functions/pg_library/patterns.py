@@ -23,7 +23,7 @@ from argosy.sql.functions.pg_library.greediness import (
     looks_ahead,
     prefers_shortest,
 )
-from argosy.sql.functions.pg_library.long_matches import INLINE_WORK_MAX, find_in_threads
+from argosy.sql.functions.pg_library.long_matches import INLINE_WORK_MAX, find_in_batches
 from argosy.sql.functions.registry import in_postgres
 
 MATCH_SECONDS_MAX = 30.0  # of the process's CPU time, including that of others while the match is suspended
@@ -143,10 +143,8 @@ def find_all(text: str, pattern: str, flags: str = "", start: int = 1) -> Iterat
     try:
         if start > len(text) + 1:
             return
-        if len(text) * len(pattern) > INLINE_WORK_MAX:
-            yield from find_in_threads(compiled, text, start - 1, MATCH_SECONDS_MAX)
-        else:
-            yield from compiled.finditer(text, start - 1, timeout=MATCH_SECONDS_MAX)
+        is_long = len(text) * len(pattern) > INLINE_WORK_MAX
+        yield from find_in_batches(compiled, text, start - 1, MATCH_SECONDS_MAX, in_threads=is_long)
     except (TimeoutError, MemoryError):
         raise _too_slow() from None
 
@@ -155,7 +153,7 @@ def _matches(text: str, pattern: str, flags: str = "") -> bool:
     compiled = _compile(pattern, _single(flags), False)
     try:
         if len(text) * len(pattern) > INLINE_WORK_MAX:
-            return any(find_in_threads(compiled, text, 0, MATCH_SECONDS_MAX))
+            return any(find_in_batches(compiled, text, 0, MATCH_SECONDS_MAX, in_threads=True))
         return compiled.search(text, timeout=MATCH_SECONDS_MAX) is not None
     except (TimeoutError, MemoryError):
         raise _too_slow() from None

@@ -83,3 +83,27 @@ def test_long_runs_of_operator_characters_do_not_reach_the_grammar(run):
     check_tokens(f"SELECT '{run}' {'-' * 10_000}")
     with pytest.raises(SqlError, match="adjacent"):
         check_tokens(f"SELECT 1 {run} 1")
+
+
+@pytest.mark.parametrize("pattern", PATTERNS)
+def test_batches_have_the_matches_of_one_search(pattern):
+    text = "baabba" * 20
+    whole = patterns._compile(pattern, "", True).finditer(text, 0, timeout=patterns.MATCH_SECONDS_MAX)
+    assert [each.regs for each in patterns.find_all(text, pattern)] == [each.regs for each in whole]
+
+
+def test_the_time_between_two_matches_does_not_count(monkeypatch):
+    compiled = patterns._compile("a", "", True)
+    clock = SimpleNamespace(now=0)
+
+    def finditer(text, start, timeout):
+        deadline = clock.now + timeout
+        for match in compiled.finditer(text, start):
+            if clock.now > deadline:
+                raise TimeoutError
+            yield match
+
+    monkeypatch.setattr(patterns, "_compile", lambda *_: SimpleNamespace(finditer=finditer))
+    for _ in patterns.find_all("a," * 20, "a"):
+        clock.now += patterns.MATCH_SECONDS_MAX
+    assert clock.now == 20 * patterns.MATCH_SECONDS_MAX

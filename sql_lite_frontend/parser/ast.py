@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from argosy.sql.parser.statement import Statement
 
 STORED = "."  # the schema of a call in a stored text, where the search path has no say
+FIELD_OF = "field of"  # the call for `(value).name`, in which the name may be a `Star`
 NAMED_ARGUMENT = "named argument"  # the name of the call for `name => value`
 GROUPING = "GROUPING"  # the name of the call for GROUPING(…), which is syntax and not a function
 
@@ -644,3 +645,13 @@ class ForeignKeyCheck:
     """A PRAGMA foreign_key_check, of all tables if `table` is None."""
 
     table: TableName | None
+
+
+def has_star(row: tuple[Expression, ...]) -> bool:
+    """Return whether a row of VALUES has `table.*` or `(value).*`, so that only the planner knows its length."""
+    for cell in row:
+        if type(cell) is Star and cell.table:
+            return True
+        if type(cell) is Call and cell.name == FIELD_OF and type(cell.arguments[1]) is Star:
+            return True
+    return False

@@ -20,6 +20,7 @@ from argosy.sql.planner.columns import (
     output_fields,
 )
 from argosy.sql.planner.context import PlanContext
+from argosy.sql.planner.query.outputs import ValueRows, expand_rows
 from argosy.sql.planner.stored.defaults import bind_default, default_sequence
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.planner.uniform_values import UNIFORM_ROWS_MIN, uniform_column
@@ -61,13 +62,14 @@ class InsertRows:
             self._check_width(len(query.columns), location)
             row = self._full_row(dict(zip(self._given, query.values, strict=True)), location)
             return plan.Project(query.root, row, output_fields(row))
-        self._given = target_positions(statement, self._table, len(statement.rows[0]))
+        written = expand_rows(statement.rows, Scope() if clause is None else clause.binder.scope, self._context)
+        self._given = target_positions(statement, self._table, len(written[0]))
         if clause is None:
             clause = ClauseBinder(self._context, Scope())
-            if self._rules.converts_values_by_column and len(statement.rows) >= UNIFORM_ROWS_MIN:
-                return self._by_column(clause)
+            if self._rules.converts_values_by_column and len(written) >= UNIFORM_ROWS_MIN:
+                return self._by_column(written, clause)
         rows = []
-        for cells in statement.rows:
+        for cells in written:
             location = cells[0].location if cells else -1
             self._check_width(len(cells), location)
             pairs = zip(self._given, cells, strict=True)
@@ -75,10 +77,10 @@ class InsertRows:
             rows.append(self._full_row(values, location))
         return plan.Values(output_fields(rows[0]), tuple(rows))
 
-    def _by_column(self, clause: ClauseBinder) -> plan.Project:
-        """Plan a long VALUES list, whose rows have one length, with one conversion for each uniform column."""
-        rows, location = self._statement.rows, self._statement.table.location
-        self._check_width(len(rows[0]), location)
+    def _by_column(self, rows: ValueRows, clause: ClauseBinder) -> plan.Project:
+        """Plan a long VALUES list, with one conversion for each uniform column."""
+        for width in dict.fromkeys(map(len, rows)):
+            self._check_width(width, self._statement.table.location)
         columns, fields, values = [], [], {}
         for position, cells in zip(self._given, zip(*rows, strict=True), strict=True):
             bind = partial(self._bind_cell, clause, position)

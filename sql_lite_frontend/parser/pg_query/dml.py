@@ -29,7 +29,8 @@ def _insert(translator: Translator, fields: Node) -> ast.Insert:
     elif source["SelectStmt"].keys() == _PLAIN_VALUES_FIELDS:
         lists = source["SelectStmt"]["valuesLists"]
         rows = tuple([tuple([_value(translator, cell) for cell in each["List"]["items"]]) for each in lists])
-        if uneven := next((each for each in rows if len(each) != len(rows[0])), None):
+        uneven = next((each for each in rows if len(each) != len(rows[0])), None)
+        if uneven and not any(map(ast.has_star, rows)):
             raise SqlError("42601", "VALUES lists must all be the same length", uneven[0].location)
     else:
         query = translator.query(source)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from argosy.sql.planner.binder import Binder
 
 # The names of the AST's calls for `ROW(…)` and for `(value).name`, in which the name may be a `Star`.
-ROW, FIELD_OF = "row of", "field of"
+ROW, FIELD_OF = "row of", ast.FIELD_OF
 RESHAPE = "reshape\0"  # Only ALTER TYPE calls it, since no name in SQL can have this character.
 
 

@@ -21,9 +21,11 @@ from argosy.sql.planner.binding.coercion import (
 )
 from argosy.sql.planner.binding.composites import fields_of, is_expansion
 from argosy.sql.planner.binding.rules import DialectRules, rules_of
-from argosy.sql.planner.context import QueryPlan
+from argosy.sql.planner.context import PlanContext, QueryPlan
 from argosy.sql.planner.query.equal_values import distinct_rows
 from argosy.sql.planner.subquery import ClauseBinder
+
+ValueRows = tuple[tuple[ast.Expression, ...], ...]
 
 
 def output_field(expression: Expression, name: str) -> Field:
@@ -69,6 +71,20 @@ def expand_stars(
     if len(expanded) > COLUMNS_MAX:
         raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns")
     return expanded
+
+
+def expand_rows(rows: ValueRows, scope: Scope, context: PlanContext) -> ValueRows:
+    """Return the rows of VALUES with the fields of each `table.*` and `(value).*` in its place."""
+
+    def probe(node: ast.Expression) -> Expression:
+        with context.trial(node.location):
+            return ClauseBinder(context, scope).bind(node)
+
+    def expand(row: Sequence[ast.Expression]) -> tuple[ast.Expression, ...]:
+        items = expand_stars([ast.SelectItem(cell, "") for cell in row], scope, probe)
+        return tuple(each.expression for each in items)
+
+    return tuple([expand(row) if ast.has_star(row) else row for row in rows])
 
 
 def _expand_star(star: ast.Star, scope: Scope) -> list[ast.SelectItem]:

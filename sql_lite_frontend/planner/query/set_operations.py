@@ -15,22 +15,22 @@ from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.equal_values import distinct_rows, row_equality_key
-from argosy.sql.planner.query.outputs import finish_query, output_field, resolve_ordinal
+from argosy.sql.planner.query.outputs import expand_rows, finish_query, output_field, resolve_ordinal
 from argosy.sql.planner.subquery import ClauseBinder
 
 
 def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope | None) -> QueryPlan:
     """Plan a VALUES query."""
     clause = ClauseBinder(context, QueryScope(outer_scope))
+    query = replace(query, rows=expand_rows(query.rows, clause.binder.scope, context))
     rows = [tuple(clause.bind(each) for each in row) for row in query.rows]
     width = len(rows[0])
     if width > COLUMNS_MAX:
         raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", query.location)
     for cells in query.rows:
         if len(cells) != width:
-            raise SqlError(
-                "42601", f"VALUES rows must have the same length: expected {width}, got {len(cells)}", cells[0].location
-            )
+            message = f"VALUES rows must have the same length: expected {width}, got {len(cells)}"
+            raise SqlError("42601", message, cells[0].location if cells else query.location)
     rules, site = rules_of(query.dialect), context.site("VALUES", query.location)
     columns = [
         rules.unify(column, site, Site(f"column {position + 1} of VALUES", query.rows[0][position].location))

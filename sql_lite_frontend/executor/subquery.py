@@ -20,7 +20,7 @@ from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFa
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
 from argosy.sql.expression.compiler import BatchFunction, InSet, compile_projection
 from argosy.sql.expression.quantified import Extremes, InRows
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 # The SQLSTATEs, or their classes, that are about the transaction or the server and not about the subquery's values.
 URGENT_STATES = ("08", "25", "28", "40", "53", "54001", "55P03", "57", "58", "72", "XX")
@@ -187,7 +187,7 @@ class ApplyOperator:
 
 def simultaneous_runs(query: plan.Node) -> int:
     """Return how many runs of a correlated subquery may proceed together."""
-    return SUBQUERY_RUNS if plan.contains(query, plan.Scan) and not plan.is_volatile(query) else 1
+    return SUBQUERY_RUNS if plan.contains(query, plan.Scan) and not effects.has_effect(query) else 1
 
 
 def _estimate_result_bytes(key: Row, result: Value) -> int:
@@ -200,6 +200,6 @@ def _estimate_result_bytes(key: Row, result: Value) -> int:
 def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactory) -> OperatorFactory:
     """Return the operator factory for an Apply node."""
     keys = compile_projection(node.arguments, node.source.fields)
-    cache_key = None if plan.is_volatile(node.query) else value_identity
+    cache_key = None if effects.has_effect(node.query) else value_identity
     width = simultaneous_runs(node.query)
     return lambda execution: ApplyOperator(execution, source(execution), node, keys, query, cache_key, width)

@@ -21,7 +21,7 @@ from argosy.sql.expression.nodes import (
     Field,
     Operation,
     Parameter,
-    VolatileSubqueryRun,
+    WritingSubqueryRun,
     is_larger,
 )
 from argosy.sql.expression.parts import as_part, in_parts, is_wide
@@ -123,7 +123,7 @@ class CodeGenerator:
         if expr.function is not None:
             if expr.strict:
                 return self._strict(expr)
-            self._subquery_runs += type(expr) is VolatileSubqueryRun
+            self._subquery_runs += type(expr) is WritingSubqueryRun
             return call(self.add_global(expr.function), *map(self.value, expr.arguments))
         if (lookup := self._set_lookup(expr)) is not None:
             return lookup

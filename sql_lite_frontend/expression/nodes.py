@@ -122,8 +122,14 @@ class Operation:
         return f"{self.name}({', '.join(inner)})"
 
 
-class TableCall(Operation):
-    """A call of a volatile stored function that uses tables. It sees what its statement has done to earlier rows."""
+class StoredCall(Operation):
+    """A call of a stored function."""
+
+    __slots__ = ()
+
+
+class TableCall(StoredCall):
+    """A call of one that may use tables. If it is volatile, it sees what its statement has done to earlier rows."""
 
     __slots__ = ()
 
@@ -134,8 +140,8 @@ class SubqueryRun(Operation):
     __slots__ = ()
 
 
-class VolatileSubqueryRun(SubqueryRun):
-    """The use of a lazy subquery that may have an effect. It can be copied, but not dropped."""
+class WritingSubqueryRun(SubqueryRun):
+    """The use of a lazy subquery that may write. Its copies share one run."""
 
     __slots__ = ()
 
@@ -177,8 +183,9 @@ def is_volatile(expression: Expression) -> bool:
 
 
 def calls_table_function(*expressions: Expression) -> bool:
-    """Return whether any of the expressions has a `TableCall`."""
-    return any(type(part) is TableCall for each in expressions if is_volatile(each) for part in walk(each))
+    """Return whether any of the expressions has a volatile `TableCall`."""
+    parts = (part for each in expressions if is_volatile(each) for part in walk(each))
+    return any(type(part) is TableCall and part.volatile for part in parts)
 
 
 def is_repeatable(value: Expression) -> bool:

@@ -7,7 +7,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Field
 from argosy.sql.optimizer.outer_joins import keeps_each_row_once
 from argosy.sql.optimizer.visitor import map_children
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 
 def prune_columns(root: plan.Node) -> plan.Node:
@@ -35,7 +35,7 @@ def _prune(node: plan.Node, needed: dict[Field, None]) -> plan.Node:
             assert isinstance(source, plan.Scan) and isinstance(cached, plan.Project), "pruning keeps these nodes"
             return replace(node, source=source, cached=cached)
         case plan.Apply():
-            if node.result_field not in needed and not plan.is_volatile(node.query):
+            if node.result_field not in needed and not effects.has_effect(node.query):
                 return _prune(node.source, needed)
             source = _prune(node.source, needed | nodes.referenced_fields(*node.arguments))
             return replace(node, source=source, query=prune_columns(node.query))
@@ -53,7 +53,7 @@ def _prune_join(node: plan.Join, needed: dict[Field, None]) -> plan.Node:
 
 def _prune_outputs(node: plan.Project, needed: dict[Field, None]) -> plan.Project:
     pairs = zip(node.expressions, node.fields, strict=True)
-    kept = [(value, field) for value, field in pairs if field in needed or plan.is_volatile(value)]
+    kept = [(value, field) for value, field in pairs if field in needed or effects.has_effect(value)]
     if len(kept) == len(node.fields):
         return node
     return replace(node, expressions=tuple(each for each, _ in kept), fields=tuple(each for _, each in kept))

@@ -9,7 +9,7 @@ from argosy.sql.base.values import like_literals
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts
 from argosy.sql.optimizer.visitor import is_bound_by
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 COMMUTED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 CHARS_WITHOUT_SUCCESSOR = "\ud7ff\U0010ffff"  # The next code point is not a valid character.
@@ -28,7 +28,7 @@ class Comparison(NamedTuple):
 
 def as_comparison(conjunct: Expression) -> Comparison | None:
     """Return a conjunct as an equality or a bound, or None if it is neither."""
-    if not isinstance(conjunct, Operation) or conjunct.name not in COMMUTED_OPERATORS or nodes.is_volatile(conjunct):
+    if not isinstance(conjunct, Operation) or conjunct.name not in COMMUTED_OPERATORS or effects.is_volatile(conjunct):
         return None
     left, right = conjunct.arguments
     if nodes.referenced_fields(left):
@@ -50,7 +50,7 @@ def like_bounds(conjunct: Expression) -> list[Comparison]:
         if None in texts or _prefix_end(*texts) is None:
             return []
         low, high = Constant(_prefix(*texts), Type.TEXT), Constant(_prefix_end(*texts), Type.TEXT)
-    return [] if nodes.is_volatile(conjunct) else [Comparison(operand, ">=", low), Comparison(operand, "<", high)]
+    return [] if effects.is_volatile(conjunct) else [Comparison(operand, ">=", low), Comparison(operand, "<", high)]
 
 
 def is_pattern_bound(value: Expression) -> bool:
@@ -78,7 +78,7 @@ def fixed_values(condition: Expression | None) -> dict[Expression, Expression]:
 
 def equality_operands(conjunct: Expression) -> tuple[tuple[Expression, Expression], ...]:
     """Return the operands of an equality in both orders, or an empty tuple for a volatile one or another expression."""
-    if not isinstance(conjunct, Operation) or conjunct.name != "=" or nodes.is_volatile(conjunct):
+    if not isinstance(conjunct, Operation) or conjunct.name != "=" or effects.is_volatile(conjunct):
         return ()
     left, right = conjunct.arguments
     return (left, right), (right, left)
@@ -118,7 +118,7 @@ def split_movable(conjuncts: Iterable[Expression]) -> tuple[tuple[Expression, ..
     pinned = []
     is_guarded = False
     for conjunct in conjuncts:
-        if nodes.is_volatile(conjunct):
+        if effects.is_volatile(conjunct):
             is_guarded = is_guarded or _tests_row(conjunct)
             pinned.append(conjunct)
         elif is_guarded and any(map(can_reject, plan.operations_in(conjunct))):

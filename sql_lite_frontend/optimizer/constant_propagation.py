@@ -7,7 +7,7 @@ from itertools import chain
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation, conjoin, split_conjuncts
 from argosy.sql.optimizer.visitor import is_bound_by, transform_up
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 PROPAGATED_OPERATORS = ("=", "<", "<=", ">", ">=", "in", "= any")
 
@@ -83,7 +83,11 @@ def _transfer_predicate(conjunct: Expression, field: Field, other: Field) -> Exp
         if len(branches) < len(conjunct.arguments) or len(nodes.referenced_fields(conjunct)) > 1:
             return None
         return replace(conjunct, arguments=tuple(branches), nullable=any(each.nullable for each in branches))
-    if not isinstance(conjunct, Operation) or conjunct.name not in PROPAGATED_OPERATORS or nodes.is_volatile(conjunct):
+    if (
+        not isinstance(conjunct, Operation)
+        or conjunct.name not in PROPAGATED_OPERATORS
+        or effects.is_volatile(conjunct)
+    ):
         return None
     (old, *other_fields) = nodes.referenced_fields(conjunct) or (None,)
     if other_fields or old not in (field, other) or not any(each is old for each in conjunct.arguments):

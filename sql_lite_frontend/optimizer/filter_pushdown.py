@@ -15,7 +15,7 @@ from argosy.sql.optimizer.conditions import can_reject, equality_operands, split
 from argosy.sql.optimizer.constant_propagation import implied_for_matches
 from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import is_bound_by, original_value, transform_up
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.stored.indexes import bind_index_expressions
 
 COPIED_KEYS_MAX = 64  # A condition with more uses of computed group keys stays, or each grouping could multiply it.
@@ -64,7 +64,7 @@ def fold(expression: Expression) -> Expression:
 def _fold_logic(logic: Operation) -> Expression:
     """Remove the operands TRUE and FALSE from an AND or an OR. One that decides the result replaces all others."""
     decisive = Constant(logic.name == "or", Type.BOOLEAN)
-    if decisive in logic.arguments and not nodes.is_volatile(logic):
+    if decisive in logic.arguments and not effects.is_volatile(logic):
         return decisive
     neutral = Constant(not decisive.value, Type.BOOLEAN)
     operands = tuple(each for each in logic.arguments if each != neutral)
@@ -138,7 +138,7 @@ def _fixed_queries(node: plan.Node) -> dict[Expression, Expression]:
     return {
         field: fold(value)
         for field, value in values.items()
-        if field.type is TsQuery.storage and not nodes.referenced_fields(value) and not nodes.is_volatile(value)
+        if field.type is TsQuery.storage and not nodes.referenced_fields(value) and not effects.is_volatile(value)
     }
 
 
@@ -166,7 +166,7 @@ def push_conjuncts(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
             return _push_through(node, conjuncts, trivial_outputs(node) | _indexed_outputs(node, conjuncts))
         case plan.GroupBy() if node.keys:
             keys = zip(node.fields, node.keys, strict=False)
-            return _push_through(node, conjuncts, {field: key for field, key in keys if not nodes.is_volatile(key)})
+            return _push_through(node, conjuncts, {field: key for field, key in keys if not effects.is_volatile(key)})
         case plan.Apply() | plan.ProjectSet() | plan.Lateral():
             return _push_to_source(node, conjuncts)
         case plan.Window() | plan.DistinctOn():

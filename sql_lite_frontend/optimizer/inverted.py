@@ -10,7 +10,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Operation, split_conjuncts
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.implication import implies
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.stored.indexes import bind_index_predicate, key_expressions
 from argosy.sql.storage.descriptors import Index
 from argosy.sql.storage.statistics.model import ColumnStatistics, TableStatistics
@@ -37,7 +37,7 @@ def inverted_lookups(scan: plan.Scan) -> list[plan.InvertedLookup]:
 
 def _term_test(conjunct: Expression, index: Index, keys: Sequence[Expression]) -> plan.TermTest | None:
     """Return the conjunct as a test of one of the index's keys, or None if it is not one."""
-    if not isinstance(conjunct, Operation) or nodes.is_volatile(conjunct):
+    if not isinstance(conjunct, Operation) or effects.is_volatile(conjunct):
         return None
     arguments = conjunct.arguments
     if conjunct.function in (like, ilike):

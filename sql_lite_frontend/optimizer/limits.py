@@ -6,7 +6,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.visitor import map_children, transform_up
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.query.outputs import rows_needed
 
 FIRST_PAGE_FACTOR_MAX = 4
@@ -18,7 +18,7 @@ def push_limits(root: plan.Node) -> plan.Node:
 
 
 def _push_limit(node: plan.Limit) -> plan.Node:
-    if node.limit is None or plan.is_volatile((node.limit, node.offset)):
+    if node.limit is None or effects.has_effect((node.limit, node.offset)):
         return node
     return replace(node, source=_with_hint(node.source, rows_needed(node.limit, node.offset), is_exact=True))
 

@@ -9,7 +9,7 @@ from argosy.sql.optimizer.conditions import equality_operands
 from argosy.sql.optimizer.estimates import cost
 from argosy.sql.optimizer.search.paths import Search
 from argosy.sql.optimizer.visitor import map_children
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 OuterParams = frozenset[int]  # positions of the parameters that hold columns of an outer row
 
@@ -36,7 +36,7 @@ def _materialize(node: plan.Node, outer_params: OuterParams, search: Search) -> 
             return replace(node, left=_materialize(node.left, outer_params, search))
         case plan.Join() if outer_params and not plan.uses_parameters((node.right, node.right_keys), outer_params):
             node = replace(
-                node, shares_right=not plan.is_volatile(node.right) and not plan.work_tables_read(node.right)
+                node, shares_right=not effects.has_effect(node.right) and not plan.work_tables_read(node.right)
             )
         case plan.Apply() | plan.Lateral():
             source = _materialize(node.source, outer_params, search)

@@ -17,7 +17,7 @@ from argosy.sql.optimizer.subqueries import join_subqueries
 from argosy.sql.optimizer.system_keys import add_system_keys
 from argosy.sql.optimizer.verification.orders import verify_promises
 from argosy.sql.optimizer.visitor import Rule
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 
 def rules(search: Search) -> tuple[Rule, ...]:
@@ -56,7 +56,7 @@ def optimize(
     for each in init_plans:
         query = apply_rule(each.query, join)
         subqueries.append(replace(each, query=query))
-        if each.kind in ("in", "in rows") and isinstance(query, plan.Node) and not plan.is_volatile(query):
+        if each.kind in ("in", "in rows") and isinstance(query, plan.Node) and not effects.has_effect(query):
             joinable[each.position] = query
     root = apply_rule(root, join)
     unused = joinable.keys() - plan.parameters_in((root, *subqueries)) if joinable else ()

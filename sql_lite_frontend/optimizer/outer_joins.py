@@ -6,7 +6,7 @@ from dataclasses import replace
 from argosy.sql.expression.nodes import Expression, Field, Operation, split_conjuncts
 from argosy.sql.optimizer.conditions import fixed_values, split_join_keys
 from argosy.sql.optimizer.visitor import map_children
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 _STRICT_OPERATORS = frozenset(("=", "<>", "<", "<=", ">", ">=", "not"))
 
@@ -64,7 +64,7 @@ def keeps_each_row_once(join: plan.Join) -> bool:
     """Return whether a join has exactly one row for each left row, and no effects."""
     pairs, _ = split_join_keys(split_conjuncts(join.condition), join.right)
     keys = {right for left, right in pairs if left.type is right.type}
-    return join.kind == "left" and is_unique(join.right, keys) and not plan.is_volatile((join.right, join.condition))
+    return join.kind == "left" and is_unique(join.right, keys) and not effects.has_effect((join.right, join.condition))
 
 
 def is_unique(node: plan.Node, keys: Set[Expression]) -> bool:

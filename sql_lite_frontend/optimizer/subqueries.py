@@ -16,7 +16,7 @@ from argosy.sql.optimizer.conditions import can_reject, equality, split_join_key
 from argosy.sql.optimizer.filter_pushdown import fold, push_filters
 from argosy.sql.optimizer.outer_joins import is_unique
 from argosy.sql.optimizer.visitor import map_children
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 JOINED_MAX = 16  # of the subqueries of one filter. Each join makes the plan deeper.
 
@@ -80,7 +80,7 @@ def _as_test(conjunct: Expression, is_negated: bool = False) -> _Test | None:
         case Operation("not", (inner,)):
             return _as_test(inner, not is_negated)
         case Operation("answer" | "row_among", (holder, *operands)) | Operation("among", (*operands, holder)):
-            return None if nodes.is_volatile(conjunct) else _Test(holder, tuple(operands), is_negated)
+            return None if effects.is_volatile(conjunct) else _Test(holder, tuple(operands), is_negated)
     return None
 
 
@@ -92,7 +92,7 @@ def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node])
         source = source.source
     own = next((each for each in applies if each.result_field is test.holder and each.kind != "scalar"), None)
     query = own.query if own else uncorrelated.get(test.holder.position) if isinstance(test.holder, Parameter) else None
-    if query is None or plan.is_volatile((query, *(each.query for each in applies))) or plan.work_tables_read(query):
+    if query is None or effects.has_effect((query, *(each.query for each in applies))) or plan.work_tables_read(query):
         return None
     if plan.contains(query, plan.SystemScan):  # Its rows are found by key in memory.
         return None
@@ -128,7 +128,7 @@ def _join_kind(test: _Test, right: plan.Node, conjuncts: list[Expression]) -> pl
 def _flatten(node: plan.Lateral) -> plan.Node | None:
     """Return a join with a key in place of a lateral query that only filters and projects, or else None."""
     query = node.query
-    if plan.is_volatile(node) or plan.work_tables_read(query) or plan.contains(query, plan.SystemScan):
+    if effects.has_effect(node) or plan.work_tables_read(query) or plan.contains(query, plan.SystemScan):
         return None
     outer = dict(zip(node.positions, node.arguments, strict=True))
     right, pulled = _pull_up(query, outer)

@@ -16,7 +16,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts
 from argosy.sql.optimizer.conditions import equality_operands, split_movable
 from argosy.sql.optimizer.visitor import map_children, transform_up
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binding.session import call_session
 
 NO_KEY = max(Key) + 1
@@ -125,7 +125,7 @@ def _equal_fields(join: plan.Join) -> Iterator[tuple[Field, Field]]:
 
 def _is_constant(node: plan.Node) -> bool:
     leaves = (each for each in plan.walk(node) if isinstance(each, plan.Leaf))
-    return all(isinstance(each, plan.Values) for each in leaves) and not plan.is_volatile(node)
+    return all(isinstance(each, plan.Values) for each in leaves) and not effects.has_effect(node)
 
 
 class _Column(NamedTuple):
@@ -145,7 +145,7 @@ def _origin(node: plan.Node, value: Expression) -> _Column | None:
             return _Column(node, value)
         case plan.Join():
             return _origin(node.left, value) or _origin(node.right, value)
-        case plan.Project() if not any(map(nodes.is_volatile, node.expressions)):
+        case plan.Project() if not any(map(effects.is_volatile, node.expressions)):
             return _origin(node.source, node.expressions[node.fields.index(value)])
         case plan.GroupBy() if value in node.fields[: len(node.keys)]:
             return _origin(node.source, node.keys[node.fields.index(value)])

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 Rule = Callable[[plan.Node], plan.Node]
 
@@ -49,7 +49,7 @@ def with_fields(node: plan.Node, fields: tuple[Field, ...]) -> plan.Node:
 def is_bound_by(expression: Expression, node: plan.Node) -> bool:
     """Return whether `expression` uses at least one field, and only fields of `node`, and is not volatile."""
     used = nodes.referenced_fields(expression)
-    return bool(used) and all(each in node.fields for each in used) and not nodes.is_volatile(expression)
+    return bool(used) and all(each in node.fields for each in used) and not effects.is_volatile(expression)
 
 
 def original_value(node: plan.Node, value: Expression) -> Expression:

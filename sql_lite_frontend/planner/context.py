@@ -15,7 +15,7 @@ from argosy.sql.expression.nodes import (
     walk,
 )
 from argosy.sql.parser import ast
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binder import Binder, Scope
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.storage.catalog import Table
@@ -124,9 +124,9 @@ class PlanContext:
             for column in scope.correlated.keys() - correlated:
                 del scope.correlated[column]
 
-    def may_have_effect(self, query: plan.Node) -> bool:
+    def may_write(self, query: plan.Node) -> bool:
         """Return whether a query that was just planned may change or lock something."""
-        return (self.uses_session or self.takes_locks) and plan.is_volatile(query)
+        return (self.uses_session or self.takes_locks) and effects.may_write(query)
 
     def environment(self, session: bool = False) -> Parameter:
         """Return the internal parameter that holds the `Environment`, with its `session` if that is asked for."""

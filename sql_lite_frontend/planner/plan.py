@@ -15,7 +15,7 @@ from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, VolatileSubqueryRun
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.storage.catalog import Check, Index, Table
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
@@ -603,6 +603,7 @@ class SetCall:
     function: Callable[..., Iterable[Row]] = field(compare=False)
     strict: bool = True
     is_scalar: bool = False  # The only row holds the only argument, which is the call of an ordinary function.
+    stored: Operation | None = None  # for a stored function, its call without the arguments, which shows its effects
 
     def __str__(self) -> str:
         return f"{self.name}({', '.join(map(str, self.arguments))})"
@@ -852,7 +853,7 @@ def contains(node: Root, kind: type[Node]) -> bool:
     return any(isinstance(each, kind) for each in walk(node))
 
 
-def _contents(part: object) -> Iterator[object]:
+def contents(part: object) -> Iterator[object]:
     """Yield the nodes of a plan, or of any part of one, and its expressions other than fields at all depths."""
     stack = [part]
     while stack:
@@ -878,7 +879,7 @@ OPERATION_BYTES = 400  # with its generated code
 def estimate_bytes(part: object) -> int:
     """Estimate the memory of a compiled plan. Views, WITH queries and folded constants make it far exceed its text."""
     size = 0
-    for each in _contents(part):
+    for each in contents(part):
         if isinstance(each, Constant | Parameter):
             size += estimate_row_bytes((each.value,) if isinstance(each, Constant) else ())
         elif isinstance(each, Operation):
@@ -889,22 +890,14 @@ def estimate_bytes(part: object) -> int:
     return size
 
 
-def is_volatile(part: object) -> bool:
-    """Return whether a plan, or any part of one, has a volatile expression or takes locks."""
-    return any(
-        isinstance(each, Lock | LazyWorkTable | VolatileSubqueryRun) or (isinstance(each, Operation) and each.volatile)
-        for each in _contents(part)
-    )
-
-
 def operations_in(part: object) -> Iterator[Operation]:
     """Yield the operations of a plan, or of any part of one, at all depths."""
-    return (each for each in _contents(part) if isinstance(each, Operation))
+    return (each for each in contents(part) if isinstance(each, Operation))
 
 
 def parameters_in(part: object) -> set[int]:
     """Return the positions of the parameters that a plan, or any part of one, uses."""
-    return {each.position for each in _contents(part) if isinstance(each, Parameter)}
+    return {each.position for each in contents(part) if isinstance(each, Parameter)}
 
 
 def uses_parameters(part: object, positions: Collection[int]) -> bool:

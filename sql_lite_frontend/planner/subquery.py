@@ -27,14 +27,14 @@ from argosy.sql.expression.nodes import (
     Operation,
     Parameter,
     SubqueryRun,
-    VolatileSubqueryRun,
+    WritingSubqueryRun,
     referenced_fields,
     substitute,
     walk,
 )
 from argosy.sql.expression.quantified import compare_any, row_in_subquery
 from argosy.sql.parser import ast
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope, can_refer_to
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.session import call_session
@@ -238,7 +238,7 @@ class ClauseBinder:
         if not is_lazy:
             return holder
         context.has_lazy_subquery = True
-        run = VolatileSubqueryRun if plan.is_volatile(root) else SubqueryRun
+        run = WritingSubqueryRun if effects.may_write(root) else SubqueryRun
         arguments = (context.environment(session=True), holder)
         function = partial(call_session, "subquery")
         return run("run", arguments, holder.type, holder.nullable, function, strict=False, declared=holder.declared)
@@ -247,8 +247,8 @@ class ClauseBinder:
         """Return whether a run of a subquery could be both needless and harmful."""
         context = self._context
         if not context.is_in_branch:  # There may be no row, but a correlated subquery does not run without one.
-            return self._is_output and not is_correlated and context.may_have_effect(root)
-        if context.may_have_effect(root):
+            return self._is_output and not is_correlated and context.may_write(root)
+        if context.may_write(root):
             return True
         # A stored function may call itself in a subquery, and rely on CASE to end the recursion.
         may_recurse = context.calls_routines and not is_correlated

@@ -15,7 +15,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.aggregate import PLANNED_AGGREGATES
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.pushdown.checker import check_program
 from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, TRUNCATION, build_operation, program_name
 from argosy.sql.pushdown.program import (
@@ -218,7 +218,7 @@ def partial_aggregates(node: plan.GroupBy) -> list[Partial]:
 def _is_argument(expression: Expression) -> bool:
     """Return whether the client can evaluate the expression once for all rows."""
     needs_row = any(isinstance(each, nodes.Field | nodes.SubqueryRun) for each in nodes.walk(expression))
-    return not needs_row and not nodes.is_volatile(expression)
+    return not needs_row and not effects.is_volatile(expression)
 
 
 def _is_pushable(expression: Expression) -> bool:

@@ -8,7 +8,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.operators import Operator, OperatorFactory
 from argosy.sql.expression import nodes
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 
 class SingleRows:
@@ -34,9 +34,9 @@ class SingleRows:
 def input_for(node: plan.Filter | plan.Project | plan.Correlated, source: OperatorFactory) -> OperatorFactory:
     """Return `source`, or its single rows if the node has advisory locks, a `TableCall` or a volatile subquery."""
     if isinstance(node, plan.Correlated):
-        return (lambda execution: SingleRows(source(execution))) if plan.is_volatile(node.query) else source
+        return (lambda execution: SingleRows(source(execution))) if effects.has_effect(node.query) else source
     expressions = (node.condition,) if isinstance(node, plan.Filter) else node.expressions
-    parts = (part for each in expressions if nodes.is_volatile(each) for part in nodes.walk(each))
+    parts = (part for each in expressions if effects.is_volatile(each) for part in nodes.walk(each))
     if any(
         isinstance(each, nodes.Operation) and each.volatile and "advisory" in each.name for each in parts
     ) or nodes.calls_table_function(*expressions):

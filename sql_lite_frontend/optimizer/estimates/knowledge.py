@@ -14,7 +14,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter
 from argosy.sql.functions.environment import Environment
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.statistics.model import TableStatistics
 
@@ -80,7 +80,7 @@ class Knowledge:
         return part is None or self.is_set(part) is not False
 
     def _is_known_at_start(self, expression: Expression) -> bool:
-        return not nodes.is_volatile(expression) and not any(
+        return not effects.is_volatile(expression) and not any(
             isinstance(each, Field)
             or (isinstance(each, Parameter) and each.name and each.position != self._environment)
             for each in nodes.walk(expression)

@@ -11,14 +11,14 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, split_conjuncts
 from argosy.sql.optimizer.conditions import equality
 from argosy.sql.optimizer.constant_propagation import equated_fields
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 
 def is_join_tree(node: plan.Node) -> bool:
     """Return whether a node is a join that can be reordered, or a filter of one."""
     if isinstance(node, plan.Filter):
-        return is_join_tree(node.source) and not nodes.is_volatile(node.condition)
-    return isinstance(node, plan.Join) and not node.full and not plan.is_volatile(node.condition)
+        return is_join_tree(node.source) and not effects.is_volatile(node.condition)
+    return isinstance(node, plan.Join) and not node.full and not effects.has_effect(node.condition)
 
 
 class Input(NamedTuple):

@@ -17,7 +17,7 @@ from argosy.sql.optimizer.estimates.selectivity import Selectivity
 from argosy.sql.optimizer.filter_pushdown import push_conjuncts
 from argosy.sql.optimizer.search.paths import Goal, Path, Search
 from argosy.sql.optimizer.search.scans import fetch_cost, span_cost
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.storage.catalog import Index
 
 # A subquery must do less than this share of a hash join's work, because a wrong estimate multiplies it.
@@ -166,7 +166,7 @@ class JoinStep:
         if self._lookup and (self._lookup.is_unique or not (tests_existence or self._residual)):
             return None
         outer = [each for each in nodes.referenced_fields(*self._conjuncts) if each not in self._right.fields]
-        if not outer or not search.is_thorough or plan.is_volatile(self._right) or plan.work_tables_read(self._right):
+        if not outer or not search.is_thorough or effects.has_effect(self._right) or plan.work_tables_read(self._right):
             return None
         if not plan.contains(self._right, plan.Scan):
             return None

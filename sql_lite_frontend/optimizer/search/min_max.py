@@ -8,7 +8,7 @@ from argosy.sql.expression.nodes import Constant, Field, conjoin
 from argosy.sql.optimizer.conditions import is_null, negation
 from argosy.sql.optimizer.estimates.cost import Cost
 from argosy.sql.optimizer.search.paths import Goal, OrderKey, Path, Search
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.query.set_operations import balanced_union
 
 
@@ -21,7 +21,7 @@ def min_max_path(search: Search, group: plan.GroupBy) -> Path | None:
     values = [each.argument for each in group.aggregates if each.name in ("min", "max") and each.argument]
     if group.keys or not isinstance(scan, plan.Scan) or not values or len(values) < len(group.aggregates):
         return None
-    if any(each.accumulator for each in group.aggregates) or any(map(nodes.is_volatile, values)):
+    if any(each.accumulator for each in group.aggregates) or any(map(effects.is_volatile, values)):
         return None
     fields = tuple(Field(str(each), each.type, True, declared=each.declared) for each in values)
     parts: list[plan.Node] = []

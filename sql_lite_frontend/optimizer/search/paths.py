@@ -8,7 +8,7 @@ from argosy.sql.expression.nodes import Expression, Field, Parameter
 from argosy.sql.optimizer.estimates import cost
 from argosy.sql.optimizer.estimates.cost import Cost
 from argosy.sql.optimizer.estimates.rows import Estimator
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
 EFFORT_MAX = 5_000  # After so many steps, a statement's search tries only the alternatives that it needs to finish.
 PRESORTED_KEYS_MAX = 3  # the longest part of an order that is tried for an incremental sort
@@ -53,7 +53,7 @@ class Goal(NamedTuple):
         values = [each.value for each in self.order]
         if any(nodes.is_larger(each, ORDER_NODES_MAX) for each in values):
             return False
-        return nodes.referenced_fields(*values).keys() <= set(fields) and not any(map(nodes.is_volatile, values))
+        return nodes.referenced_fields(*values).keys() <= set(fields) and not any(map(effects.is_volatile, values))
 
 
 class Path(NamedTuple):

@@ -8,7 +8,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binding.rules import DialectRules
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.query.equal_values import by_equality
@@ -40,7 +40,7 @@ class GroupingSets:
     def expand(self, full: plan.GroupBy, sets: Sequence[Sequence[Expression]], rules: DialectRules) -> plan.Node:
         """Return the rows of all sets, with the fields of `full` and then those of the GROUPING calls."""
         fields = (*full.fields, *self.calls.values())
-        if len(sets) == 1 or not plan.is_volatile(full):
+        if len(sets) == 1 or not effects.has_effect(full):
             union = balanced_union([self._aggregate(full, {}, each, fields, rules) for each in sets])
             return plan.Project(union, union.fields, fields)
         # All sets must see the same rows, so the input is computed once and kept.

@@ -11,7 +11,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, ImplicitField, Operation
 from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.coercion import (
     assignment_cast,
@@ -242,8 +242,8 @@ def _project_last(
             node = plan.DistinctOn(node, tuple(keys[:distinct_keys]))
     limit, offset = _bind_row_count(query.limit, "LIMIT", clause), _bind_row_count(query.offset, "OFFSET", clause)
     if locks:
-        node = plan.Lock(node, locks) if plan.is_volatile((limit, offset)) else plan.Lock(node, locks, limit, offset)
-    if offset is None or plan.is_volatile((limit, offset)):
+        node = plan.Lock(node, locks) if effects.has_effect((limit, offset)) else plan.Lock(node, locks, limit, offset)
+    if offset is None or effects.has_effect((limit, offset)):
         node = node if limit is None and offset is None else plan.Limit(node, limit, offset)
         offset = None
     elif limit is not None:  # As in PostgreSQL, the outputs are also computed for the rows that OFFSET skips.

@@ -1,7 +1,7 @@
 """Planning of the uses of WITH queries.
 
 A use is normally inlined. A volatile query would then give other rows at each evaluation, so one that is read several
-times is evaluated once, before the statement. One that is read once stays lazy, as in PostgreSQL.
+times is evaluated once and kept. One that is read once stays lazy, as in PostgreSQL.
 """
 
 from dataclasses import replace
@@ -11,9 +11,8 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import find_nodes
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binder import Scope
-from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import FurtherScope, OuterScope, PlanContext, QueryPlan
 
 
@@ -24,8 +23,9 @@ def plan_with_query(
     if (shared := context.shared_queries.get(definition)) and any(each is shared[0] for each in context.init_plans):
         return _read_shared(*shared)
     used = OuterScope(context, Scope())
+    earlier_count = len(context.init_plans)
     query = context.plan_query(context, item.query, outer_scope and FurtherScope(used, outer_scope))
-    if not _calls_volatile(item.query):
+    if not effects.has_own_effect((query.root, *context.init_plans[earlier_count:])):
         return _fenced(query) if definition.materialized else query
     recursions = {each.position for each in context.work_tables} - {each.position for each in context.init_plans}
     if used.inherited or recursions & plan.work_tables_read(query.root):
@@ -38,16 +38,10 @@ def plan_with_query(
     if definition.uses <= 1 and (not is_nested or find_nodes(item.query, ast.RecursiveQuery)):
         return _fenced(query)
     position = context.new_parameter(Field("", Type.NULL, False), item.alias).position
-    is_lazy = context.is_in_branch and context.may_have_effect(query.root)
+    is_lazy = (context.is_in_branch or context.uses_session) and context.may_write(query.root)
     context.init_plans.append(plan.InitPlan(item.alias, "rows", query.root, position, is_lazy))
     context.shared_queries[definition] = context.init_plans[-1], query.columns
     return _read_shared(context.init_plans[-1], query.columns)
-
-
-def _calls_volatile(query: ast.Query) -> bool:
-    if find_nodes(query, ast.LockClause):
-        return True
-    return any(rules_of(each.dialect).functions.is_volatile(each.name) for each in find_nodes(query, ast.Call))
 
 
 def _fenced(query: QueryPlan) -> QueryPlan:

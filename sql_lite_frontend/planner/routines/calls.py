@@ -17,7 +17,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, bare_name
 from argosy.sql.base.types import Type, Typed, TypeInfo
-from argosy.sql.expression.nodes import Expression, Field, Operation, TableCall
+from argosy.sql.expression.nodes import Expression, Field, Operation, StoredCall, TableCall
 from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.pg_library.overloads import best_candidates
 from argosy.sql.parser import ast
@@ -162,10 +162,10 @@ class CallBinder:
             message = 'a column definition list is required for functions returning "record"'
             raise SqlError("42601", message, node.location)
         name = routine.parameters[routine.outputs[0]].name if in_from and len(routine.outputs) == 1 else ""
-        field, rows = Field(name, value.type, True, declared=value.declared), partial(_one_row, compute)
-        return plan.SetCall(
-            bare_name(node.name), value.arguments, (field,), compute if routine.returns_set else rows, False
-        )
+        field = Field(name, value.type, True, declared=value.declared)
+        rows = compute if routine.returns_set else partial(_one_row, compute)
+        stored = replace(value, arguments=())
+        return plan.SetCall(bare_name(node.name), value.arguments, (field,), rows, strict=False, stored=stored)
 
     def _bind(
         self, node: ast.Call, named: list[Function], binder: Binder, context: PlanContext, row: TypeInfo | None = None
@@ -217,7 +217,7 @@ class CallBinder:
             hint = "give the function OUT parameters, or call it in FROM with a column definition list"
             raise SqlError("0A000", "a call whose record has unknown columns is not supported", site.location, hint)
         is_volatile = routine.volatility == "volatile"
-        kind = TableCall if is_volatile and self._functions.needs_order(function.program) else Operation
+        kind = TableCall if self._functions.needs_order(function.program) else StoredCall
         return kind(
             str(function),
             (site.environment(session=True), *arguments),

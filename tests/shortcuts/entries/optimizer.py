@@ -247,6 +247,6 @@ SHORTCUTS = (
         "The stored side of a join does not depend on the outer row.",
         "SELECT (SELECT count(*) FROM customer LEFT JOIN orders ON o_custkey = c_custkey"
         " WHERE c_nationkey = n_nationkey) FROM nation",
-        never("sql.optimizer.materialization:_materialize", "not plan.is_volatile(node.right)", False),
+        never("sql.optimizer.materialization:_materialize", "not effects.has_effect(node.right)", False),
     ),
 )

@@ -1,0 +1,58 @@
+"""What an evaluation can do besides computing a value (docs/internals/effects.md).
+
+Each function takes an expression, a plan, or a tuple of those. Views are inlined by then. A stored function counts as
+it is declared, and a built-in one has each property unless a list here clears it.
+"""
+
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Operation, StoredCall, SubqueryRun, TableCall, WritingSubqueryRun
+from argosy.sql.planner import plan
+
+# These are volatile only because they show what other calls have done.
+_OBSERVERS = frozenset(("currval", "lastval", "current_setting", "let_value"))
+_RANDOM_AND_CLOCK = frozenset((
+    "random", "randomblob", "gen_random_bytes", "gen_random_uuid", "uuid_generate_v4", "uuidv4", "uuidv7",
+    "clock_timestamp",
+))  # fmt: skip
+_READ_ONLY = _OBSERVERS | _RANDOM_AND_CLOCK
+_WRITERS = plan.Write | plan.Lock | plan.LazyWorkTable | WritingSubqueryRun
+
+
+def is_volatile(part: object) -> bool:
+    """Return whether two evaluations can differ, so that the part must not be copied, cached or moved."""
+    if isinstance(part, nodes.Expression):
+        return nodes.is_volatile(part)
+    return any(map(_is_volatile, plan.contents(part)))
+
+
+def may_write(part: object) -> bool:
+    """Return whether an evaluation can change rows, sequences, locks or settings, and so must happen only on demand."""
+    return any(map(_writes, plan.contents(part)))
+
+
+def has_effect(part: object) -> bool:
+    """Return whether a part is volatile or may write, so that it must not be dropped."""
+    return any(_is_volatile(each) or isinstance(each, _WRITERS) for each in plan.contents(part))
+
+
+def has_own_effect(part: object) -> bool:
+    """Return whether a part has an effect other than showing those of the rest of its statement."""
+    return may_write(part) or any(each.volatile and each.name not in _OBSERVERS for each in plan.operations_in(part))
+
+
+def runs_code(part: object) -> bool:
+    """Return whether an evaluation can start a stored function, which can take any time and can call itself."""
+    return any(isinstance(each, StoredCall | SubqueryRun) for each in plan.contents(part))
+
+
+def runs_statements(part: object) -> bool:
+    """Return whether it can start one that uses tables or other functions. Even a STABLE one can write through those."""
+    return any(isinstance(each, TableCall | SubqueryRun) for each in plan.contents(part))
+
+
+def _is_volatile(item: object) -> bool:
+    return item.volatile if isinstance(item, Operation) else isinstance(item, plan.Lock)
+
+
+def _writes(item: object) -> bool:
+    return isinstance(item, _WRITERS) or (isinstance(item, Operation) and item.volatile and item.name not in _READ_ONLY)

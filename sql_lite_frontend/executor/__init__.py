@@ -24,5 +24,6 @@ statistics/      the upkeep of the statistics of tables
 system/          PostgreSQL's system tables and functions
 session_state.py  the state of a session, and the features that take part in its transactions
 transaction_state.py  the state of one attempt of a transaction
+recovery.py      the handler for the errors of evaluations, which returns to a position of the undo log
 undo.py          the undo log, to whose positions every restart and rollback returns
 """

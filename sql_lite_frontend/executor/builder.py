@@ -40,7 +40,7 @@ from argosy.sql.executor.scan import (
     build_values,
     compile_bulk_values,
 )
-from argosy.sql.executor.subquery import build_apply
+from argosy.sql.executor.subquery import build_apply, deferred_errors
 from argosy.sql.executor.system.scan import build_system_scan
 from argosy.sql.executor.window.operator import build_window
 from argosy.sql.executor.writes.merge import MergePlan
@@ -54,7 +54,7 @@ from argosy.sql.optimizer.search.paths import Search
 from argosy.sql.optimizer.verification.fields import verify_statement
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Planned
-from argosy.sql.planner import effects, plan
+from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import to_inner_result, to_result
 from argosy.sql.planner.context import PlanContext, RoutineBinder, StatementPlan, Tables
 from argosy.sql.planner.dml import DmlPlanner
@@ -155,7 +155,7 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
         return factory, WritePlan(part) if isinstance(part, plan.RowWrite) else None
 
     init_plans = tuple(
-        CompiledInitPlan(each.kind, each.position, effects.has_effect(each.query), each.is_lazy, *build(each.query))
+        CompiledInitPlan(each.kind, each.position, deferred_errors(each), each.is_lazy, *build(each.query))
         for each in prepared.init_plans
     )
     root = prepared.root

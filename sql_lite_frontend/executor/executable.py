@@ -14,6 +14,7 @@ from argosy.sql.executor.operators import (
     OperatorFactory,
     all_rows,
 )
+from argosy.sql.executor.recovery import ErrorTest
 from argosy.sql.executor.scan import (
     InMemoryScan,
     PointPlan,
@@ -42,7 +43,7 @@ class CompiledInitPlan:
 
     kind: str
     position: int
-    is_volatile: bool
+    defers: ErrorTest
     is_lazy: bool
     factory: OperatorFactory
     writer: WritePlan | MergePlan | None = None
@@ -112,14 +113,14 @@ class Executable:
         if not prepared.extra_params:
             return ExecutionContext(reader, params, {}, state.workspace)
         values = [*params, *(None,) * (len(prepared.param_types) + prepared.extra_params - len(params))]
-        execution = ExecutionContext(reader, values, {}, state.workspace)
+        execution = ExecutionContext(reader, values, {}, state.workspace, state if prepared.calls_routines else None)
         if prepared.environment is not None:
             values[prepared.environment] = state.environment()
         for each in self.init_plans:
             if each.is_lazy:  # The copy of the values avoids a reference cycle.
                 result: Value = LazySubquery(each.kind, each.factory, execution.with_params(values.copy()))
             elif each.writer is None:
-                result = yield from evaluate_subquery(each.kind, each.factory, execution, each.is_volatile)
+                result = yield from evaluate_subquery(each.kind, each.factory, execution, each.defers)
             else:
                 assert command is not None, "a write needs a command"
                 returned = (yield from each.writer.execute(each.factory(execution), execution, command)).rows

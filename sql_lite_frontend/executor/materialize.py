@@ -11,14 +11,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
+from argosy.sql.executor.recovery import ErrorTest, Recovery, avoidable_errors
 from argosy.sql.executor.spill.row_index import RowIndex
 from argosy.sql.expression.compiler import BatchFunction, compile_projection, compile_scalar
 from argosy.sql.planner import plan
-
-CANCELLED = "57014"
 
 
 class MaterializedRows:
@@ -28,7 +26,8 @@ class MaterializedRows:
     has the rows that follow those in `rows_by_key`.
     """
 
-    def __init__(self, execution: ExecutionContext, source: Operator, keys: BatchFunction) -> None:
+    def __init__(self, execution: ExecutionContext, source: Operator, keys: BatchFunction, avoids: ErrorTest) -> None:
+        self._avoids = avoids
         self._execution = execution
         self._source = source
         self._keys = keys
@@ -39,15 +38,13 @@ class MaterializedRows:
 
     def read_batch(self) -> Coro[None]:
         """Read one more batch from the source into the cache."""
-        try:
+        with Recovery(self._execution.code_state, self._avoids) as recovery:
             rows = yield from self._source.next()
             if rows is None:
                 self.exhausted = True
                 return
             keys = self._keys(rows, self._execution.params)
-        except SqlError as error:
-            if error.state == CANCELLED:
-                raise
+        if recovery.error is not None:
             self._abandon()
             return
         if not self._memory.is_full:
@@ -130,13 +127,14 @@ def build_materialize(node: plan.Materialize, source: OperatorFactory, fallback:
     """Return the operator factory for a Materialize node. The cache lasts for one execution of the statement."""
     keys = compile_projection(node.keys, node.source.fields)
     values = [compile_scalar(each) for each in node.values]
+    avoids = avoidable_errors(node)
 
     def make(execution: ExecutionContext) -> Operator:
         cache = execution.materialized.get(id(node))
         if not isinstance(cache, MaterializedRows):
             # A reference cycle would keep the temporary file open. No other run may proceed while the cache is read.
             own = replace(execution, materialized={}, runs=1)
-            cache = execution.materialized[id(node)] = MaterializedRows(own, source(own), keys)
+            cache = execution.materialized[id(node)] = MaterializedRows(own, source(own), keys, avoids)
         return MaterializeOperator(execution, cache, tuple(value(execution.params) for value in values), fallback)
 
     return make

@@ -29,6 +29,7 @@ from argosy.txn.client.transaction import ScanPage
 
 if TYPE_CHECKING:
     from argosy.sql.executor.materialize import MaterializedRows
+    from argosy.sql.executor.transaction_state import TransactionState
     from argosy.txn.client.reads.metering import ReadMeter
 
 T = TypeVar("T")
@@ -40,6 +41,7 @@ class ExecutionContext:
     """The state of one execution of a plan: its transaction, its parameters and its materialized scans.
 
     For an adaptive scan, `materialized` holds the number of its probes, and for a join its shared hash table.
+    `code_state` is the state that stored functions can change, if the statement calls any.
     In a recursive query, `hash_tables` keeps the hash tables of joins from one iteration to the next.
     `runs` is the number of runs that share their requests, this one included. Operators read through `get`,
     `scan_page` and their plurals, which merge the reads of all runs.
@@ -51,6 +53,7 @@ class ExecutionContext:
     params: Sequence[Value]
     materialized: "dict[int, MaterializedRows | HashTable | int]" = field(default_factory=dict)
     workspace: Workspace = field(default_factory=Workspace)
+    code_state: "TransactionState | None" = None
     hash_tables: dict[int, HashTable] | None = None
     runs: int = 1
     meter: "ReadMeter | None" = None
@@ -99,7 +102,9 @@ class ExecutionContext:
         params = list(self.params)
         for position, value in zip(positions, values, strict=True):
             params[position] = value
-        return ExecutionContext(self.transaction, params, self.materialized, self.workspace, runs=self.runs * runs)
+        return ExecutionContext(
+            self.transaction, params, self.materialized, self.workspace, self.code_state, runs=self.runs * runs
+        )
 
     def finish_runs(self, runs: Sequence[Coro[None]]) -> Coro[None]:
         """Execute runs whose contexts come from `for_outer_row`."""

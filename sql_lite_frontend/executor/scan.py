@@ -14,7 +14,6 @@ from operator import call
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.datatypes.keys import NULL
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import (
     BATCH_ROWS,
     KEYS_MAX,
@@ -27,6 +26,7 @@ from argosy.sql.base.limits import (
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
+from argosy.sql.executor.recovery import Recovery
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import BatchFunction, ParamRows, compile_bulk_row, compile_scalar, compile_values
@@ -38,10 +38,9 @@ from argosy.sql.expression.nodes import (
     Parameter,
     calls_table_function,
     conjoin,
-    one_time_part,
     split_conjuncts,
 )
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, encode_value, prefix_end
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key, widen_to_groups
@@ -134,16 +133,15 @@ def _compile_entry_decoder(
 
 def compile_gate(condition: Expression | None) -> Callable[[Sequence[Value]], bool] | None:
     """Return the test whether a condition can pass any row for given parameters, or None if it always can."""
-    part = one_time_part(condition)
+    part = effects.one_time_part(condition)
     if part is None:
         return None
     evaluate = compile_scalar(part)
 
     def is_open(params: Sequence[Value]) -> bool:
-        try:
+        with Recovery(None):
             return bool(evaluate(params))
-        except SqlError:  # The statement fails only if it evaluates the condition for a row.
-            return True
+        return True  # The statement fails only if it evaluates the condition for a row.
 
     return is_open
 

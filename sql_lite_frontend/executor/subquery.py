@@ -17,32 +17,26 @@ from argosy.sql.base.limits import BATCH_ROWS, SUBQUERY_RUNS
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
+from argosy.sql.executor.recovery import ErrorTest, Recovery, avoidable_errors, is_about_values
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
 from argosy.sql.expression.compiler import BatchFunction, InSet, compile_projection
 from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import effects, plan
 
-# The SQLSTATEs, or their classes, that are about the transaction or the server and not about the subquery's values.
-URGENT_STATES = ("08", "25", "28", "40", "53", "54001", "55P03", "57", "58", "72", "XX")
-# A volatile subquery may have failed in the middle of an effect, so only cardinality and data errors are deferred.
-DATA_STATES = ("21", "22")
 COPIED_VALUES_MAX = 1 << 16  # A plain set is faster to search, but it is built without a pause and has no reservation.
 
 
-def evaluate_subquery(kind: str, query: OperatorFactory, execution: ExecutionContext, is_volatile: bool) -> Coro[Value]:
+def deferred_errors(node: plan.Apply | plan.InitPlan) -> ErrorTest:
+    """Return the test for the errors that wait for a use of the result. An endless recursion must stop at once."""
+    is_value = node.kind != "rows"
+    return avoidable_errors(node.query, lambda error: is_value and is_about_values(error) and error.state != "54001")
+
+
+def evaluate_subquery(kind: str, query: OperatorFactory, execution: ExecutionContext, defers: ErrorTest) -> Coro[Value]:
     """Return the result of a subquery, or its deferred error."""
-    may_have_effects = False
-    try:
-        source = query(execution)  # This already evaluates keys and limits.
-        may_have_effects = is_volatile
-        return (yield from collect_result(kind, source, execution))
-    except SqlError as error:
-        is_urgent = (
-            not error.state.startswith(DATA_STATES) if may_have_effects else error.state.startswith(URGENT_STATES)
-        )
-        if is_urgent or kind == "rows":
-            raise
-        return error
+    with Recovery(execution.code_state, defers) as recovery:
+        return (yield from collect_result(kind, query(execution), execution))
+    return recovery.error
 
 
 class LazySubquery:
@@ -131,11 +125,13 @@ class ApplyOperator:
         query: OperatorFactory,
         cache_key: Callable[[Row], Hashable] | None,
         width: int,
+        defers: ErrorTest,
     ) -> None:
         self._execution = execution
         self._source = source
         self._kind, self._positions = node.kind, node.positions
         self._is_lazy = node.is_lazy
+        self._defers = defers
         self._keys = keys
         self._query = query
         self._cache_key = cache_key
@@ -170,14 +166,13 @@ class ApplyOperator:
 
     def _evaluate(self, queue: Iterator[tuple[Hashable, Row]], runs: int) -> Coro[None]:
         """Run the subquery for outer values from a queue that `runs` callers share, until the cache is full."""
-        is_volatile = self._cache_key is None
         for key, values in queue:
             execution = self._execution.for_outer_row(self._positions, values, runs)
             if self._is_lazy:
                 execution.runs = 1  # It cannot share its requests from inside an expression.
                 result: Value = LazySubquery(self._kind, self._query, execution)
             else:
-                result = yield from evaluate_subquery(self._kind, self._query, execution, is_volatile)
+                result = yield from evaluate_subquery(self._kind, self._query, execution, self._defers)
             self._results[key] = result
             self._memory.add_bytes(_estimate_result_bytes(values, result))
             yield from execution.workspace.pace(0, execution.transaction)
@@ -186,8 +181,9 @@ class ApplyOperator:
 
 
 def simultaneous_runs(query: plan.Node) -> int:
-    """Return how many runs of a correlated subquery may proceed together."""
-    return SUBQUERY_RUNS if plan.contains(query, plan.Scan) and not effects.has_effect(query) else 1
+    """Return how many runs of a correlated subquery may proceed together. An undo must concern only one of them."""
+    can_share = plan.contains(query, plan.Scan) and not effects.has_effect(query) and not effects.runs_statements(query)
+    return SUBQUERY_RUNS if can_share else 1
 
 
 def _estimate_result_bytes(key: Row, result: Value) -> int:
@@ -202,4 +198,5 @@ def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactor
     keys = compile_projection(node.arguments, node.source.fields)
     cache_key = None if effects.has_effect(node.query) else value_identity
     width = simultaneous_runs(node.query)
-    return lambda execution: ApplyOperator(execution, source(execution), node, keys, query, cache_key, width)
+    defers = deferred_errors(node)
+    return lambda execution: ApplyOperator(execution, source(execution), node, keys, query, cache_key, width, defers)

@@ -328,6 +328,10 @@ class TransactionState:
 
     # -- Undoing -----------------------------------------------------------------------------------------------------
 
+    def open_checkpoint(self) -> Position:
+        """Add a position for the present state to the undo log. The caller must release it."""
+        return self.undo.open(Checkpoint().attach(self))
+
     def atomically(self, body: Coro[T], undone: Effects = ON_ROLLBACK) -> Coro[T]:
         """Run `body`, and undo its effects if it raises."""
         position = self.undo.open(Checkpoint().attach(self))

@@ -254,8 +254,3 @@ def conjoin(*conditions: Expression | None) -> Expression | None:
     if len(parts) < 2:
         return parts[0] if parts else None
     return Operation("and", parts, Type.BOOLEAN, any(each.nullable for each in parts))
-
-
-def one_time_part(condition: Expression | None) -> Expression | None:
-    """Return the conjuncts that pass either all rows or none, because they use no field."""
-    return conjoin(*[each for each in split_conjuncts(condition) if not (referenced_fields(each) or is_volatile(each))])

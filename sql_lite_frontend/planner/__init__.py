@@ -1,6 +1,7 @@
 """The planner, which resolves names, checks types and builds the unoptimized plan of a statement.
 
 plan.py                the plan node classes
+effects.py             whether an expression or a plan is volatile, may write or may fail
 binder.py              name resolution and type checking of expressions
 binding/               the type rules of casts, operators and functions
 argosy_rules.py        the implementation of `DialectRules` for Argosy's dialect

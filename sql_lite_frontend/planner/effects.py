@@ -5,7 +5,7 @@ it is declared, and a built-in one has each property unless a list here clears i
 """
 
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Operation, StoredCall, SubqueryRun, TableCall, WritingSubqueryRun
+from argosy.sql.expression.nodes import Expression, Operation, StoredCall, SubqueryRun, TableCall, WritingSubqueryRun
 from argosy.sql.planner import plan
 
 # These are volatile only because they show what other calls have done.
@@ -20,7 +20,7 @@ _WRITERS = plan.Write | plan.Lock | plan.LazyWorkTable | WritingSubqueryRun
 
 def is_volatile(part: object) -> bool:
     """Return whether two evaluations can differ, so that the part must not be copied, cached or moved."""
-    if isinstance(part, nodes.Expression):
+    if isinstance(part, Expression):
         return nodes.is_volatile(part)
     return any(map(_is_volatile, plan.contents(part)))
 
@@ -46,8 +46,14 @@ def runs_code(part: object) -> bool:
 
 
 def runs_statements(part: object) -> bool:
-    """Return whether it can start one that uses tables or other functions. Even a STABLE one can write through those."""
+    """Return whether it can start one that uses tables or other functions. Through those, a STABLE one can write."""
     return any(isinstance(each, TableCall | SubqueryRun) for each in plan.contents(part))
+
+
+def one_time_part(condition: Expression | None) -> Expression | None:
+    """Return the conjuncts that pass either all rows or none, and that can be evaluated once more in advance."""
+    constant = [each for each in nodes.split_conjuncts(condition) if not nodes.referenced_fields(each)]
+    return nodes.conjoin(*[each for each in constant if not (is_volatile(each) or runs_code(each))])
 
 
 def _is_volatile(item: object) -> bool:

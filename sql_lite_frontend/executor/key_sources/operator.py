@@ -3,13 +3,13 @@
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.key_sources.sources import InvertedSource, ScanSource
 from argosy.sql.executor.key_sources.streams import END, START, KeyStream, UnionStream, oriented
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.query.interleaving import interleave
+from argosy.sql.executor.recovery import Recovery, avoidable_errors
 from argosy.sql.executor.scan import ScanDecoder, SpanEvaluator, SpanScan
 from argosy.sql.planner import plan
 
@@ -68,16 +68,14 @@ def build_key_source_scan(node: plan.Scan) -> OperatorFactory:
     decoder = ScanDecoder(node)
     whole_table = SpanEvaluator(node)
     row_count = compile_row_count(node.limit_hint, "LIMIT")
+    avoids = avoidable_errors(node.key_sources)
 
     def make(execution: ExecutionContext) -> Operator:
         limit_hint = row_count(execution.params)
         sharing = replace(execution, runs=max(2, execution.runs))  # The streams are runs that share their requests.
-        try:
+        streams = []  # An invalid operand is an error only if the condition reaches it for some row.
+        with Recovery(execution.code_state, avoids):
             streams = [stream for each in sources if (stream := each.open(sharing, limit_hint)) is not None]
-        except SqlError as error:
-            if not error.state.startswith("22"):
-                raise
-            streams = []  # An invalid operand is an error only if the condition reaches it for some row.
         if len(streams) < len(sources):
             return SpanScan(execution, whole_table, decoder.decode_entries, node.reverse, limit_hint)
         return KeySourceScan(execution, UnionStream(streams), decoder, node.reverse, limit_hint)

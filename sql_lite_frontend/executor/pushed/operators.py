@@ -11,7 +11,6 @@ from typing import NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.aggregation import CompiledAggregation, HashAggregate
@@ -26,6 +25,7 @@ from argosy.sql.executor.pushed.translation import (
     push_scan,
     with_join_keys,
 )
+from argosy.sql.executor.recovery import Recovery
 from argosy.sql.executor.scan import IndexLookup, ScanDecoder, SpanEvaluator, SpanScan, build_map, page_sizes
 from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_values
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
@@ -63,14 +63,15 @@ class _Caller:
         self._pushdown, self._is_top = pushdown, is_top
         self._arguments = compile_values((pushdown.arguments,))
 
-    def bind(self, params: Sequence[Value]) -> _Call | None:
+    def bind(self, execution: ExecutionContext) -> _Call | None:
         """Return the call for an execution, or None if that cannot use the program."""
         try:
-            (values,) = self._arguments(params)
-            arguments = encode_arguments(self._pushdown.slots, values)
-        except SqlError:  # It counts only if a row needs the value, which a plain scan finds out.
-            return None
+            with Recovery(execution.code_state) as recovery:
+                (values,) = self._arguments(execution.params)
+                arguments = encode_arguments(self._pushdown.slots, values)
         except (TypeError, OverflowError):  # MessagePack has no form for `NAN`, a named OID or a huge limit.
+            return None
+        if recovery.error is not None:  # It counts only if a row needs the value, which a plain scan finds out.
             return None
         if len(arguments) > PROGRAM_BYTES_MAX or (self._is_top and not 0 < (values[-1] or 0) <= TOP_ROWS_MAX):
             return None
@@ -108,7 +109,7 @@ class PushedPlan:
     def __call__(self, execution: ExecutionContext) -> Operator:
         """Create the operator, which is a plain scan if this execution cannot use the program."""
         limit_hint, transaction = self._limit_hint(execution.params), execution.transaction
-        calls = [call for each in self._callers if (call := each.bind(execution.params))]
+        calls = [call for each in self._callers if (call := each.bind(execution))]
         if transaction.is_unpublished(self._prefix) or not (calls or self.join_key):
             return self.plain_scan(execution)
         spans = self._span.bounds(execution.params)
@@ -134,7 +135,7 @@ class PushedPlan:
         if not 0 < len(keys) <= LIST_VALUES_MAX:
             return None
         pushdown = with_join_keys(self._scan, self.join_key, [each[0] for each in keys])
-        return None if pushdown is None else _Caller(pushdown).bind(execution.params)
+        return None if pushdown is None else _Caller(pushdown).bind(execution)
 
 
 class PushedScan:

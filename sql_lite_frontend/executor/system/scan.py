@@ -8,6 +8,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan
+from argosy.sql.executor.recovery import Recovery, avoidable_errors
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import ImplicitField
 from argosy.sql.expression.value_lists import InSet
@@ -37,6 +38,7 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
     values = [compile_scalar(each) for each in node.values]
     keys = tuple(each.position for each in node.keys)
     sources = [(each.column, build(each.query)) for each in node.key_sources]
+    avoids = avoidable_errors(node.key_sources)
     counts_rows = node.name == "pg_class" and any(each.name == "reltuples" for each in (*node.fields, *node.keys))
     has_xmin = any(isinstance(each, ImplicitField) and each.name == "xmin" for each in node.fields)
     project = tuple_getter(tuple(each.position for each in node.fields)) if node.fields else lambda _: ()
@@ -56,14 +58,10 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
     def start_scan(execution: ExecutionContext) -> Coro[Operator]:
         among: dict[str, set[Value]] = {}
         for column, factory in sources:
-            try:
-                found = yield from _collect(factory(execution))
-            except SqlError as error:
-                if not error.state.startswith(("22", "3F", "42")):
-                    raise
-                continue  # The query itself reports an invalid value or name, if a row reaches the expression.
-            if found is not None:
-                among[column] = found & among.get(column, found)
+            # The query itself reports an invalid value or name, if a row reaches the expression.
+            with Recovery(execution.code_state, avoids):
+                if (found := (yield from _collect(factory(execution)))) is not None:
+                    among[column] = found & among.get(column, found)
         return PacedScan(execution, batches(execution, among))
 
     return lambda execution: _DeferredScan(lambda: start_scan(execution))

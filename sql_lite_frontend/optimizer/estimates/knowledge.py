@@ -76,7 +76,7 @@ class Knowledge:
 
     def can_pass(self, condition: Expression | None) -> bool:
         """Return False if the present values make a condition fail for every row, as they may `$1 IS NULL`."""
-        part = nodes.one_time_part(condition)
+        part = effects.one_time_part(condition)
         return part is None or self.is_set(part) is not False
 
     def _is_known_at_start(self, expression: Expression) -> bool:

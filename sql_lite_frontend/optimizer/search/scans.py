@@ -20,7 +20,7 @@ from argosy.sql.optimizer.outer_joins import non_null_fields
 from argosy.sql.optimizer.search.paths import Goal, Order, Path, Search
 from argosy.sql.optimizer.search.spans import constrain, usable_indexes
 from argosy.sql.optimizer.visitor import map_children
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.stored.indexes import bind_index_predicate
 from argosy.sql.storage.descriptors import Index
 
@@ -210,7 +210,7 @@ def _key_sets(search: Search, scan: plan.Scan) -> Iterator[_Keys]:
         parts = []
         for branch in branches:
             source = replace(scan, condition=conjoin(*branch, *others))
-            if nodes.one_time_part(conjoin(*branch)):
+            if effects.one_time_part(conjoin(*branch)):
                 search.has_chosen = True  # Other values of the parameters may need another plan.
             if not search.estimator.knowledge.can_pass(conjoin(*branch)):
                 parts.append(_Keys((source,), rows=0.0, work=0.0))  # It reads the table only if it has to.

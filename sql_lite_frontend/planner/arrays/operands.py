@@ -9,7 +9,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
-from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter
+from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter, StoredCall, TableCall
+from argosy.sql.planner import effects
 from argosy.sql.planner.binding.registry import Arguments
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.pg_rules.casts import common_type, implicit, is_untyped
@@ -83,7 +84,7 @@ def map_elements(array: Expression, element: Field, body: Expression) -> Express
 
 def computed_once(array: Expression) -> Expression:
     """Return an array that is the same for all rows in a form that is computed again only if a parameter changes."""
-    if not isinstance(array, Operation) or nodes.referenced_fields(array) or nodes.is_volatile(array):
+    if not isinstance(array, Operation) or nodes.referenced_fields(array) or effects.has_effect(array):
         return array
     function, used, source = to_function(array, ())
     latest: tuple[Row, Value] | None = None
@@ -95,4 +96,6 @@ def computed_once(array: Expression) -> Expression:
             known = latest = values, function(*values)
         return known[1]
 
-    return Operation(f"once {array}", used, array.type, array.nullable, compute, strict=False, variant=source)
+    # The result hides the calls inside the array, so its class must show them.
+    kind = TableCall if effects.runs_statements(array) else StoredCall if effects.runs_code(array) else Operation
+    return kind(f"once {array}", used, array.type, array.nullable, compute, strict=False, variant=source)

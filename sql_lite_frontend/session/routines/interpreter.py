@@ -10,6 +10,7 @@ from argosy.sql.base.datatypes.user_types import composite_of, domain_of, record
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.recovery import Recovery
 from argosy.sql.executor.spill.spool import Spool
 from argosy.sql.expression.nodes import Constant, Operation
 from argosy.sql.parser.utility import block_ast as pl
@@ -79,13 +80,15 @@ class Interpreter(Evaluator):
             yield from self.store(Target(slot), value, given)
 
     def _guarded(self, block: pl.Block) -> Coro[Leaving]:
+        def handlers_of(error: SqlError) -> list[Body]:
+            return [body for states, body in block.handlers if is_caught(error, states)]
+
+        with Recovery(self.state, lambda error: bool(handlers_of(error))) as recovery:
+            return (yield from self._body(block.body))
+        assert recovery.error is not None, "the body has failed"
+        handler = handlers_of(recovery.error)[0]
         outer = self._handled
-        try:
-            return (yield from self.state.atomically(self._body(block.body)))
-        except SqlError as error:
-            if (handler := next((body for states, body in block.handlers if is_caught(error, states)), None)) is None:
-                raise
-            self._handled = error
+        self._handled = recovery.error
         yield from self.reload()
         for slot, item in enumerate(("returned_sqlstate", "message_text"), block.error_slot):
             self.values[slot], self.types[slot] = diagnostic(self._handled, item), TEXT

@@ -24,7 +24,9 @@ def _audit_results(hook, original, operator):
     for *row, result in rows if rows and operator._cache_key else ():
         (values,) = operator._keys([tuple(row)], operator._execution.params)
         execution = operator._execution.for_outer_row(operator._positions, values, 1)
-        hook.compare(result, (yield from evaluate_subquery(operator._kind, operator._query, execution, False)), values)
+        hook.compare(
+            result, (yield from evaluate_subquery(operator._kind, operator._query, execution, operator._defers)), values
+        )
     return rows
 
 

@@ -28,7 +28,9 @@ from argosy.sql.expression.nodes import (
     Parameter,
     SubqueryRun,
     WritingSubqueryRun,
+    conjoin,
     referenced_fields,
+    split_conjuncts,
     substitute,
     walk,
 )
@@ -69,7 +71,22 @@ class ClauseBinder:
     def bind_condition(self, node: ast.Expression) -> Expression:
         """Bind the condition of a clause. Its conjuncts are no branches, because the optimizer chooses their order."""
         self._conjuncts.add(id(node))
-        return self.binder.bind_condition(node)
+        condition = self.binder.bind_condition(node)
+        if not self._context.calls_routines:
+            return condition
+        return conjoin(*map(self._evaluated_once, split_conjuncts(condition))) or condition
+
+    def _evaluated_once(self, conjunct: Expression) -> Expression:
+        """Turn a conjunct that calls a stored function, and is the same for all rows, into a subquery."""
+        if referenced_fields(conjunct) or effects.has_effect(conjunct) or not effects.runs_code(conjunct):
+            return conjunct
+        outer = self._scope.outer if isinstance(self._scope, QueryScope) else None
+        if any(scope.is_outer_ref(part) for part in walk(conjunct) for scope in self._context.outer_scopes):
+            return conjunct
+        field = Field("", conjunct.type, True)
+        query = plan.Values((field,), ((conjunct,),))
+        with nullcontext() if outer is None else self._context.branch():  # The enclosing subquery may never run.
+            return _subquery_result(self._register_subquery("scalar", query, OuterScope(self._context, Scope()), field))
 
     def _around_choice(self, node: ast.Call) -> AbstractContextManager[None]:
         if node.name == "and" and id(node) in self._conjuncts:

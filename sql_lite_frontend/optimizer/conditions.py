@@ -13,7 +13,6 @@ from argosy.sql.planner import effects, plan
 
 COMMUTED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 CHARS_WITHOUT_SUCCESSOR = "\ud7ff\U0010ffff"  # The next code point is not a valid character.
-_TOTAL_FUNCTIONS = frozenset(("+", "-", "*", "->", "length", "to_TEXT"))  # They can at most overflow.
 
 KeyPair = tuple[Expression, Expression]  # the operands of an equality on the left and on the right side of a join
 
@@ -100,15 +99,6 @@ def split_join_keys(conjuncts: Iterable[Expression], right: plan.Node) -> tuple[
     return pairs, [*residual, *pinned]
 
 
-def can_reject(operation: Operation) -> bool:
-    """Return whether an operation may fail for some rows, as a cast does. Predicates and text functions are trusted."""
-    if operation.function is None or operation.name in _TOTAL_FUNCTIONS or not nodes.referenced_fields(operation):
-        return False
-    if operation.name in ("/", "%"):
-        return bool(nodes.referenced_fields(operation.arguments[1]))
-    return operation.name.startswith("to_") or operation.type not in (Type.BOOLEAN, Type.TEXT)
-
-
 def split_movable(conjuncts: Iterable[Expression]) -> tuple[tuple[Expression, ...], tuple[Expression, ...]]:
     """Return the conjuncts that may be evaluated early, and those that must keep their place and their order.
 
@@ -121,7 +111,7 @@ def split_movable(conjuncts: Iterable[Expression]) -> tuple[tuple[Expression, ..
         if effects.is_volatile(conjunct):
             is_guarded = is_guarded or _tests_row(conjunct)
             pinned.append(conjunct)
-        elif is_guarded and any(map(can_reject, plan.operations_in(conjunct))):
+        elif is_guarded and effects.may_fail_for_some_rows(conjunct):
             pinned.append(conjunct)
         else:
             movable.append(conjunct)

@@ -11,9 +11,8 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation, conjoin, split_conjuncts
 from argosy.sql.optimizer.conditions import equality_operands
 from argosy.sql.optimizer.visitor import transform_up
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 
-INFALLIBLE = frozenset(("and", "or", "not", "=", "<>", "<", "<=", ">", ">=", "in", "is_null", "distinct_from"))
 Branches = list[list[Expression]]  # the conjuncts of each operand of an OR
 
 
@@ -29,7 +28,7 @@ def _factor_node(node: plan.Node) -> plan.Node:
     parts = (
         part
         for each in split_conjuncts(node.condition)
-        for part in (_factor(each, inputs) if _is_or(each) else (each,))
+        for part in (_factor(each, inputs) if _is_or(each) and not effects.may_write(each) else (each,))
     )
     condition = conjoin(*parts)
     assert condition is not None, "factoring must leave a conjunct"
@@ -54,7 +53,9 @@ def branches_of(expression: Expression) -> Branches:
 def _factor(disjunction: Expression, inputs: Sequence[plan.Node]) -> Iterator[Expression]:
     """Yield conjuncts that together select the same rows as the OR."""
     branches = branches_of(disjunction)
-    shared = set.intersection(*({_identity(each) for each in branch if _is_infallible(each)} for branch in branches))
+    shared = set.intersection(
+        *({_identity(each) for each in branch if not effects.may_fail(each)} for branch in branches)
+    )
     if shared:
         yield from (each for each in branches[0] if _identity(each) in shared)
         branches = [[each for each in branch if _identity(each) not in shared] for branch in branches]
@@ -79,13 +80,9 @@ def _identity(conjunct: Expression) -> Hashable:
     return frozenset(equality_operands(conjunct)) or conjunct
 
 
-def _is_infallible(expression: Expression) -> bool:
-    return all(each.name in INFALLIBLE for each in nodes.walk(expression) if isinstance(each, Operation))
-
-
 def _is_filter_of(conjunct: Expression, fields: set[Field]) -> bool:
     used = nodes.referenced_fields(conjunct)
-    return bool(used) and fields.issuperset(used) and _is_infallible(conjunct)
+    return bool(used) and fields.issuperset(used) and not effects.may_fail(conjunct)
 
 
 def _disjoin(branches: Branches) -> Expression:

@@ -11,7 +11,7 @@ from argosy.sql.base.types import INEXACT_TYPES, Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import can_reject, equality_operands, split_movable
+from argosy.sql.optimizer.conditions import equality_operands, split_movable
 from argosy.sql.optimizer.constant_propagation import implied_for_matches
 from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import is_bound_by, original_value, transform_up
@@ -181,7 +181,7 @@ def _indexed_outputs(node: plan.Project, conjuncts: Conjuncts) -> dict[Expressio
 
     Such a test, or any other output, might fail for a row that the query has filtered out.
     """
-    rejecting = [each for each in conjuncts if any(map(can_reject, plan.operations_in(each)))]
+    rejecting = [each for each in conjuncts if effects.may_fail_for_some_rows(each)]
     tested = nodes.referenced_fields(*conjuncts).keys() - nodes.referenced_fields(*rejecting).keys()
     pairs = zip(node.fields, node.expressions, strict=True)
     return {

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import can_reject, equality, split_join_keys
+from argosy.sql.optimizer.conditions import equality, split_join_keys
 from argosy.sql.optimizer.filter_pushdown import fold, push_filters
 from argosy.sql.optimizer.outer_joins import is_unique
 from argosy.sql.optimizer.visitor import map_children
@@ -36,7 +36,7 @@ def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node], flat
     can reject a value, because that condition would move into a flattened LATERAL and see the rows without a partner.
     """
     if isinstance(node, plan.Filter | plan.Join):
-        flattens = flattens and not any(map(can_reject, plan.operations_in(node.condition)))
+        flattens = flattens and not effects.may_fail_for_some_rows(node.condition)
     if isinstance(node, plan.Correlated):
         source = join_subqueries(node.source, uncorrelated, flattens)
         node = replace(node, source=source, query=join_subqueries(node.query, {}))
@@ -106,7 +106,7 @@ def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node])
     if kind is None or plan.uses_parameters(right, outer):
         return None
     moved = pulled[1:] if kind == "inner" else pulled  # With one right row, the first sees the same rows as before.
-    if own and any(map(can_reject, plan.operations_in((right, *moved)))):
+    if own and effects.may_fail_for_some_rows((right, *moved)):
         return None
     if not nodes.referenced_fields(*conjuncts).keys() <= {*source.fields, *right.fields}:
         return None
@@ -132,7 +132,7 @@ def _flatten(node: plan.Lateral) -> plan.Node | None:
         return None
     outer = dict(zip(node.positions, node.arguments, strict=True))
     right, pulled = _pull_up(query, outer)
-    if plan.uses_parameters(right, outer) or any(map(can_reject, plan.operations_in((right, *pulled)))):
+    if plan.uses_parameters(right, outer) or effects.may_fail_for_some_rows((right, *pulled)):
         return None
     conjuncts = [_with_outer_values(each, outer) for each in pulled]
     if _is_sorted(node.source) or _is_sorted(query) or not split_join_keys(conjuncts, right)[0]:

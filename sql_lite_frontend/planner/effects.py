@@ -4,8 +4,17 @@ Each function takes an expression, a plan, or a tuple of those. Views are inline
 it is declared, and a built-in one has each property unless a list here clears it.
 """
 
+from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Expression, Operation, StoredCall, SubqueryRun, TableCall, WritingSubqueryRun
+from argosy.sql.expression.nodes import (
+    Constant,
+    Expression,
+    Operation,
+    StoredCall,
+    SubqueryRun,
+    TableCall,
+    WritingSubqueryRun,
+)
 from argosy.sql.planner import plan
 
 # These are volatile only because they show what other calls have done.
@@ -15,6 +24,13 @@ _RANDOM_AND_CLOCK = frozenset((
     "clock_timestamp",
 ))  # fmt: skip
 _READ_ONLY = _OBSERVERS | _RANDOM_AND_CLOCK
+# These have a result for all arguments.
+_TOTAL = frozenset((
+    "in", "= any", "@>", "<@", "&&", "@@", "?", "?|", "?&", "length", "octet_length", "lower", "upper",
+    "starts_with", "rtrim", "without_padding", "least", "greatest", "to_TEXT", "relation_names", plan.NORMALIZED,
+))  # fmt: skip
+# These reject only their later arguments: a divisor or a pattern.
+_TOTAL_IN_FIRST = frozenset(("%", "like", "ilike", "~", "~*", "!~", "!~*"))
 _WRITERS = plan.Write | plan.Lock | plan.LazyWorkTable | WritingSubqueryRun
 
 
@@ -40,6 +56,20 @@ def has_own_effect(part: object) -> bool:
     return may_write(part) or any(each.volatile and each.name not in _OBSERVERS for each in plan.operations_in(part))
 
 
+def may_fail(part: object) -> bool:
+    """Return whether an evaluation can raise an error, other than for a lack of time or memory."""
+    return any(map(_fails, plan.operations_in(part)))
+
+
+def may_fail_for_some_rows(part: object) -> bool:
+    """Return whether that depends on the row, so that the part must not see the rows which a condition excludes."""
+    for each in filter(_fails, plan.operations_in(part)):
+        doubtful = each.arguments[1:] if each.name in _TOTAL_IN_FIRST else each.arguments
+        if each.function is not None and nodes.referenced_fields(*doubtful):
+            return True
+    return False
+
+
 def runs_code(part: object) -> bool:
     """Return whether an evaluation can start a stored function, which can take any time and can call itself."""
     return any(isinstance(each, StoredCall | SubqueryRun) for each in plan.contents(part))
@@ -62,3 +92,16 @@ def _is_volatile(item: object) -> bool:
 
 def _writes(item: object) -> bool:
     return isinstance(item, _WRITERS) or (isinstance(item, Operation) and item.volatile and item.name not in _READ_ONLY)
+
+
+def _fails(operation: Operation) -> bool:
+    if operation.function is None:  # Of the compiler's own operations, these raise the error of a subquery.
+        return operation.name in ("answer", "among")
+    match operation.name, operation.arguments:
+        case "/", (dividend, Constant(int(divisor))):
+            return dividend.type is not Type.INTEGER or divisor <= 0
+        case "->" | "->>", (document, *_):
+            return document.type is not Type.JSONB
+        case "to_NUMERIC" | "to_REAL", (number,):
+            return number.type is not Type.INTEGER
+    return operation.name not in _TOTAL

@@ -12,6 +12,7 @@ CHECKS = (
     imports.root_name_imports,
     imports.imports_between_tests,
     handlers.waits_in_handlers,
+    handlers.errors_caught_without_undo,
     dead.dead_code,
     caches.unlisted_caches,
     thresholds.unlisted_sizes,

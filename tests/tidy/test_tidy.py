@@ -26,6 +26,14 @@ CASES = [
         "def f():\n try: ...\n finally: yield\n",
         "yield inside",
     ),
+    *(
+        (handlers.errors_caught_without_undo, "sql_lite_frontend/executor/a.py", f"def f():\n {body}\n", "f catches")
+        for body in (
+            "try: ...\n except (KeyError, SqlError): pass",
+            "try: ...\n except Exception:\n  if a: return\n  raise",
+            "with suppress(SqlError): ...",
+        )
+    ),
     (thresholds.unlisted_sizes, "txn/a.py", "FEW, MANY = 1, 4 << 10\n", "add txn.a:MANY"),
     (thresholds.unlisted_sizes, "txn/a.py", "class NewLimits:\n    rows: int = 50\n", "add txn.a:NewLimits.rows"),
     (caches.unlisted_caches, "txn/a.py", "@lru_cache(8)\ndef f(x): ...\n", "txn.a:f looks like a cache"),

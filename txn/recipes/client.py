@@ -3,6 +3,7 @@
 from typing import Any, Final
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import PermissionDenied
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.txn.client.database import KvDatabase
@@ -60,5 +61,7 @@ def in_coordination_space(database: KvDatabase) -> KvDatabase:
 
 def next_id(database: KvDatabase) -> Coro[int]:
     """Return a number above all that any client got before this call began (rule D6). Raises Unavailable."""
+    if database.context.read_only_ts:  # The reservation of timestamps is not stored, so the next open repeats them.
+        raise PermissionDenied("the database is open read-only; open it without that option to get unique ids")
     timestamp = yield from fresh_timestamp(database.router, database.timeout)
     return timestamp >> LOGICAL_BITS

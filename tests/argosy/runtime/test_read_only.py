@@ -49,6 +49,7 @@ def test_reads_work_and_every_write_is_refused(unchanged):
         lambda: db.run(lambda tx: [tx.put(key, "2") for key in "az"]),
         lambda: db.lock("job").acquire(),
         lambda: db.split("c"),
+        lambda: db.next_id(),
         lambda: next(iter(db.watch("a"))),
     ]
     with argosy.open(unchanged, read_only=True) as db, closing(argosy.dbapi.connect(db, autocommit=True)) as connection:

@@ -3,6 +3,8 @@
 import shutil
 import ssl
 
+import pytest
+
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.processes import free_ports
 from tests.live.etcd.clients_support import failure
@@ -52,8 +54,24 @@ def test_certificates_passwords_and_tokens(tmp_path):
             assert failure(guest.call, "Range", key=b"shop/a") == (3, "etcdserver: user name is empty")
             check_etcdctl(cluster, authority, shop)
             check_tokens(guest, data)
+            check_removed_authority(client, guest, node)
         assert "unexpected" not in cluster.log(1)
     require_program("etcdctl")  # Without it, a part was left out.
+
+
+def check_removed_authority(client, guest, node):
+    """The client with a certificate loses its connection, and the one without a certificate keeps it."""
+    successor = node.with_name("successor")
+    cli("cert", "ca", successor)
+    watch = client.open("Watch")
+    watch.send(create_request={"key": b"shop/quiet"})
+    assert not watch.receive().canceled
+    shutil.copy(successor / "ca.crt", node)
+    cli("cert", "node", node, "--authority", successor)
+    with pytest.raises(ConnectionError):
+        watch.receive()
+    guest.metadata.clear()
+    assert guest.call("MemberList").members
 
 
 def check_etcdctl(cluster, authority, shop):

@@ -18,6 +18,7 @@ from argosy.cli.support.target import Target
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import DirectoryInUse, DiskError, NodeError
+from argosy.node.base.pinned_path import DataPath, pinned
 from argosy.node.base.terminal import escape_control_chars, format_groups
 from argosy.node.protocol.events import RecoveredLog
 from argosy.node.protocol.replica_state import decode_quarantine, decode_replica_state, decode_tombstone
@@ -219,9 +220,13 @@ def check_directory(data: Path, salvage_to: Path | None = None) -> CheckReport:
     """Check all stores in the directory of a stopped node, and optionally copy what is readable."""
     if salvage_to is not None and salvage_to.exists():
         raise click.ClickException(f"{salvage_to} already exists; --salvage-to needs a new path")
-    total, stores = CheckReport(), store_directories(data).values()
-    for store in stores:
-        report = _check_node(store, salvage_to and salvage_to / store.relative_to(data))
+    with pinned(data) as root:
+        stores = store_directories(root).values()
+        reports = [
+            _check_node(each, salvage_to if each is root else salvage_to and salvage_to / each.name) for each in stores
+        ]
+    total = CheckReport()
+    for store, report in zip(stores, reports, strict=True):
         total.ranges |= report.ranges
         total.rows += report.rows
         prefix = f"in {store}: " if len(stores) > 1 else ""
@@ -230,7 +235,7 @@ def check_directory(data: Path, salvage_to: Path | None = None) -> CheckReport:
     return total
 
 
-def _check_node(data: Path, salvage_to: Path | None) -> CheckReport:
+def _check_node(data: DataPath, salvage_to: Path | None) -> CheckReport:
     """Check the state store and the Raft log store in one data directory."""
     try:
         directory = open_stopped_data_dir(data)

@@ -17,6 +17,7 @@ import argosy.runtime.wiring  # noqa: F401  (registers the message types that Ra
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed, NodeError
 from argosy.node.base.files import write_atomic
+from argosy.node.base.pinned_path import DataPath, PinnedPath, pinned
 from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, open_stopped_data_dir, store_directories
 from argosy.node.storage.recovery import DataDirChange, apply_data_dir_change, open_stopped_node
 from argosy.ranges.base.keys import format_range_key
@@ -148,7 +149,12 @@ def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, out
 def apply_plan(data: str, file: str, confirmed: bool) -> None:
     """Apply the plan in `file` to all stores of a data directory, after asking unless `confirmed` is set."""
     plan = _read_file(file, "recover plan", RecoveryPlan)[0]
-    changes = {store: _change_of(store, plan) for store in store_directories(Path(data)).values()}
+    with pinned(data) as root:
+        _apply_to_stores(root, plan, confirmed)
+
+
+def _apply_to_stores(data: PinnedPath, plan: RecoveryPlan, confirmed: bool) -> None:
+    changes = {store: _change_of(store, plan) for store in store_directories(data).values()}
     for line in _truncate(_format_plan(plan)):
         click.echo(line)
     click.echo(f"\n{DATA_LOSS_WARNING}\n")
@@ -172,7 +178,7 @@ def apply_plan(data: str, file: str, confirmed: bool) -> None:
         click.echo(f"apply the same plan to nodes {_join_ids(other_nodes)} before you start them")
 
 
-def _change_of(store: Path, plan: RecoveryPlan) -> DataDirChange:
+def _change_of(store: DataPath, plan: RecoveryPlan) -> DataDirChange:
     directory = open_stopped_data_dir(store)
     identity = directory.identity
     directory.close()
@@ -184,9 +190,10 @@ def _change_of(store: Path, plan: RecoveryPlan) -> DataDirChange:
 
 def _collect_stores(data: str) -> list[RecoveryNodeInfo]:
     infos = []
-    for store in store_directories(Path(data)).values():
-        with open_stopped_node(store, affected_groups) as stopped:
-            infos.append(collect_node_info(stopped))
+    with pinned(data) as root:
+        for store in store_directories(root).values():
+            with open_stopped_node(store, affected_groups) as stopped:
+                infos.append(collect_node_info(stopped))
     return infos
 
 

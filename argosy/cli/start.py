@@ -9,6 +9,7 @@ import resource
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from dataclasses import replace
 from functools import partial
 from itertools import cycle
 from math import inf
@@ -36,6 +37,7 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
 from argosy.node.base.optional_calls import missing_features
+from argosy.node.base.pinned_path import PinnedPath, for_child, pinned
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.gc_tuning import GcTuner, keep_no_large_blocks
 from argosy.node.drivers.trio import TrioDriver
@@ -195,7 +197,9 @@ def run(
     with (
         node_log(log_json, 0 if link is None else link.number) as log,
         _open_listeners(options, addresses) if link is None else nullcontext(link.listeners) as listeners,
+        pinned(options.pinned_path()) as directory,  # The pin outlasts a restart after corruption.
     ):
+        options = replace(options, data_dir=directory)
         backups = backup_schedule(arguments) if link is None or link.number == 1 else None
         run_gateway = partial(
             _run_gateway, options, listeners, addresses, etcd_advertise, log_json, postgres_defaults, backups, link, log
@@ -204,7 +208,7 @@ def run(
 
 
 def _node_options(
-    data: str,
+    data: str | PinnedPath,
     listen: str,
     advertise: str | None,
     join: str | None,
@@ -275,11 +279,13 @@ def _run_gateway(
     log.info("starting the gateway", **bound_addresses(listeners))
     etcd = addresses["etcd"] if "etcd" in listeners else None
     etcd_url = _etcd_url(options, node, etcd, listeners["etcd"].getsockname()[1], etcd_advertise) if etcd else ""
+    data_dir, data_descriptors = for_child(node.path)
     config = GatewayConfig(
         node=node.identity.node,
         node_address=local_address(node.listen_address),
         node_pid=os.getpid(),
-        data_dir=os.path.abspath(options.data_dir),
+        data_dir=data_dir,
+        data_descriptors=data_descriptors,
         tls_dir=None if options.tls_dir is None else os.path.abspath(options.tls_dir),
         insecure=options.insecure,
         log_json=log_json,

@@ -10,6 +10,7 @@ from argosy.cli.start import run
 from argosy.gateway.base.log import node_log
 from argosy.gateway.base.workers import WorkerSlot
 from argosy.node.base.errors import NodeError
+from argosy.node.base.pinned_path import PinnedPath
 from argosy.node.base.terminal import escape_control_chars
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 
@@ -17,6 +18,7 @@ from argosy.txn.protocol.errors import OPERATION_ERRORS
 def main(encoded_options: str, encoded_link: str) -> int:
     """Run the store until it stops, and return the exit status."""
     options, (number, listeners, workers, heartbeats) = json.loads(encoded_options), json.loads(encoded_link)
+    options["data"] = PinnedPath.from_argument(options["data"])
     try:
         is_removed = run(**options, link=SupervisorLink(number, listeners, WorkerSlot(*workers), heartbeats))
     except (NodeError, *OPERATION_ERRORS, OSError, click.ClickException) as error:

@@ -6,6 +6,7 @@ The implementations are imported on first use. Importing trio alone takes about 
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from contextvars import ContextVar
+from dataclasses import replace
 from functools import partial
 from os import PathLike
 from pathlib import Path
@@ -155,6 +156,7 @@ def _directory_handle(options: "NodeOptions", nearest: bool, timeout: float) -> 
     if options.shared:
         from argosy.runtime.shared.standby import connect_shared
 
+        options = replace(options, data_dir=options.pinned_path())  # A forked child inherits the pin.
         return _client_handle(lambda: connect_shared(options, nearest, timeout), shared=True)
     return _embedded_handle(options, nearest, timeout)
 

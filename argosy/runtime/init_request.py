@@ -8,12 +8,14 @@ repeated after the loss of a disk therefore creates no second cluster, even whil
 that ask at once refuse each other (node/transport/handshake.py), so at most one of them succeeds.
 """
 
+import os
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from pathlib import Path
 
 from argosy.node.base.clock import Clock
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.protocol.events import Disconnected, Hello
 from argosy.node.transport.handshake import STARTING_MESSAGE
 from argosy.node.transport.resolver import DnsResolver
@@ -25,13 +27,13 @@ POLL_SECONDS = 0.01
 class InitRequest:
     """The request file of one data directory."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: DataPath) -> None:
         self._path = directory / "init"
 
     def submit(self) -> None:
         """Make the request. Raises `OSError`."""
-        self._path.write_text("")
-        self._path.chmod(0o666)  # The node may run as another user. The directory itself is private.
+        Path(self._path).write_text("")
+        os.chmod(self._path, 0o666)  # The node may run as another user. The directory itself is private.
 
     @property
     def is_pending(self) -> bool:
@@ -40,7 +42,7 @@ class InitRequest:
 
     def explain(self, reason: str) -> None:
         """Store why the node does not act on the request, unless it has been withdrawn."""
-        with suppress(OSError), self._path.open("r+", encoding="utf-8") as file:
+        with suppress(OSError), open(self._path, "r+", encoding="utf-8") as file:
             file.write(reason)
             file.truncate()
 
@@ -48,8 +50,8 @@ class InitRequest:
         """Remove the request, and return the node's last explanation, if any."""
         reason = ""
         with suppress(OSError):
-            reason = self._path.read_text("utf-8", "replace")
-            self._path.unlink()
+            reason = self._path.read_bytes().decode("utf-8", "replace")
+            os.unlink(self._path)
         return reason
 
 

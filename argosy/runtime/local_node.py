@@ -19,6 +19,7 @@ from argosy.node.base.child_process import has_interpreter
 from argosy.node.base.clock import Clock, boot_name, wall_time
 from argosy.node.base.config import INPUT_BYTES_MAX, NodeSettings
 from argosy.node.base.errors import AddressError, CorruptionError, DirectoryError, DiskError, NodeError
+from argosy.node.base.pinned_path import PinnedPath, as_path, pinned
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
 from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
@@ -75,6 +76,11 @@ class NodeOptions:
     cores: int = 1  # the number of stores that run on the directory, including this one
     read_only: bool = False
 
+    def pinned_path(self) -> PinnedPath:
+        """Return the data directory. Its path is absolute, because the node's messages also reach other machines."""
+        path = self.data_dir
+        return PinnedPath.of(path if isinstance(path, PinnedPath) else Path(path).absolute())
+
 
 def validate_options(options: NodeOptions) -> None:
     """Raise `AddressError` for an unusable address, or `NodeError` for an invalid label."""
@@ -100,7 +106,7 @@ def _import_wiring() -> None:
 
 def require_cores(options: NodeOptions) -> None:
     """Raise `DirectoryError` if the data directory holds more stores than are going to run."""
-    if (stores := len(store_directories(Path(options.data_dir)))) > options.cores:
+    if (stores := len(store_directories(as_path(options.data_dir)))) > options.cores:
         raise DirectoryError(
             f"{options.data_dir} holds {stores} stores, each with a part of the data; run it with `argosy start "
             f"--cores {stores}`. To use fewer cores, decommission a store and then delete its directory"
@@ -153,11 +159,13 @@ class LocalNode:
         self._started = False
         self.read_only = options.read_only
         try:
-            try:
-                self._open(options, settings, on_event, inspect_first)
-            except CorruptionError:  # Loading the replicas found corruption. Start again, with a repair.
-                self.close()
-                self._open(options, settings, on_event, inspect_first=True)
+            with pinned(options.pinned_path()) as self.path:
+                options = replace(options, data_dir=self.path)
+                try:
+                    self._open(options, settings, on_event, inspect_first)
+                except CorruptionError:  # Loading the replicas found corruption. Start again, with a repair.
+                    self.close()
+                    self._open(options, settings, on_event, inspect_first=True)
             self._started = True
         except BaseException:
             self.close()
@@ -194,7 +202,6 @@ class LocalNode:
             settings.memory_scale,
             _writer_class(options, settings),
         )
-        self.path = directory.path
         self.is_new = directory.identity is None or not directory.identity.cluster
         self._closers.append(lambda: state_store.close(flush=self._may_flush))
         if options.listen is not None:  # A server is there to stay, whereas an embedded database may close soon.
@@ -330,7 +337,7 @@ class LocalNode:
 
     def _open_directory(self, options: NodeOptions) -> DataDir:
         locked, self._locked = self._locked, None
-        path = Path(options.data_dir).absolute()  # The program may call chdir later.
+        path = self.path
         directory = open_data_dir(path, open_stopped_data_dir(path, read_only=True) if options.read_only else locked)
         if locked is None:  # A lock from the caller is released last, so that the next owner finds the port free.
             self._closers.append(directory.close)

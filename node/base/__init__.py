@@ -9,6 +9,7 @@ coroutine.py      generator-based coroutines that wait for replies and timers
 clock.py          the node's monotonic clock, and wall time
 pauses.py         margins for timeouts, from the observed pauses of a process
 files.py          portable sync, preallocation and atomic replacement of files
+pinned_path.py    paths that stay with their directory when it is renamed
 optional_calls.py  system calls that a build of Python may lack, and the warnings about them
 scratch.py        temporary files for data that outgrows memory
 child_process.py  starting and stopping a node's child processes

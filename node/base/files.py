@@ -13,6 +13,8 @@ from pathlib import Path
 from stat import S_IMODE
 from typing import Final
 
+from argosy.node.base.pinned_path import DataPath
+
 UNSUPPORTED_ERRNOS: Final = frozenset((errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY))
 ZERO_FILL_BYTES: Final = 1 << 20  # the largest single write where preallocation is emulated
 
@@ -62,16 +64,18 @@ def preallocate(descriptor: int, count: int) -> None:
         offset += os.pwrite(descriptor, bytes(min(ZERO_FILL_BYTES, end - offset)), offset)
 
 
-def make_directory(path: Path) -> None:
+def make_directory(path: DataPath) -> None:
     """Create a directory if it is missing. Raises `OSError`, with a specific message for a dangling symlink."""
     try:
-        path.mkdir(mode=0o700, parents=True, exist_ok=True)
-    except FileExistsError as error:
+        Path(path).mkdir(mode=0o700, parents=True, exist_ok=True)
+    except OSError as error:
         link = Path(error.filename)
-        if link.exists():
+        if link == Path(path):
+            error.filename = str(path)
+        if not isinstance(error, FileExistsError) or link.exists():
             raise
         raise OSError(
-            f"{link} is a link to {link.readlink()}, which does not exist; check that its disk is mounted"
+            f"{error.filename} is a link to {link.readlink()}, which does not exist; check that its disk is mounted"
         ) from error
 
 
@@ -82,7 +86,7 @@ def copy_owner(descriptor: int, model: os.stat_result) -> None:
 
 
 def write_atomic(
-    directory: Path, name: str, content: bytes, mode: int = 0o600, like: os.stat_result | None = None
+    directory: DataPath, name: str, content: bytes, mode: int = 0o600, like: os.stat_result | None = None
 ) -> None:
     """Replace a file's content durably and atomically: after a crash it has either the old or the new content.
 
@@ -104,7 +108,7 @@ def write_atomic(
     sync_directory(directory)
 
 
-def sync_directory(directory: Path) -> None:
+def sync_directory(directory: DataPath) -> None:
     """Make the creation, renaming and removal of a directory's entries durable."""
     fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:

@@ -13,7 +13,6 @@ import sys
 import time
 from collections.abc import Callable
 from functools import cache
-from pathlib import Path
 from typing import Final
 
 RWF_NOWAIT: Final = 8
@@ -59,7 +58,7 @@ def _find_preadv2() -> Callable[..., int] | None:
     return getattr(ctypes.CDLL(None, use_errno=True), "preadv2", None) if sys.platform == "linux" else None
 
 
-def missing_features(data_file: Path) -> list[str]:
+def missing_features(data_file: os.PathLike[str]) -> list[str]:
     """Return a warning for each feature that a node must do without. `data_file` is on its file system."""
     warnings = [
         f"this Python has no {module.__name__}.{name}, so {consequence}"
@@ -67,7 +66,7 @@ def missing_features(data_file: Path) -> list[str]:
         if not hasattr(module, name)
     ]
     try:
-        with data_file.open("rb") as file:
+        with open(data_file, "rb") as file:
             read_without_waiting(file.fileno(), memoryview(bytearray(1)), 0)
     except OSError as error:
         if error.errno in NOWAIT_UNSUPPORTED:

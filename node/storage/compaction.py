@@ -17,7 +17,8 @@ from typing import Any, Final
 import lmdb
 
 from argosy.node.base.errors import DirectoryError, DiskError
-from argosy.node.base.files import sync_directory
+from argosy.node.base.files import make_directory, sync_directory
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.protocol.events import GroupRecord, LogRecord, RecoveredLog
 from argosy.node.protocol.replica_state import decode_replica_state, decode_tombstone
 from argosy.node.storage.disk.ballast import Ballast
@@ -44,13 +45,13 @@ BYTES_PER_COMMIT: Final = 16 << 20
 Progress = Callable[[str, int, int], None]
 
 
-def directory_bytes(path: Path) -> int:
+def directory_bytes(path: DataPath) -> int:
     """Return the total size of the files in a data directory, whose two stores may be links to other disks."""
-    files = [*path.iterdir(), *(path / "state").rglob("*"), *(path / "journal").rglob("*")]
+    files = [*Path(path).iterdir(), *Path(path, "state").rglob("*"), *Path(path, "journal").rglob("*")]
     return sum([each.stat().st_size for each in files if each.is_file()])
 
 
-def compact_files(path: Path, progress: Progress) -> None:
+def compact_files(path: DataPath, progress: Progress) -> None:
     """Compact the data directory `path`. Raises `DirectoryError` if it is in use, and otherwise `DiskError`."""
     directory = open_stopped_data_dir(path)
     try:
@@ -76,23 +77,23 @@ def compact_files(path: Path, progress: Progress) -> None:
 
 
 @contextmanager
-def _work_directory(store: Path) -> Iterator[Path]:
+def _work_directory(store: DataPath) -> Iterator[DataPath]:
     path = store / WORK_DIRECTORY
     shutil.rmtree(path, ignore_errors=True)
-    path.mkdir(mode=0o700)
+    make_directory(path)
     try:
         yield path
     finally:
         shutil.rmtree(path, ignore_errors=True)
 
 
-def _install(file: Path, store: Path) -> None:
+def _install(file: DataPath, store: DataPath) -> None:
     """Replace the store's file of the same name. `file` must be durable."""
     os.replace(file, store / file.name)
     sync_directory(store)
 
 
-def _compact_state(path: Path, original: Inspection, progress: Progress) -> None:
+def _compact_state(path: DataPath, original: Inspection, progress: Progress) -> None:
     """Copy the trees in key order. Appending fills every page, whereas LMDB's own compaction keeps half-empty ones."""
     rows = original.rows
     size = map_size(path, STATE_MAP_DIVISOR)
@@ -131,7 +132,7 @@ def _copy_tree(source: Any, target: Any, name: bytes) -> Iterator[int]:
             yield copied
 
 
-def try_compact_log(path: Path, replica_states: Mapping[int, tuple[int, bytes]]) -> None:
+def try_compact_log(path: DataPath, replica_states: Mapping[int, tuple[int, bytes]]) -> None:
     """Compact the log store of a starting node. A failure, as on a full disk, leaves it as valid as before."""
     try:
         _compact_log(path, replica_states)
@@ -139,7 +140,7 @@ def try_compact_log(path: Path, replica_states: Mapping[int, tuple[int, bytes]])
         logging.getLogger("argosy").warning("cannot shrink %s: %s", path, error)
 
 
-def _compact_log(path: Path, replica_states: Mapping[int, tuple[int, bytes]]) -> None:
+def _compact_log(path: DataPath, replica_states: Mapping[int, tuple[int, bytes]]) -> None:
     """Replace the log store by a new one with the same id, which holds only the entries that are not applied yet.
 
     The new store numbers its records afresh, so neither of its two files fits the other old one. An empty WAL fits
@@ -152,7 +153,7 @@ def _compact_log(path: Path, replica_states: Mapping[int, tuple[int, bytes]]) ->
     records = [_unapplied_part(group_id, log, replica_states.get(group_id)) for group_id, log in logs.items()]
     with _work_directory(path) as work:
         new = work / path.name
-        new.mkdir(mode=0o700)
+        make_directory(new)
         with open_environment(new, map_size(new, LOG_MAP_DIVISOR)) as environment, environment.begin(write=True) as txn:
             txn.put(ID_KEY, store_id)
         events: list[object] = []

@@ -15,10 +15,10 @@ After a crash at any point, applying the same plan again resumes the work. Apply
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 
 from argosy.node.base.codec import Message
 from argosy.node.base.errors import DirectoryError, DiskError
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.protocol.events import GroupRecord, LogRecord, LogSynced, RecoveredLog
 from argosy.node.protocol.tags import Tag
 from argosy.node.raft.messages import Entry, EntryId
@@ -78,7 +78,7 @@ class StoppedNode:
 
 
 @contextmanager
-def open_stopped_node(path: str | Path, find_affected: FindAffected) -> Iterator[StoppedNode]:
+def open_stopped_node(path: str | DataPath, find_affected: FindAffected) -> Iterator[StoppedNode]:
     """Open a stopped node's data directory for reading.
 
     Raises `DirectoryError` if the node is running or the path is not a data directory, and `DiskError` for damage.
@@ -101,7 +101,7 @@ def open_stopped_node(path: str | Path, find_affected: FindAffected) -> Iterator
 
 
 def apply_data_dir_change(
-    path: str | Path, change: DataDirChange, make_backup: Callable[[dict[int, RecoveredLog]], bytes]
+    path: str | DataPath, change: DataDirChange, make_backup: Callable[[dict[int, RecoveredLog]], bytes]
 ) -> bool:
     """Apply a change, or resume it after an interruption. Returns False if it had already been applied.
 

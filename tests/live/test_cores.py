@@ -228,3 +228,19 @@ def test_machines_with_tls_are_replicated_drained_upgraded_and_removed_as_a_whol
     cli("recover", "apply", "--data", first.data, "--yes-lose-writes", plan)
     first.start(2, tls)
     assert cli("get", "b", "--data", first.data).strip() == "kept"
+
+
+def test_restarted_stores_and_gateways_follow_a_renamed_directory(machine, tmp_path):
+    server, port = machine(), free_ports(1)[0]
+    server.start(2, f"--http=127.0.0.1:{port}")
+    cli("put", "a", "1", "--data", server.data)
+    server.data = server.data.rename(tmp_path / "moved")
+    for pid in server.pids():
+        os.kill(pid, signal.SIGKILL)
+    server.logged("serving", 4)
+    with argosy.connect(server.address, timeout=START_SECONDS_MAX) as db:
+        assert db["a"] == b"1"
+    connection = HTTPConnection("127.0.0.1", port, timeout=START_SECONDS_MAX)
+    wait_for("the metrics", lambda: 'argosy_disk_free_bytes{store="2"}' in fetch(connection, "/metrics")[1])
+    assert server.stop() == 0
+    assert not (tmp_path / "data").exists()

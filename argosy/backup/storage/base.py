@@ -8,6 +8,7 @@ from os import PathLike
 from typing import IO, Final
 
 from argosy.backup.manifest import BackupError, Manifest
+from argosy.node.base.pinned_path import shown_filename
 from argosy.node.base.terminal import escape_control_chars
 
 MANIFEST_FILE: Final = "manifest"
@@ -42,7 +43,7 @@ def file_errors(action: str, path: object) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        text = f"cannot {action} {error.filename or path}: {error.strerror or error}"
+        text = f"cannot {action} {shown_filename(error) or path}: {error.strerror or error}"
         raise (Unreachable if isinstance(error, RequestFailed) else BackupError)(escape_control_chars(text)) from error
 
 

@@ -20,7 +20,8 @@ from argosy.gateway.process.listeners import Listeners
 from argosy.gateway.process.supervisor import ProcessSupervisor
 from argosy.node.base.child_process import start_child
 from argosy.node.base.errors import AddressError, NodeError
-from argosy.node.storage.disk.data_dir import store_directories
+from argosy.node.base.pinned_path import DataPath, PinnedPath, for_child
+from argosy.node.storage.disk.data_dir import created_directory, store_directories
 from argosy.node.transport.address import format_address, parse_address
 from argosy.node.transport.sockets import open_listening_socket
 from argosy.ranges.placement.protocol.config import FIRST_STORE_LABEL
@@ -35,7 +36,8 @@ def run_stores(options: Mapping[str, Any], listeners: Listeners, log: Log) -> No
 
     `options` holds the arguments of `argosy/cli/start.py:run`.
     """
-    directories = store_directories(Path(options["data"]), options["cores"])
+    root = PinnedPath.of(Path(options["data"]).absolute())
+    directories = store_directories(root, options["cores"])
     if not any(label.startswith("host=") for label in options["labels"]):
         options = {**options, "labels": [*options["labels"], f"host={os.uname().nodename}"]}
     plans = {number: _store_options(options, number, path) for number, path in directories.items()}
@@ -45,7 +47,7 @@ def run_stores(options: Mapping[str, Any], listeners: Listeners, log: Log) -> No
         for store in stores:
             store.stop()
 
-    with open_worker_slots(len(plans)) as slots:
+    with created_directory(root), open_worker_slots(len(plans)) as slots:
         for (number, plan), slot in zip(plans.items(), slots, strict=True):
             descriptors = {name: each.fileno() for name, each in listeners.items() if number == 1 or name == "pg"}
             stores.append(_Store(number, plan, descriptors, slot, tuple(stores), stop_all, log))
@@ -54,10 +56,10 @@ def run_stores(options: Mapping[str, Any], listeners: Listeners, log: Log) -> No
         raise NodeError(failure)
 
 
-def _store_options(options: Mapping[str, Any], number: int, directory: Path) -> dict[str, Any]:
+def _store_options(options: Mapping[str, Any], number: int, directory: DataPath) -> dict[str, Any]:
     """Return the options of one store. Raises AddressError unless its port is free, because a store joins for good."""
     if number == 1:
-        return dict(options)
+        return {**options, "data": directory}
     listen, advertise = _shifted(options["listen"], number), options["advertise"]
     if advertise is not None and not parse_address(listen)[1]:
         raise AddressError("--cores with --advertise needs a fixed port in --listen")
@@ -66,7 +68,7 @@ def _store_options(options: Mapping[str, Any], number: int, directory: Path) -> 
             open_listening_socket(listen, True).close()
         except AddressError as error:
             raise AddressError(f"store {number} needs a port of its own, after that of --listen: {error}") from error
-    own = {"data": str(directory), "listen": listen, "advertise": advertise and _shifted(advertise, number)}
+    own = {"data": directory, "listen": listen, "advertise": advertise and _shifted(advertise, number)}
     return {**options, **own, "cores": 1}
 
 
@@ -132,8 +134,9 @@ class _Store(ProcessSupervisor):
 
     def _start(self, heartbeats: int) -> subprocess.Popen[bytes]:
         link = json.dumps([self._number, self._listeners, self._slot, heartbeats])
-        descriptors = [*self._listeners.values(), *self._slot.descriptors, heartbeats]
-        return start_child(STORE_MODULE, [json.dumps(self._options), link], descriptors)
+        data, directory = for_child(self._options["data"])
+        descriptors = [*self._listeners.values(), *self._slot.descriptors, heartbeats, *directory]
+        return start_child(STORE_MODULE, [json.dumps({**self._options, "data": data}), link], descriptors)
 
     def _on_heartbeat(self, data: bytes) -> None:
         super()._on_heartbeat(data)

@@ -1,6 +1,7 @@
 """The settings that a node passes to a gateway."""
 
 import json
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import NamedTuple
 
@@ -24,7 +25,8 @@ class GatewayConfig:
     `node_address` reaches the node from this machine. `listeners` maps protocol names to inherited file descriptors,
     and `hosts` has their hosts as the operator wrote them. `etcd_url` is where clients reach the etcd listener, and
     `cluster_id` is the start of the cluster's id, as a number. With `argosy start --cores`, `store` is the number of
-    the node's store, and `workers` is the place of its SQL worker among the others.
+    the node's store, and `workers` is the place of its SQL worker among the others. `data_dir` and `data_descriptors`
+    come from `node/base/pinned_path.py:for_child`.
     """
 
     node: int
@@ -44,6 +46,7 @@ class GatewayConfig:
     workers: WorkerSlot | None = None
     memory_scale: float = 1.0  # See argosy/runtime/memory/budget.py.
     backups: BackupSchedule | None = None
+    data_descriptors: Sequence[int] = ()
 
     @property
     def protocols(self) -> str:

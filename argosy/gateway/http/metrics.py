@@ -19,6 +19,7 @@ from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.shared import SharedQuery
 from argosy.gateway.http.gateway_metrics import GATEWAY_METRICS
 from argosy.node.base.errors import NodeError
+from argosy.node.base.pinned_path import DataPath, PinnedPath
 from argosy.node.protocol.messages import Refused
 from argosy.node.storage.disk.data_dir import store_directories, stored_identity
 from argosy.node.transport.certificates import read_certificates
@@ -238,16 +239,16 @@ def _cluster_values(status: ClusterStatusResponse) -> list[tuple[str, str, int]]
 
 def _read_machine(config: GatewayConfig) -> tuple[dict[int, _StoreInfo], dict[int, list[Metric]]]:
     """Return the stores of --cores, and each store's metrics that need file I/O, which the gateway does for it."""
-    root, stores = Path(config.data_dir), dict[int, _StoreInfo]()
+    root, stores = PinnedPath.from_argument(config.data_dir), dict[int, _StoreInfo]()
     directories = store_directories(root) if config.store else {0: root}
     for number, directory in directories.items():
         with suppress(NodeError, OSError, ValueError):
             if number > 1 and (identity := stored_identity(directory)) and identity.node:
-                stores[number] = _StoreInfo(identity.node, int((directory / "lock").read_text()), identity.address)
+                stores[number] = _StoreInfo(identity.node, int((directory / "lock").read_bytes()), identity.address)
     return stores, {number: list(_machine_families(config, each)) for number, each in directories.items()}
 
 
-def _machine_families(config: GatewayConfig, directory: Path) -> Iterator[Metric]:
+def _machine_families(config: GatewayConfig, directory: DataPath) -> Iterator[Metric]:
     with suppress(OSError):
         usage = shutil.disk_usage(directory)
         yield _gauge("disk_size_bytes", "Size of the file system that holds the data directory.", usage.total)

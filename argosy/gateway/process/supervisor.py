@@ -161,7 +161,7 @@ class _GatewaySupervisor(ProcessSupervisor):
     def _start(self, heartbeats: int) -> subprocess.Popen[bytes]:
         config = self._config
         descriptors = [*config.listeners.values(), heartbeats, *(config.workers.descriptors if config.workers else ())]
-        return start_child(self.module, [config.to_json(), str(heartbeats)], descriptors)
+        return start_child(self.module, [config.to_json(), str(heartbeats)], [*descriptors, *config.data_descriptors])
 
     def _on_exit(self, why: str) -> None:
         if self._config.workers is not None:

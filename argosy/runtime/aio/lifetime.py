@@ -13,6 +13,7 @@ from typing import Generic, TypeVar
 
 from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.errors import NodeError
+from argosy.node.storage.disk.data_dir import is_deleted
 from argosy.runtime.aio.host import Host
 from argosy.runtime.aio.runner import TaskRunner
 from argosy.runtime.embedded import make_core
@@ -63,6 +64,8 @@ async def open_node(
         async with _open_database(make_core(node, nearest, operation_seconds), runner) as database:
             yield database
         completed = True
+        if is_deleted(node.path):  # The program has given up its data, so a failure has lost nothing.
+            return
     if not completed:  # The node's failure has cancelled the block.
         raise runner.stop_error()
     if runner.unreported_failure is not None:

@@ -5,7 +5,6 @@ A single node is therefore started privately for one pass. The files of any node
 are then rewritten.
 """
 
-import os
 from collections.abc import Callable
 from dataclasses import dataclass
 from os import PathLike
@@ -14,7 +13,8 @@ from typing import Final
 
 from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
-from argosy.node.storage.compaction import compact_files, directory_bytes
+from argosy.node.base.pinned_path import PinnedPath, pinned
+from argosy.node.storage.compaction import Progress, compact_files, directory_bytes
 from argosy.node.storage.disk.data_dir import store_directories
 from argosy.node.storage.recovery import open_stopped_node
 from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
@@ -65,7 +65,11 @@ def compact(
     """
     if not isinstance(retention_seconds, (int, float)) or not retention_seconds >= 0:
         raise BadInput(f"retention_seconds must be a number of seconds, 0 or more, not {retention_seconds!r}")
-    root, report = Path(os.fspath(directory)).absolute(), progress or (lambda stage, done, total: None)
+    with pinned(Path(directory).absolute()) as root:
+        return _compact(root, retention_seconds, progress or (lambda stage, done, total: None))
+
+
+def _compact(root: PinnedPath, retention_seconds: float, report: Progress) -> CompactInfo:
     stores = store_directories(root).values()
     with open_stopped_node(root, affected_groups) as node:
         size_before, own_id = sum(map(directory_bytes, stores)), node.identity.node

@@ -20,6 +20,7 @@ from argosy.backup.manifest import BackupError
 from argosy.backup.restore import Restore, RestoreInfo, RestoreOptions
 from argosy.backup.storage.base import StrPath, file_errors
 from argosy.node.base.files import make_directory, sync_directory
+from argosy.node.base.pinned_path import DataPath, pinned
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.storage.disk.data_dir import RESTORE_DIRECTORY
 from argosy.runtime.embedded import open_blocking
@@ -63,7 +64,7 @@ def _without_database(coroutine: Any) -> None:
     raise AssertionError("this job must use only files")
 
 
-def _check_empty(root: Path) -> None:
+def _check_empty(root: DataPath) -> None:
     """Raise `BackupError` unless the directory is missing, is empty, or holds only an unfinished restore."""
     with file_errors("read", root), suppress(FileNotFoundError):
         names = set(os.listdir(root)) - {"lost+found"}
@@ -78,12 +79,13 @@ def _check_empty(root: Path) -> None:
 
 
 @contextmanager
-def _staging(root: Path) -> Iterator[Path]:
+def _staging(root: DataPath) -> Iterator[DataPath]:
     """Yield the path for the private node, and move its files into `root` if the block succeeds."""
-    path = root / RESTORE_DIRECTORY
     with ExitStack() as stack:
         with file_errors("write", root):
             make_directory(root)
+            root = stack.enter_context(pinned(root))
+            path = root / RESTORE_DIRECTORY
             lock = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
             stack.callback(os.close, lock)
             try:
@@ -91,19 +93,19 @@ def _staging(root: Path) -> Iterator[Path]:
             except BlockingIOError:
                 raise BackupError(f"another restore into {escape_control_chars(str(root))} is running") from None
             _check_empty(root)
-            root.chmod(0o700)
-            path.mkdir(mode=0o700, exist_ok=True)
+            os.chmod(root, 0o700)
+            make_directory(path)
             sync_directory(root)
-            for each in (*(root / name for name in _MOVED_FILES[:-1]), *path.iterdir()):
+            for each in (*(Path(root, name) for name in _MOVED_FILES[:-1]), *Path(path).iterdir()):
                 _remove(each)
         yield path
         with file_errors("write", root):
             for name in _MOVED_FILES:
-                (path / name).rename(root / name)
+                os.rename(path / name, root / name)
                 sync_directory(root)
             shutil.rmtree(path)
             with suppress(PermissionError):
-                sync_directory(root.parent)
+                sync_directory(root / "..")
 
 
 def _remove(path: Path) -> None:

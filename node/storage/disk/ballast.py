@@ -6,10 +6,10 @@ node enough space to restart, to serve reads, and to commit deletes.
 
 import os
 from contextlib import suppress
-from pathlib import Path
 from typing import Final
 
 from argosy.node.base.files import preallocate, sync_file
+from argosy.node.base.pinned_path import DataPath
 
 BALLAST_FILE: Final = "ballast"
 GROWTH_BYTES_MAX: Final = 4 << 20  # The limit per call, because some systems allocate by writing zeros.
@@ -18,7 +18,7 @@ GROWTH_BYTES_MAX: Final = 4 << 20  # The limit per call, because some systems al
 class Ballast:
     """The ballast file in one directory. It holds no data, so errors are ignored and it need not survive a crash."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: DataPath) -> None:
         self._path = directory / BALLAST_FILE
 
     def size(self) -> int:

@@ -8,6 +8,7 @@ directories of their own inside the first store's: `store2`, `store3` and so on.
 
 import fcntl
 import os
+from contextlib import AbstractContextManager
 from dataclasses import astuple, dataclass, replace
 from pathlib import Path
 from zlib import crc32
@@ -18,6 +19,7 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import RECOVERY_ADVICE, DirectoryError, DirectoryInUse, Malformed
 from argosy.node.base.files import make_directory, sync_directory, sync_file, write_atomic
 from argosy.node.base.fork import fork_registry
+from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path, deleted_message, is_replaced, pinned
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, PLANES_VERSION, incompatibility
 from argosy.node.storage.disk.ballast import Ballast
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS, low_space_reason
@@ -74,7 +76,8 @@ class DataDir:
     only in memory.
     """
 
-    def __init__(self, path: Path, lock_fd: int, read_only: bool = False) -> None:
+    def __init__(self, path: PinnedPath, lock_fd: int, read_only: bool = False) -> None:
+        path.hold()
         self.path = path
         self._read_only = read_only
         self.identity: StoredIdentity | None = None
@@ -84,12 +87,12 @@ class DataDir:
         fork_registry.add(self)
 
     @property
-    def log_path(self) -> Path:
+    def log_path(self) -> DataPath:
         """The directory of the Raft log store."""
         return self.path / "journal"
 
     @property
-    def state_path(self) -> Path:
+    def state_path(self) -> DataPath:
         """The directory of the state store."""
         return self.path / "state"
 
@@ -142,6 +145,8 @@ class DataDir:
         sources = [self._truncate_lock_file, Ballast(self.state_path).release, Ballast(self.log_path).release]
         if self._read_only:
             return
+        if is_replaced(self.path / "lock", os.fstat(self._lock_fd)):
+            raise OSError(deleted_message(self.path))
         while True:
             try:
                 write_atomic(self.path, "identity", _encode_identity(identity, self.format_version))
@@ -176,7 +181,7 @@ class DataDir:
         marker = self.path / _LOST_WRITES_FILE
         if marker.exists():
             raise DirectoryError(
-                f"{marker.read_text(errors='replace').strip()}. The node does not start while {marker} exists"
+                f"{marker.read_bytes().decode(errors='replace').strip()}. The node does not start while {marker} exists"
             )
 
     # -- loss-of-quorum recovery (node/storage/recovery.py) ----------------------------------------------------------
@@ -204,8 +209,8 @@ class DataDir:
 
     def end_recovery(self) -> None:
         """Mark the recovery as finished, so that the node can start."""
-        (self.path / _LOST_WRITES_FILE).unlink(missing_ok=True)  # The node has left the cluster that lost them.
-        (self.path / _RECOVERING_FILE).unlink()
+        Path(self.path, _LOST_WRITES_FILE).unlink(missing_ok=True)  # The node has left the cluster that lost them.
+        os.unlink(self.path / _RECOVERING_FILE)
         sync_directory(self.path)
 
     def close(self) -> None:
@@ -213,6 +218,7 @@ class DataDir:
         if self._lock_fd >= 0:
             os.close(self._lock_fd)
             self._lock_fd = -1
+            self.path.release()
         fork_registry.discard(self)
 
     def release_after_fork(self) -> None:
@@ -228,25 +234,26 @@ class DirectoryWaiter:
     node.
     """
 
-    def __init__(self, path: Path) -> None:
-        self._path = path
-        self._lock_fd = _open_lock_file(path)
+    def __init__(self, path: DataPath) -> None:
+        with created_directory(path) as self.path:
+            self._lock_fd = _open_lock_file(self.path)
+            self.path.hold()
         fork_registry.add(self)
 
     def try_lock(self) -> DataDir | None:
         """Return the locked directory for `open_data_dir`, or None if it is in use.
 
-        Raises `DirectoryError` if the directory has been removed or replaced, since it is then another database.
+        Raises `DirectoryError` if its files have been removed or replaced, since it is then another database.
         """
         try:
-            lock_fd = os.open(self._path / "lock", os.O_RDWR | os.O_CLOEXEC)
+            lock_fd = os.open(self.path / "lock", os.O_RDWR | os.O_CLOEXEC)
         except OSError as error:
-            raise DirectoryError(f"{self._path} is no longer a data directory: {error}") from error
-        directory = DataDir(self._path, lock_fd)
+            raise DirectoryError(f"{self.path} is no longer a data directory: {error}") from error
+        directory = DataDir(self.path, lock_fd)
         try:
             if not os.path.sameopenfile(lock_fd, self._lock_fd):
-                raise DirectoryError(f"{self._path} was replaced while it was open; close it and open it again")
-            _acquire_lock(self._path, lock_fd)
+                raise DirectoryError(f"{self.path} was replaced while it was open; close it and open it again")
+            _acquire_lock(self.path, lock_fd)
         except DirectoryInUse:
             directory.close()
             return None
@@ -260,6 +267,7 @@ class DirectoryWaiter:
         if self._lock_fd >= 0:
             os.close(self._lock_fd)
             self._lock_fd = -1
+            self.path.release()
         fork_registry.discard(self)
 
     def release_after_fork(self) -> None:
@@ -267,13 +275,13 @@ class DirectoryWaiter:
         self.close()
 
 
-def has_peers(path: Path) -> bool:
+def has_peers(path: DataPath) -> bool:
     """Return whether the directory belongs to a multi-node cluster, without locking it. Raises `DirectoryError`."""
     identity = _read_identity(path)[1]
     return identity is not None and any(node != identity.node for node, _ in identity.routes)
 
 
-def store_directories(root: Path, count: int = 0) -> dict[int, Path]:
+def store_directories(root: DataPath, count: int = 0) -> dict[int, DataPath]:
     """Return the data directories of the stores in `root` by their numbers, starting with `root` itself as number 1.
 
     If there are fewer than `count`, the result also has the paths for the missing ones.
@@ -289,15 +297,32 @@ def store_directories(root: Path, count: int = 0) -> dict[int, Path]:
     return {1: root, **{number: root / f"store{number}" for number in sorted(present + missing)}}
 
 
-def stored_identity(path: Path) -> StoredIdentity | None:
+def stored_identity(path: DataPath) -> StoredIdentity | None:
     """Return the directory's identity, if it has one, without locking it. Raises `DirectoryError`."""
     return _read_identity(path)[1]
 
 
-def _open_lock_file(root: Path) -> int:
+def created_directory(path: DataPath) -> AbstractContextManager[PinnedPath]:
+    """Create a data directory if it is missing, and return a context that pins it. Raises `DirectoryError`."""
     try:
-        str(root).encode()  # LMDB accepts only paths that can be encoded as UTF-8.
-        make_directory(root)
+        str(path).encode()  # LMDB accepts only paths that can be encoded as UTF-8.
+        make_directory(path)
+    except (OSError, ValueError) as error:
+        raise DirectoryError(f"{path} cannot be opened as a data directory: {error}") from error
+    return pinned(path)
+
+
+def is_deleted(path: DataPath) -> bool:
+    """Return whether a directory in which a node has run has lost its files."""
+    try:
+        (path / "identity").stat()
+    except OSError as error:
+        return isinstance(error, FileNotFoundError)
+    return False
+
+
+def _open_lock_file(root: DataPath) -> int:
+    try:
         names = set(os.listdir(root))
         if RESTORE_DIRECTORY in names and "identity" not in names:
             raise DirectoryError(
@@ -314,15 +339,15 @@ def _open_lock_file(root: Path) -> int:
         raise DirectoryError(f"{root} cannot be opened as a data directory: {error}") from error
 
 
-def open_data_dir(path: str | Path, locked: DataDir | None = None) -> DataDir:
+def open_data_dir(path: str | DataPath, locked: DataDir | None = None) -> DataDir:
     """Create or open a data directory, lock it, and increment the incarnation if it has an identity.
 
     `locked` is the result of `DirectoryWaiter.try_lock`, if the caller already has the lock. Raises `DirectoryError` if
     the directory is in use, holds other files and no node, has an unsupported format or a corrupt identity, or is new
     and on a full disk.
     """
-    root = Path(path)
-    directory = locked or DataDir(root, _open_lock_file(root))
+    with created_directory(as_path(path) if locked is None else locked.path) as root:
+        directory = locked or DataDir(root, _open_lock_file(root))
     try:
         if locked is None:
             _acquire_lock(root, directory._lock_fd)
@@ -343,20 +368,20 @@ def open_data_dir(path: str | Path, locked: DataDir | None = None) -> DataDir:
     return directory
 
 
-def open_stopped_data_dir(path: str | Path, read_only: bool = False) -> DataDir:
+def open_stopped_data_dir(path: str | DataPath, read_only: bool = False) -> DataDir:
     """Lock and open the data directory of a stopped node, without creating files or changing its incarnation.
 
     Raises `DirectoryError` if the directory is in use, has a corrupt identity, or does not belong to a node that has
     joined a cluster. Several processes can open it `read_only` at once.
     """
-    root = Path(path)
-    try:
-        lock_fd = os.open(root / "lock", (os.O_RDONLY if read_only else os.O_RDWR) | os.O_CLOEXEC)
-    except PermissionError as error:
-        raise DirectoryError(f"{root} cannot be opened: {error}; run as its owner, or ask for access") from error
-    except OSError as error:
-        raise DirectoryError(f"{root} is not an Argosy data directory: {error}") from error
-    directory = DataDir(root, lock_fd, read_only)
+    with pinned(path) as root:
+        try:
+            lock_fd = os.open(root / "lock", (os.O_RDONLY if read_only else os.O_RDWR) | os.O_CLOEXEC)
+        except PermissionError as error:
+            raise DirectoryError(f"{root} cannot be opened: {error}; run as its owner, or ask for access") from error
+        except OSError as error:
+            raise DirectoryError(f"{root} is not an Argosy data directory: {error}") from error
+        directory = DataDir(root, lock_fd, read_only)
     try:
         _acquire_lock(root, lock_fd, read_only)
         directory.format_version, directory.identity = _read_identity(root)
@@ -368,7 +393,7 @@ def open_stopped_data_dir(path: str | Path, read_only: bool = False) -> DataDir:
     return directory
 
 
-def _acquire_lock(path: Path, lock_fd: int, read_only: bool = False) -> None:
+def _acquire_lock(path: DataPath, lock_fd: int, read_only: bool = False) -> None:
     if not _try_flock(lock_fd, fcntl.LOCK_SH if read_only else fcntl.LOCK_EX):
         owner = os.pread(lock_fd, 20, 0).decode("ascii", "replace").strip()
         is_this_process = owner == str(os.getpid())
@@ -409,7 +434,7 @@ def _format_of(cluster_version: int) -> int:
     return EARLIER_FORMATS.get(cluster_version, FORMAT_VERSION)
 
 
-def _check_release(path: Path, identity: StoredIdentity) -> None:
+def _check_release(path: DataPath, identity: StoredIdentity) -> None:
     """Raise `DirectoryError` if this release must not run the node (rule UP3)."""
     reason = incompatibility(CLUSTER_VERSIONS, identity.cluster_version, identity.promised_version)
     if identity.cluster and reason:
@@ -426,7 +451,7 @@ def _encode_identity(identity: StoredIdentity, version: int = FORMAT_VERSION) ->
     return _MAGIC + crc32(body).to_bytes(4, "big") + body
 
 
-def _read_identity(path: Path) -> tuple[int, StoredIdentity | None]:
+def _read_identity(path: DataPath) -> tuple[int, StoredIdentity | None]:
     try:
         with open(path / "identity", "rb") as file:
             packed = file.read(IDENTITY_BYTES_MAX)
@@ -447,7 +472,7 @@ def _read_identity(path: Path) -> tuple[int, StoredIdentity | None]:
     return _decode_identity(path, body)
 
 
-def _decode_identity(path: Path, body: bytes) -> tuple[int, StoredIdentity]:
+def _decode_identity(path: DataPath, body: bytes) -> tuple[int, StoredIdentity]:
     try:
         version, *fields = decode_plain(body)
         if not FORMAT_VERSION_MIN <= version <= FORMAT_VERSION:

@@ -9,23 +9,23 @@ deleted, emptied or replaced is not mistaken for a new one. The id is the only t
 """
 
 import os
-from pathlib import Path
 from typing import Any
 
 from argosy.node.base.errors import RECOVERY_ADVICE, CorruptionError, DiskError
 from argosy.node.base.files import sync_directory, write_atomic
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError, check_pages
 
 ID_BYTES = 16
 ID_KEY = b"\x00"  # This sorts before every other key.
 
 
-def id_path(path: Path) -> Path:
+def id_path(path: DataPath) -> DataPath:
     """Return the path of the file that holds the id of the environment in `path`."""
-    return path.with_name(path.name + ".id")
+    return path.parent / f"{path.name}.id"
 
 
-def check_environment(path: Path, check_leaves: bool) -> bytes:
+def check_environment(path: DataPath, check_leaves: bool) -> bytes:
     """Check the environment in `path` before it is opened. Raises `DiskError` if it is damaged or missing.
 
     Returns the id recorded at the last start, or empty bytes if there is none. `check_leaves` is passed to
@@ -47,7 +47,7 @@ def check_environment(path: Path, check_leaves: bool) -> bytes:
     return expected_id
 
 
-def ensure_environment_id(path: Path, expected_id: bytes, environment: Any, database: Any = None) -> bytes:
+def ensure_environment_id(path: DataPath, expected_id: bytes, environment: Any, database: Any = None) -> bytes:
     """Return the id stored in the open environment, and create one if it has none.
 
     Raises `DiskError` if `expected_id` is not empty and differs from the stored id.
@@ -63,7 +63,7 @@ def ensure_environment_id(path: Path, expected_id: bytes, environment: Any, data
     return bytes(stored_id)
 
 
-def write_environment_id(path: Path, environment_id: bytes) -> None:
+def write_environment_id(path: DataPath, environment_id: bytes) -> None:
     """Record the environment's id. Every later start requires this environment and the other files beside it."""
     # The directory entries must be durable before the id file claims that the files exist.
     sync_directory(path)
@@ -73,7 +73,7 @@ def write_environment_id(path: Path, environment_id: bytes) -> None:
         raise DiskError(f"{id_path(path)} cannot be written: {error}") from error
 
 
-def read_environment_id(path: Path) -> bytes:
+def read_environment_id(path: DataPath) -> bytes:
     """Return the id that the environment in `path` had at the last start, or empty bytes if it never started."""
     try:
         stored_id = id_path(path).read_bytes()

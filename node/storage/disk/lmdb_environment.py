@@ -17,7 +17,8 @@ from typing import Any, Final
 import lmdb
 
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
-from argosy.node.base.files import sync_directory
+from argosy.node.base.files import make_directory, sync_directory
+from argosy.node.base.pinned_path import DataPath, as_path
 from argosy.node.storage.disk.space import LmdbUsage
 
 LIB_VERSION: Final = 0
@@ -33,7 +34,7 @@ META_PAGES: Final = 2
 CONVERTED_BYTES_PER_COMMIT: Final = 16 << 20
 
 
-def map_size(directory: str | Path, divisor: int) -> int:
+def map_size(directory: str | DataPath, divisor: int) -> int:
     """Return the map size for the environment in `directory`.
 
     Under `ulimit -v`, the map takes one `divisor`th of the address space that is still free. The state store takes a
@@ -44,7 +45,7 @@ def map_size(directory: str | Path, divisor: int) -> int:
         return MAP_BYTES
     file_bytes = 0
     with suppress(OSError):
-        file_bytes = os.stat(Path(directory) / DATA_FILE).st_size
+        file_bytes = os.stat(as_path(directory) / DATA_FILE).st_size
     share = min(MAP_BYTES, (limit - _mapped_bytes()) // divisor)
     return max(share, file_bytes + GROWTH_BYTES_MIN) >> 20 << 20
 
@@ -57,16 +58,21 @@ def _mapped_bytes() -> int:
         return 0
 
 
-def open_environment(directory: str | Path, map_bytes: int, **options: Any) -> Any:
+def open_environment(directory: str | DataPath, map_bytes: int, **options: Any) -> Any:
     """Open the environment in an existing directory. Raises `lmdb.Error`.
 
     No finished read transaction is cached, because a forked child that drops the environment would free the parent's
     slot in the reader table.
     """
     options = {"lib_version": LIB_VERSION, **options}
-    return lmdb.open(
-        str(directory), map_size=map_bytes, mode=0o600, create=False, readahead=False, max_spare_txns=0, **options
-    )
+    path = str(os.fspath(directory))
+    try:
+        return lmdb.open(
+            path, map_size=map_bytes, mode=0o600, create=False, readahead=False, max_spare_txns=0, **options
+        )
+    except lmdb.Error as error:
+        error.args = (str(error).replace(path, str(directory)),)
+        raise
 
 
 def measure_usage(environment: Any, databases: Sequence[Any]) -> LmdbUsage:
@@ -97,7 +103,7 @@ def describe_error(error: Exception) -> str:
     return f"{error} ({problem} under `ulimit -v {limit >> 10}`; no data is lost: raise that limit and start again)"
 
 
-def convert_format(directory: Path, databases: Sequence[bytes | None]) -> None:
+def convert_format(directory: DataPath, databases: Sequence[bytes | None]) -> None:
     """Rewrite the environment in `directory` in data format 1 if it has format 3. Raises `DiskError`.
 
     `databases` names all its databases; None is the main one. The caller must hold the directory's lock. The copy
@@ -114,11 +120,11 @@ def convert_format(directory: Path, databases: Sequence[bytes | None]) -> None:
     logging.getLogger("argosy").warning(message, directory / DATA_FILE)
     copy_dir = directory / "converted"
     try:
-        problems = verify(str(directory))  # type: ignore[no-untyped-call]
+        problems = verify(os.fspath(directory))  # type: ignore[no-untyped-call]
         if problems:
             raise VerifyError(problems[0])
         shutil.rmtree(copy_dir, ignore_errors=True)
-        copy_dir.mkdir(mode=0o700)
+        make_directory(copy_dir)
         _copy_environment(directory, copy_dir, databases)
         os.replace(copy_dir / DATA_FILE, directory / DATA_FILE)
         sync_directory(directory)
@@ -136,15 +142,15 @@ def convert_format(directory: Path, databases: Sequence[bytes | None]) -> None:
         shutil.rmtree(copy_dir, ignore_errors=True)
 
 
-def _has_format_3(file: Path) -> bool:
+def _has_format_3(file: DataPath) -> bool:
     try:
-        with file.open("rb") as stream:
+        with open(file, "rb") as stream:
             return stream.read(FORMAT_3_SIGNATURE_AT + 8)[FORMAT_3_SIGNATURE_AT:] == FORMAT_3_SIGNATURE
     except OSError:
         return False  # The integrity check reports a file that is missing or unreadable.
 
 
-def _copy_environment(directory: Path, copy_dir: Path, databases: Sequence[bytes | None]) -> None:
+def _copy_environment(directory: DataPath, copy_dir: DataPath, databases: Sequence[bytes | None]) -> None:
     size = map_size(directory, STATE_MAP_DIVISOR)
     options = {"max_dbs": len(databases), "lock": False}
     with (

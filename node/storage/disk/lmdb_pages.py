@@ -9,9 +9,10 @@ uses are accepted: an environment in a directory, the default key order, and no 
 """
 
 import os
-from pathlib import Path
 from struct import Struct, unpack_from
 from typing import Final, NamedTuple
+
+from argosy.node.base.pinned_path import DataPath
 
 MAGIC: Final = 0xBEEFC0DE
 VERSION: Final = 1
@@ -129,7 +130,7 @@ def parse_tree(record: bytes) -> Tree:
     return _parse_tree(record, 0)
 
 
-def check_pages(file: Path, check_leaves: bool) -> None:
+def check_pages(file: DataPath, check_leaves: bool) -> None:
     """Check the newest committed snapshot in `file`. Raises `CorruptPageError` or `OSError`, and nothing else.
 
     With `check_leaves`, every page in use is checked. LMDB can then iterate and search every tree, and a write cannot

@@ -16,12 +16,12 @@ import os
 import sys
 from collections import deque
 from collections.abc import Callable
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from argosy.node.base.clock import Clock, ClockPort
 from argosy.node.base.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN, NO_SNAPSHOT_ROOM_TEXT
 from argosy.node.base.files import preallocate, sync_data
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.ballast import Ballast
 
 if TYPE_CHECKING:  # The writer process imports this module, and needs none of the protocol.
@@ -87,7 +87,7 @@ class DiskSpaceMonitor:
 
     def __init__(
         self,
-        path: Path,
+        path: DataPath,
         clock: ClockPort | None = None,
         measure: MeasureDisk | None = None,
         owner: LmdbOwner | None = None,
@@ -224,7 +224,7 @@ class FragmentationEstimator:
         return self._unusable
 
 
-def unwritten_disk(path: Path) -> DiskSpaceMonitor:
+def unwritten_disk(path: DataPath) -> DiskSpaceMonitor:
     """Return the monitor of a read-only store, which has no ballast and is never full."""
     return DiskSpaceMonitor(path, measure=lambda: (UNLIMITED_BYTES, UNLIMITED_BYTES))
 
@@ -234,7 +234,7 @@ def snapshot_room(delete_headroom: int, uncommitted: int) -> int:
     return max(SMALL_SNAPSHOT_BYTES, (delete_headroom - uncommitted) // 2)
 
 
-def low_space_reason(path: Path) -> str:
+def low_space_reason(path: DataPath) -> str:
     """Return the error text for a disk with too little space for a new node, or an empty string."""
     free, total = _free_and_total(path, None)
     return _almost_full_message(path, free, _reserve_bytes(total)) if free < _reserve_bytes(total) else ""
@@ -248,12 +248,12 @@ def _ballast_bytes(file_bytes: int, limit: int) -> int:
     return min(limit, max(BALLAST_BYTES_MIN, file_bytes // BALLAST_FILE_DIVISOR))
 
 
-def _almost_full_message(path: Path, available: int, needed: int) -> str:
+def _almost_full_message(path: DataPath, available: int, needed: int) -> str:
     available_mib, needed_mib = _format_mib(available), _format_mib(needed)
     return f"the disk of {path} is almost full ({available_mib} MiB left, at least {needed_mib} MiB are needed)"
 
 
-def _free_and_total(path: Path, measure: MeasureDisk | None) -> tuple[int, int]:
+def _free_and_total(path: DataPath, measure: MeasureDisk | None) -> tuple[int, int]:
     """Return the free and the total bytes of a disk. A disk that reports no size is not full until a write fails."""
     try:
         free, total = measure() if measure else _measure_disk(path)
@@ -266,7 +266,7 @@ def _format_mib(count: int) -> str:
     return f"{count / (1 << 20):.1f}"
 
 
-def _measure_disk(path: Path) -> tuple[int, int]:
+def _measure_disk(path: DataPath) -> tuple[int, int]:
     stats = os.statvfs(path)
     return stats.f_bavail * stats.f_frsize, stats.f_blocks * stats.f_frsize
 
@@ -291,7 +291,7 @@ def command_rejection_reason(state: object, group_id: int, message: "CommandRequ
 class DiskFullGuard:
     """A descriptor of an LMDB file, opened before the first write so that it sees every write-back error."""
 
-    def __init__(self, file: Path, read_only: bool = False) -> None:
+    def __init__(self, file: DataPath, read_only: bool = False) -> None:
         """Open the file. Raises `OSError`."""
         self._fd = os.open(file, (os.O_RDONLY if read_only else os.O_RDWR) | os.O_CLOEXEC)
 
@@ -323,7 +323,7 @@ class DiskFullGuard:
         os.close(self._fd)
 
 
-def disk_full_message(component: str, path: str | Path, error: Any) -> str:
+def disk_full_message(component: str, path: str | DataPath, error: Any) -> str:
     """Return the error text for a write that waits for free space."""
     return (
         f"the disk of the {component} {path} is full ({error}); free space on that disk, and writes resume "

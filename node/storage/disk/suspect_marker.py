@@ -4,18 +4,19 @@ A node that finds corruption writes the marker and stops. The file also lists th
 differ from their majority, because no local check can see that.
 """
 
+import os
 from collections.abc import Iterable
 from contextlib import suppress
-from pathlib import Path
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import Malformed
 from argosy.node.base.files import sync_directory, write_atomic
+from argosy.node.base.pinned_path import DataPath
 
 MARKER_FILE = "suspect"
 
 
-def mark_suspect(path: Path, diverged: Iterable[tuple[int, int]] = ()) -> None:
+def mark_suspect(path: DataPath, diverged: Iterable[tuple[int, int]] = ()) -> None:
     """Mark the state store in `path`, and add (group, replica id) pairs to the diverged replicas.
 
     A failure is ignored: without the marker, the same checks find the same damage again.
@@ -24,12 +25,12 @@ def mark_suspect(path: Path, diverged: Iterable[tuple[int, int]] = ()) -> None:
         write_atomic(path, MARKER_FILE, encode_plain(sorted({*diverged_replicas(path), *diverged})))
 
 
-def is_suspect(path: Path) -> bool:
+def is_suspect(path: DataPath) -> bool:
     """Return whether the state store in `path` is marked."""
     return (path / MARKER_FILE).exists()
 
 
-def diverged_replicas(path: Path) -> list[tuple[int, int]]:
+def diverged_replicas(path: DataPath) -> list[tuple[int, int]]:
     """Return the (group, replica id) pairs in the marker."""
     try:
         return [
@@ -39,8 +40,8 @@ def diverged_replicas(path: Path) -> list[tuple[int, int]]:
         return []
 
 
-def clear_suspect_marker(path: Path) -> None:
+def clear_suspect_marker(path: DataPath) -> None:
     """Remove the marker, if there is one."""
     if is_suspect(path):
-        (path / MARKER_FILE).unlink()
+        os.unlink(path / MARKER_FILE)
         sync_directory(path)

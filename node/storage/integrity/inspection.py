@@ -5,10 +5,10 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from pathlib import Path
 from zlib import crc32
 
 from argosy.node.base.errors import RECOVERY_ADVICE, CorruptionError, DiskError
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.base.spans import SpanSet
 from argosy.node.storage.disk.integrity import ID_KEY, read_environment_id
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeReader
@@ -56,7 +56,7 @@ class Inspection:
 
 
 @contextmanager
-def open_data_file(path: Path) -> Iterator[int]:
+def open_data_file(path: DataPath) -> Iterator[int]:
     """Open the data file of the state store in `path` for reading. Raises `DiskError`."""
     try:
         fd = os.open(path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
@@ -68,7 +68,7 @@ def open_data_file(path: Path) -> Iterator[int]:
         os.close(fd)
 
 
-def inspect_state(path: Path, progress: ProgressCallback = lambda done, total: None) -> Inspection:
+def inspect_state(path: DataPath, progress: ProgressCallback = lambda done, total: None) -> Inspection:
     """Check every page, row and digest. Raises `DiskError` if even the list of the node's replicas is unreadable."""
     with open_data_file(path) as fd:
         records = _read_records(path, fd)
@@ -86,7 +86,7 @@ def inspect_state(path: Path, progress: ProgressCallback = lambda done, total: N
     return inspection
 
 
-def _read_records(path: Path, fd: int) -> dict[bytes, bytes]:
+def _read_records(path: DataPath, fd: int) -> dict[bytes, bytes]:
     try:
         with StateVerifier(path, fd) as verifier:
             records = verifier.metadata_records()
@@ -101,7 +101,7 @@ def _read_records(path: Path, fd: int) -> dict[bytes, bytes]:
     return records
 
 
-def _check_rows(path: Path, fd: int, inspection: Inspection, progress: ProgressCallback) -> None:
+def _check_rows(path: DataPath, fd: int, inspection: Inspection, progress: ProgressCallback) -> None:
     """Raise for the first damage."""
     count = 0
     with StateVerifier(path, fd) as verifier:
@@ -166,7 +166,7 @@ class SurvivingRows:
             self.gaps.add(after, KEYS_END)
 
 
-def _locate_loss(path: Path, reader: TreeReader, has_long_keys: bool) -> SpanSet:
+def _locate_loss(path: DataPath, reader: TreeReader, has_long_keys: bool) -> SpanSet:
     """Compare the surviving rows with the surviving digests.
 
     A segment that matches its digest has lost nothing. In any other, the loss is narrowed down to the rejected rows if
@@ -196,7 +196,7 @@ def _locate_loss(path: Path, reader: TreeReader, has_long_keys: bool) -> SpanSet
     return lost
 
 
-def _surviving_digests(path: Path, survivors: SurvivingRows) -> tuple[list[bytes], list[Digest | None]]:
+def _surviving_digests(path: DataPath, survivors: SurvivingRows) -> tuple[list[bytes], list[Digest | None]]:
     """Return the start and digest of each segment. The digest is None where it, or the segment's end, is unknown."""
     digests: dict[bytes, Digest | None] = {b"": None}
     for key, stored in survivors.rows():

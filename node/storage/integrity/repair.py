@@ -19,7 +19,8 @@ from typing import Any, NamedTuple
 import lmdb
 
 from argosy.node.base.errors import DiskError, UpgradeNeeded
-from argosy.node.base.files import sync_directory
+from argosy.node.base.files import make_directory, sync_directory
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.base.spans import Span, SpanSet
 from argosy.node.base.terminal import format_groups
 from argosy.node.protocol.replica_state import decode_replica_state, decode_tombstone, encode_quarantine
@@ -64,7 +65,7 @@ class DamagedReplicas(NamedTuple):
 
 
 def open_state_store(
-    path: Path,
+    path: DataPath,
     notify: Callable[[object], None],
     find_affected: FindAffected,
     inspect_first: bool = False,
@@ -83,7 +84,7 @@ def open_state_store(
     return StateStore(path, notify, writer_class, memory_scale=memory_scale)
 
 
-def repair_or_upgrade(path: Path, find_affected: FindAffected) -> None:
+def repair_or_upgrade(path: DataPath, find_affected: FindAffected) -> None:
     """Inspect a state store, and leave it intact and in the current format. Raises `DiskError`."""
     with writer_lock(path):
         inspection = inspect_state(path, _progress_logger(path))
@@ -110,7 +111,7 @@ def repair_or_upgrade(path: Path, find_affected: FindAffected) -> None:
             raise DiskError(f"{path} could not be {action}: {describe_error(error)}; nothing was changed") from error
 
 
-def assess_damage(path: Path, inspection: Inspection, find_affected: FindAffected) -> DamagedReplicas:
+def assess_damage(path: DataPath, inspection: Inspection, find_affected: FindAffected) -> DamagedReplicas:
     """Work out which replicas are damaged."""
     return classify_damage(
         decode_replica_states(inspection.records.items(), path), inspection.lost, diverged_replicas(path), find_affected
@@ -141,7 +142,7 @@ def classify_damage(
     return damage
 
 
-def salvage(path: Path, inspection: Inspection, damage: DamagedReplicas, target: Path) -> None:
+def salvage(path: DataPath, inspection: Inspection, damage: DamagedReplicas, target: Path) -> None:
     """Copy the data directory of the state store in `path` to a new one, with only the readable rows.
 
     Replicas that are the only copy keep what is left of their rows. Further stores are left out. Raises
@@ -149,7 +150,7 @@ def salvage(path: Path, inspection: Inspection, damage: DamagedReplicas, target:
     """
 
     def excluded_files(directory: str, names: list[str]) -> list[str]:
-        if Path(directory) == path:
+        if Path(directory) == Path(path):
             return [name for name in names if name.endswith(".mdb") or name == MARKER_FILE]
         return [each.name for number, each in store_directories(Path(directory)).items() if number > 1]
 
@@ -173,7 +174,7 @@ def salvage(path: Path, inspection: Inspection, damage: DamagedReplicas, target:
 
 
 @contextmanager
-def writer_lock(path: Path) -> Iterator[None]:
+def writer_lock(path: DataPath) -> Iterator[None]:
     """Hold the writer's lock. This waits until the writer process of a killed node has exited."""
     try:
         lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -186,7 +187,7 @@ def writer_lock(path: Path) -> Iterator[None]:
         os.close(lock)
 
 
-def _progress_logger(path: Path) -> Callable[[int, int], None]:
+def _progress_logger(path: DataPath) -> Callable[[int, int], None]:
     """Return a progress callback that logs each tenth of a large store."""
     tenths = -1
 
@@ -199,11 +200,11 @@ def _progress_logger(path: Path) -> Callable[[int, int], None]:
     return progress
 
 
-def _open_environment(path: Path) -> Any:
+def _open_environment(path: DataPath) -> Any:
     return open_environment(path, map_size(path, STATE_MAP_DIVISOR), max_dbs=len(TREES))
 
 
-def _add_digests(path: Path) -> None:
+def _add_digests(path: DataPath) -> None:
     """Upgrade an intact store in place, in one transaction."""
     with open_data_file(path) as fd:
         reader = TreeReader(fd)
@@ -216,7 +217,7 @@ def _add_digests(path: Path) -> None:
         transaction.put(FORMAT_KEY, STATE_FORMAT, db=environment.open_db(METADATA_TREE, txn=transaction))
 
 
-def _rebuild(path: Path, inspection: Inspection, quarantined: dict[int, Span]) -> None:
+def _rebuild(path: DataPath, inspection: Inspection, quarantined: dict[int, Span]) -> None:
     import shutil
 
     directory, file = path / "rebuild", path / "data.mdb"
@@ -224,7 +225,7 @@ def _rebuild(path: Path, inspection: Inspection, quarantined: dict[int, Span]) -
     _log.error("%s is corrupt: %s; copying the intact rows to a new file", file, problem)
     try:
         shutil.rmtree(directory, ignore_errors=True)
-        directory.mkdir(mode=0o700)
+        make_directory(directory)
         _copy_sound_rows(path, inspection, quarantined, directory)
         names = (path / CORRUPT_FILE_PATTERN.replace("*", str(number)) for number in count(1))
         backup = next(name for name in names if not name.exists())
@@ -247,7 +248,7 @@ def _rebuild(path: Path, inspection: Inspection, quarantined: dict[int, Span]) -
         _log.warning("%s was rebuilt, and no data was lost", file)
 
 
-def _copy_sound_rows(path: Path, inspection: Inspection, quarantined: dict[int, Span], target: Path) -> None:
+def _copy_sound_rows(path: DataPath, inspection: Inspection, quarantined: dict[int, Span], target: DataPath) -> None:
     """Write a new environment with the surviving rows of all replicas that are not quarantined."""
     records = {**inspection.records, FORMAT_KEY: STATE_FORMAT}
     replica_states = decode_replica_states(inspection.records.items(), path)
@@ -261,7 +262,7 @@ def _copy_sound_rows(path: Path, inspection: Inspection, quarantined: dict[int, 
     with open_data_file(path) as fd, open_environment(target, size, max_dbs=len(TREES)) as environment:
         survivors = SurvivingRows(TreeReader(fd), ROWS_TREE, inspection.has_long_keys)
         rows = (row for row in survivors.rows() if dropped.containing(row[0]) is None)
-        append = partial(_append, environment, inspection.has_long_keys)
+        append = partial(_append, environment, target, inspection.has_long_keys)
         segments = split_into_segments(b"", _append_in_batches(append, rows), path)
         append(DIGESTS_TREE, [encode_digest(*each) for each in segments])
         append(METADATA_TREE, sorted(records.items()))
@@ -283,9 +284,11 @@ def _append_in_batches(
     append(ROWS_TREE, batch)
 
 
-def _append(environment: Any, has_long_keys: bool, name: bytes, rows: list[tuple[bytes, bytes]]) -> None:
+def _append(
+    environment: Any, path: DataPath, has_long_keys: bool, name: bytes, rows: list[tuple[bytes, bytes]]
+) -> None:
     with environment.begin(write=True, db=environment.open_db(name)) as transaction:
         if has_long_keys:
-            LongKeyCursor(transaction.cursor(), environment.path()).putmulti(rows)
+            LongKeyCursor(transaction.cursor(), path).putmulti(rows)
         else:
             transaction.cursor().putmulti(rows, append=True)

@@ -11,7 +11,6 @@ A background thread does the writing. A caller that would only wait for it can w
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, NamedTuple
 
@@ -22,6 +21,7 @@ from argosy.node.base.config import DISK_FULL_RETRY_SECONDS
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
 from argosy.node.base.files import make_directory
 from argosy.node.base.fork import fork_registry
+from argosy.node.base.pinned_path import DataPath, as_path, deleted_message, is_replaced
 from argosy.node.protocol.events import DiskFailed, LogRecord, LogSynced, RecoveredLog
 from argosy.node.storage.disk.integrity import ID_KEY, check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import (
@@ -72,13 +72,15 @@ class LogStore:
        of the WAL may be only in the page cache, so `recover` writes it again.
     5. `_compactions` refers only to durable entries, and never to a log that was reset or destroyed since. A checkpoint
        therefore finds all the entries that it refers to.
+    6. A record is reported as durable only if the store is still in its data directory. Writes to deleted files
+       succeed, but no later start would find them.
     """
 
     __deletable__ = ("_environment",)  # A forked child deletes this attribute.
 
     def __init__(
         self,
-        path: str | Path,
+        path: str | DataPath,
         notify: Callable[[object], None],
         map_bytes: int = 0,
         garbage_bytes_min: int = GARBAGE_BYTES_MIN,
@@ -91,7 +93,7 @@ class LogStore:
         tolerated before live data is copied out of old records. `wal_bytes` is the size of a new WAL. A `read_only`
         store changes no file, and reports each record as durable without writing it.
         """
-        self._path = Path(path)
+        self._path = as_path(path)
         self._notify = notify
         self._read_only = read_only
         self._index = LogIndex(garbage_bytes_min)
@@ -141,7 +143,9 @@ class LogStore:
             wal = WriteAheadLog(self._path, environment_id, wal_bytes, must_exist, self._read_only)
             if not must_exist:
                 write_environment_id(self._path, environment_id)
-            return DiskFullGuard(self._path / "data.mdb", self._read_only), wal
+            self._data_file = self._path / "data.mdb"
+            self._data_status = self._data_file.stat()
+            return DiskFullGuard(self._data_file, self._read_only), wal
         except (lmdb.Error, OSError) as error:
             self._environment.close()
             raise DiskError(f"the Raft log {self._path} cannot be created: {error}") from error
@@ -337,6 +341,8 @@ class LogStore:
         appended = self._wal.append(writes[0].number, [write.value for write in writes])
         if appended and on_sync is not None:
             on_sync(self.space.now() - started_at)
+        if is_replaced(self._data_file, self._data_status):
+            raise DiskError(deleted_message(self._path.parent))
         return appended
 
     def _checkpoint(self, writes: Sequence[PendingWrite]) -> None:

@@ -15,13 +15,13 @@ have no checksum, so one flipped bit can make it open the commit before its newe
 import logging
 import os
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from struct import Struct
 from typing import Final
 from zlib import crc32
 
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
 from argosy.node.base.files import sync_data, sync_file
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
 from argosy.node.storage.log.record import CHECKSUM_BYTES
 
@@ -50,7 +50,9 @@ class WriteAheadLog:
        (see `grow`), so `resync` writes both again. Otherwise a later power cut could lose an acknowledged write.
     """
 
-    def __init__(self, directory: Path, store_id: bytes, size: int, must_exist: bool, read_only: bool = False) -> None:
+    def __init__(
+        self, directory: DataPath, store_id: bytes, size: int, must_exist: bool, read_only: bool = False
+    ) -> None:
         """Open the WAL of the log store `store_id`. Unless it `must_exist`, create it with `size` bytes for batches.
 
         Raises `DiskError` if the file is missing, corrupt or from another log store. May also raise `OSError`.

@@ -7,10 +7,10 @@ import mmap
 import os
 from collections.abc import Sequence
 from contextlib import suppress
-from pathlib import Path
 from typing import IO, overload
 
 from argosy.node.base.errors import DiskError
+from argosy.node.base.pinned_path import DataPath
 
 FREE_BYTES_MIN = 1 << 30  # On a fuller disk, the file could take the space that restoring the snapshot needs.
 
@@ -21,7 +21,7 @@ class ChunkFile(Sequence[bytes]):
     It begins with the chunks of a finished export in `file`, or empty. Its own file is created in `directory`.
     """
 
-    def __init__(self, directory: Path, file: IO[bytes] | None = None, sizes: Sequence[int] = ()) -> None:
+    def __init__(self, directory: DataPath, file: IO[bytes] | None = None, sizes: Sequence[int] = ()) -> None:
         self._directory, self._file, self._size = directory, file, 0
         self._chunks: list[slice | bytes] = []  # The extent of each chunk, or the chunk if it is not in the file.
         for size in sizes:
@@ -84,6 +84,6 @@ class ChunkFile(Sequence[bytes]):
         self.close()
 
 
-def new_chunk_list(directory: Path, memory_scale: float) -> list[bytes] | ChunkFile:
+def new_chunk_list(directory: DataPath, memory_scale: float) -> list[bytes] | ChunkFile:
     """Return an empty list for the chunks of a snapshot. Only a node with a memory budget puts them into a file."""
     return ChunkFile(directory) if memory_scale < 1 else []

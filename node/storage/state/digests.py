@@ -12,11 +12,11 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, compress, cycle, islice
 from operator import add, itemgetter, lt
-from pathlib import Path
 from struct import Struct, unpack
 from typing import Any, Final, NamedTuple, cast
 from zlib import crc32
 
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.base.spans import shortest_separator
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.state.format import (
@@ -73,7 +73,7 @@ class DigestSegment(NamedTuple):
     digest: Digest
 
 
-def compute_digest(rows: Iterable[tuple[bytes, bytes]], path: str | Path) -> Digest:
+def compute_digest(rows: Iterable[tuple[bytes, bytes]], path: str | DataPath) -> Digest:
     """Compute the digest of stored rows. Raises `CorruptionError` if one has a wrong checksum."""
     count = size = checksums = keys = 0
     for key, stored in rows:
@@ -93,7 +93,7 @@ def digest_of_columns(keys: Sequence[bytes], rows: Sequence[bytes]) -> Digest:
     return Digest(len(rows), sum(map(len, keys)) + sum(map(len, rows)), sum(checksums), sum(map(crc32, keys)))
 
 
-def check_digest(segment: DigestSegment, actual: Digest, path: str | Path) -> None:
+def check_digest(segment: DigestSegment, actual: Digest, path: str | DataPath) -> None:
     """Raise `CorruptionError` unless the rows found in a segment are the ones that were written."""
     if actual != segment.digest:
         raise corruption_error(
@@ -109,7 +109,7 @@ def encode_digest(start: bytes, digest: Digest) -> tuple[bytes, bytes]:
     return key, encode_row(key, 0, _DIGEST_STRUCT.pack(*digest))
 
 
-def decode_digest(key: bytes, stored: bytes, path: str | Path) -> tuple[bytes, Digest]:
+def decode_digest(key: bytes, stored: bytes, path: str | DataPath) -> tuple[bytes, Digest]:
     """Return the start and digest of a segment's record. Raises `CorruptionError`."""
     value = decode_row(key, stored, path)
     if len(value) != _DIGEST_STRUCT.size or not key.startswith(KEY_PREFIX):
@@ -118,7 +118,7 @@ def decode_digest(key: bytes, stored: bytes, path: str | Path) -> tuple[bytes, D
 
 
 def split_into_segments(
-    start: bytes, rows: Iterable[tuple[bytes, bytes]], path: str | Path
+    start: bytes, rows: Iterable[tuple[bytes, bytes]], path: str | DataPath
 ) -> Iterator[tuple[bytes, Digest]]:
     """Divide ascending rows into half-full segments, and yield the start and digest of each. There is at least one."""
     run: list[tuple[bytes, bytes]] = []
@@ -145,7 +145,7 @@ def _half_full_runs(keys: Sequence[bytes], rows: Sequence[bytes]) -> Iterator[sl
         first = last
 
 
-def find_segment(cursor: Any, key: bytes, path: str | Path) -> DigestSegment:
+def find_segment(cursor: Any, key: bytes, path: str | DataPath) -> DigestSegment:
     """Return the segment that contains a key, given a cursor on the digests. Raises `CorruptionError`."""
     end = KEYS_END
     following = cursor.set_range(KEY_PREFIX + key)

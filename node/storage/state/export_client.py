@@ -8,9 +8,9 @@ import os
 import socket
 import subprocess
 from contextlib import suppress
-from pathlib import Path
 
 from argosy.node.base.child_process import private_descriptor, start_child
+from argosy.node.base.pinned_path import DataPath, for_child
 
 IDLE_SECONDS_MAX = 10.0
 
@@ -21,7 +21,7 @@ class ExportClient:
     The process answers a finished job with one byte. It reports a failure by exiting.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: DataPath) -> None:
         self._path = path
         self._child: subprocess.Popen[bytes] | None = None
         self._socket: socket.socket | None = None
@@ -44,8 +44,11 @@ class ExportClient:
     def _start(self) -> socket.socket:
         ours, theirs = socket.socketpair()
         with ours, theirs, socket.socket(fileno=private_descriptor(theirs.detach())) as inherited:
-            arguments = (str(self._path), str(os.getpid()), str(inherited.fileno()))
-            self._child = start_child("argosy.node.storage.state.snapshot_export", arguments, (inherited.fileno(),))
+            path, directory = for_child(self._path)
+            arguments = (path, str(os.getpid()), str(inherited.fileno()))
+            self._child = start_child(
+                "argosy.node.storage.state.snapshot_export", arguments, (inherited.fileno(), *directory)
+            )
             self._socket = socket.socket(fileno=private_descriptor(ours.detach()))
         self._socket.setblocking(False)
         return self._socket

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from operator import add
-from pathlib import Path
 from struct import Struct
 from typing import Any
 from zlib import crc32
@@ -10,6 +9,7 @@ from zlib import crc32
 import lmdb
 
 from argosy.node.base.errors import CorruptionError, DiskError, UpgradeNeeded
+from argosy.node.base.pinned_path import DataPath, as_path
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
 
 STATE_FORMAT = b"argosy state 4"
@@ -40,25 +40,25 @@ def encode_rows(keys: Sequence[bytes], suffix_lengths: bytes, values: Sequence[b
     return map(add, rows, map(_CHECKSUM.pack, map(crc32, rows, map(crc32, keys))))
 
 
-def corruption_error(path: str | Path, problem: object) -> CorruptionError:
+def corruption_error(path: str | DataPath, problem: object) -> CorruptionError:
     """Return the error for damage in the state store at `path`."""
-    advice = f"`argosy check --data {Path(path).parent}` shows which ranges are affected"
+    advice = f"`argosy check --data {as_path(path).parent}` shows which ranges are affected"
     return CorruptionError(f"{path} is corrupt: {problem}; {advice}", str(problem))
 
 
-def checksum_error(path: str | Path, key: bytes) -> CorruptionError:
+def checksum_error(path: str | DataPath, key: bytes) -> CorruptionError:
     """Return the error for a row that has changed since it was written."""
     return corruption_error(path, f"the row {key!r} has a wrong checksum")
 
 
-def decode_row(key: bytes, stored: bytes, path: str | Path) -> bytes:
+def decode_row(key: bytes, stored: bytes, path: str | DataPath) -> bytes:
     """Return the value of a stored row. Raises `CorruptionError` if any of its bytes has changed."""
     if crc32(stored, crc32(key)) != CRC_RESIDUE:
         raise checksum_error(path, key)
     return stored[1:-CHECKSUM_BYTES]
 
 
-def check_rows(keys: Sequence[bytes], rows: Sequence[bytes], path: str | Path) -> None:
+def check_rows(keys: Sequence[bytes], rows: Sequence[bytes], path: str | DataPath) -> None:
     """Raise `CorruptionError` if any byte of the stored rows has changed.
 
     One CRC runs over all rows, and starts afresh after each intact one. It is linear, so the error of a damaged row
@@ -82,7 +82,7 @@ def replica_state_key(group_id: int) -> bytes:
     return b"m" + group_id.to_bytes(8, "big")
 
 
-def decode_replica_states(records: Iterable[tuple[bytes, bytes]], path: str | Path) -> dict[int, tuple[int, bytes]]:
+def decode_replica_states(records: Iterable[tuple[bytes, bytes]], path: str | DataPath) -> dict[int, tuple[int, bytes]]:
     """Map each group in the records of the metadata tree to its applied index and replica state."""
     values = {key: decode_row(key, stored, path) for key, stored in records if key[:1] in (b"i", b"m")}
     return {
@@ -102,7 +102,7 @@ class StateTrees:
       an empty suffix.
     """
 
-    def __init__(self, path: str | Path, readonly: bool, map_bytes: int = 0, lock: bool = True) -> None:
+    def __init__(self, path: str | DataPath, readonly: bool, map_bytes: int = 0, lock: bool = True) -> None:
         self.path = path
         map_bytes = map_bytes or map_size(path, STATE_MAP_DIVISOR)
         try:
@@ -144,7 +144,7 @@ class StateTrees:
             return decode_replica_states(transaction.cursor(), self.path)
 
 
-def unknown_format_error(path: str | Path, stored_format: bytes | None) -> DiskError:
+def unknown_format_error(path: str | DataPath, stored_format: bytes | None) -> DiskError:
     """Return the error for a state store that another version wrote."""
     return DiskError(
         f"the state store {path} has the format {stored_format!r}, but this version of Argosy supports {STATE_FORMAT!r}"

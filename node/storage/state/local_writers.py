@@ -3,11 +3,11 @@
 import fcntl
 import logging
 from math import inf
-from pathlib import Path
 from typing import Final
 
 from argosy.node.base.errors import DirectoryInUse, DiskError
 from argosy.node.base.fork import fork_lock
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.integrity import ensure_environment_id
 from argosy.node.storage.disk.lmdb_environment import convert_format
 from argosy.node.storage.disk.suspect_marker import is_suspect
@@ -117,8 +117,8 @@ class NoWriter(WriterClient):
 
     is_read_only = True
 
-    def _take_lock(self, path: Path) -> None:
-        self._lock = (path / "writer.lock").open("rb", buffering=0)
+    def _take_lock(self, path: DataPath) -> None:
+        self._lock = open(path / "writer.lock", "rb", buffering=0)  # noqa: SIM115  # `close` closes it.
         fcntl.flock(self._lock, fcntl.LOCK_SH)
 
     def _open(self) -> None:

@@ -17,11 +17,11 @@ leave its node instead. Ids therefore end with a checksum, which a cursor checks
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from hashlib import sha256
-from pathlib import Path
 from typing import Any, Final, cast
 from zlib import crc32
 
 from argosy.node.base.errors import CorruptionError
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.lmdb_btree import TreeReader
 from argosy.node.storage.disk.lmdb_pages import KEY_BYTES_MAX, Tree
 from argosy.node.storage.state.format import CHECKSUM_BYTES, CRC_RESIDUE, corruption_error
@@ -68,7 +68,7 @@ class LongKeyCursor:
 
     __slots__ = ("_cursor", "_head", "_node", "_parents", "_path")
 
-    def __init__(self, cursor: Any, path: str | Path) -> None:
+    def __init__(self, cursor: Any, path: str | DataPath) -> None:
         self._cursor, self._path = cursor, path
         self._node = self._head = b""
         self._parents: list[tuple[bytes, bytes, bytes]] = []

@@ -13,6 +13,7 @@ from zlib import crc32
 from mypy_extensions import mypyc_attr
 
 from argosy.node.base.errors import CorruptionError, DiskError
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.base.spans import Span, SpanSet, after_prefix
 from argosy.node.protocol.state_machine import BLOCK_ROWS, HEAD_END, HEAD_SUFFIX, row_head
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
@@ -80,7 +81,7 @@ class StateReader(MemtableStack):
 
     def __init__(self) -> None:
         super().__init__()
-        self._path = Path()
+        self._path: DataPath = Path()
         self._trees: StateTrees | None = None
         self._failure = ""
         self._transaction: Any = None

@@ -16,7 +16,6 @@ import sys
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from operator import itemgetter
-from pathlib import Path
 from typing import IO
 from zlib import crc32
 
@@ -24,6 +23,7 @@ from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.config import SNAPSHOT_CHUNK_BYTES
 from argosy.node.base.errors import CorruptionError, DiskError
+from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
 from argosy.node.storage.state.chunk_file import ChunkFile
 from argosy.node.storage.state.digests import DigestingRowWriter
@@ -53,7 +53,7 @@ class SnapshotExport:
     """An export in the child process. Call `start`, and then `poll` whenever `fileno` is readable."""
 
     def __init__(
-        self, client: ExportClient, path: Path, export_id: int, group_id: int, first: bytes, last: bytes
+        self, client: ExportClient, path: DataPath, export_id: int, group_id: int, first: bytes, last: bytes
     ) -> None:
         self.export_id = export_id
         self._client = client
@@ -129,7 +129,7 @@ def write_export(trees: StateTrees, group_id: int, first: bytes, last: bytes, fi
     """Write the span's chunks and the footer, all from one commit. Every row is verified against its digest."""
     with (
         trees.environment.begin(),
-        open(Path(trees.path) / "data.mdb", "rb") as data,
+        open(as_path(trees.path) / "data.mdb", "rb") as data,
         StateVerifier(trees.path, data.fileno()) as verifier,
     ):
         index, replica_state = _read_replica_state(verifier, group_id)
@@ -205,7 +205,7 @@ def _encode_stored(keys: list[bytes], rows: list[bytes]) -> bytes:
     return encode_chunk(bytes(map(suffix_length, rows)), keys, list(map(value, rows)))
 
 
-def _serve(path: str, control: socket.socket) -> None:
+def _serve(path: DataPath, control: socket.socket) -> None:
     """Execute jobs until the node closes the socket. A job is (group id, start, end, whether to read strictly)."""
     while True:
         job, descriptors, _, _ = socket.recv_fds(control, JOB_BYTES_MAX, 1)
@@ -224,7 +224,8 @@ def main(arguments: Sequence[str]) -> int:
 
     The arguments are the state store's path, the node's process id, and the descriptor of the socket.
     """
-    path, parent, control = arguments
+    directory, parent, control = arguments
+    path = PinnedPath.from_argument(directory)
     exit_with_parent(int(parent))
     gc.disable()  # This process creates no reference cycles, but many rows.
     try:

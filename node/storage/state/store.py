@@ -20,6 +20,7 @@ from argosy.node.base.errors import CorruptionError, DiskError, NodeError
 from argosy.node.base.files import make_directory
 from argosy.node.base.footprint import Footprint
 from argosy.node.base.fork import fork_registry
+from argosy.node.base.pinned_path import DataPath, as_path
 from argosy.node.protocol.events import (
     TOMBSTONE_INDEX,
     DigestComputed,
@@ -86,7 +87,7 @@ class StateStore(StateReader):
 
     def __init__(
         self,
-        path: str | Path,
+        path: str | DataPath,
         notify: Callable[[object], None],
         writer_class: type[WriterClient] = WriterClient,
         meanwhile: Callable[[], None] | None = None,
@@ -98,7 +99,7 @@ class StateStore(StateReader):
         `writer_class` is `WriterClient` or a subclass of it. `meanwhile` is called while the new writer starts.
         """
         super().__init__()
-        self._notify, self._path = notify, Path(path)
+        self._notify, self._path = notify, as_path(path)
         self._memory_scale, self._commit_rows = memory_scale, rows_per_commit(memory_scale)
         self.space = (
             unwritten_disk(self._path) if writer_class.is_read_only else DiskSpaceMonitor(self._path, owner=self)
@@ -625,8 +626,8 @@ class StateStore(StateReader):
 
     def discard_corrupt_files(self) -> None:
         """Delete the files that a repair has set aside."""
-        for file in () if self.is_read_only else self._path.glob(CORRUPT_FILE_PATTERN):
-            with suppress(OSError):
+        with suppress(OSError):
+            for file in () if self.is_read_only else Path(self._path).glob(CORRUPT_FILE_PATTERN):
                 file.unlink()
 
     # -- shutdown ----------------------------------------------------------------------------------------------------

@@ -4,8 +4,8 @@ import errno
 from collections.abc import Iterator
 from functools import cached_property
 from itertools import takewhile
-from pathlib import Path
 
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.integrity import ID_KEY
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeCursor, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError
@@ -35,7 +35,7 @@ class StateVerifier:
     `CorruptionError`, and so does an I/O error during a read.
     """
 
-    def __init__(self, path: str | Path, fd: int) -> None:
+    def __init__(self, path: str | DataPath, fd: int) -> None:
         """Read the environment in `path` through `fd`, an open descriptor of its data file."""
         self._path = path
         try:

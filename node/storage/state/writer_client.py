@@ -5,7 +5,6 @@ import os
 import select
 import sys
 from collections import deque
-from pathlib import Path
 from typing import Any
 
 from mypy_extensions import mypyc_attr
@@ -13,6 +12,7 @@ from mypy_extensions import mypyc_attr
 from argosy.node.base.child_process import INTERPRETER_ADVICE, private_descriptor, private_pipe, start_child, stop_child
 from argosy.node.base.clock import Clock
 from argosy.node.base.errors import DiskError
+from argosy.node.base.pinned_path import DataPath, deleted_message, for_child, is_replaced
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, map_size
 from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.format import StateTrees
@@ -42,7 +42,7 @@ class WriterClient:
 
     is_read_only = False
 
-    def __init__(self, path: Path, memory_scale: float = 1.0) -> None:
+    def __init__(self, path: DataPath, memory_scale: float = 1.0) -> None:
         self._path, self._memory_scale = path, memory_scale
         self._take_lock(path)
         self._unacked: deque[tuple[int, bytes | memoryview]] = deque()
@@ -61,7 +61,7 @@ class WriterClient:
             self._lock.close()
             raise
 
-    def _take_lock(self, path: Path) -> None:
+    def _take_lock(self, path: DataPath) -> None:
         lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         self._lock = os.fdopen(private_descriptor(lock), "rb", buffering=0)
         # This waits only for the writer of a killed node, which exits at the end of its pipe after at most one commit.
@@ -74,9 +74,15 @@ class WriterClient:
         """Open the trees for the node's reads, after the writer's HELLO."""
         return StateTrees(self._path, readonly=True, map_bytes=self.map_bytes)
 
+    def _check_files(self) -> None:
+        """Raise `DiskError` if the directory's content was exchanged, so that a new process has other files."""
+        if is_replaced(self._path / "writer.lock", os.fstat(self._lock.fileno())):
+            raise DiskError(deleted_message(self._path.parent))
+
     def _start(self) -> None:
         self._hello_received = False
         self._outgoing.clear()
+        self._check_files()
         self._decoder = PipeFrameDecoder()
         self._started = False
         self._start_deadline = self._clock.now() + START_TIMEOUT_SECONDS
@@ -87,11 +93,14 @@ class WriterClient:
             os.fdopen(self._read_fd, "rb", buffering=0),
         )
         try:
+            path, directory = for_child(self._path)
             arguments = [
-                str(each) for each in (self._path, os.getpid(), self.map_bytes, commands, responses, self._memory_scale)
+                str(each) for each in (path, os.getpid(), self.map_bytes, commands, responses, self._memory_scale)
             ]
             self._child = start_child(
-                "argosy.node.storage.state.writer_process", arguments, (self._lock.fileno(), commands, responses)
+                "argosy.node.storage.state.writer_process",
+                arguments,
+                (self._lock.fileno(), commands, responses, *directory),
             )
         except BaseException:
             self._command_pipe.close()
@@ -155,6 +164,8 @@ class WriterClient:
                 if response[0] == WriterResponse.STARTED:
                     self._started = self._ever_started = True
                 else:
+                    if not self._hello_received:
+                        self._check_files()
                     self._on_response(response)
                     responses.append(response)
             if responses:

@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from functools import partial
 from operator import lt
-from pathlib import Path
 from typing import Any, cast
 from zlib import crc32
 
@@ -25,6 +24,7 @@ import lmdb
 from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.codec import encode, typed_decoder
 from argosy.node.base.errors import CorruptionError, DiskError, Malformed, UpgradeNeeded
+from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path
 from argosy.node.storage.disk.integrity import check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import convert_format, describe_error
 from argosy.node.storage.disk.space import DiskFullGuard, disk_full_message
@@ -151,7 +151,7 @@ def _write_sorted(writer: DigestingRowWriter, rows: dict[bytes, bytes | None]) -
     writer.write_columns(keys, list(rows.values() if keys == list(rows) else map(rows.__getitem__, keys)))
 
 
-def check_state_file(path: Path) -> bytes:
+def check_state_file(path: DataPath) -> bytes:
     """Check a state store before LMDB opens it, and return its recorded id. Raises `DiskError`."""
     expected_id = check_environment(path, check_leaves=False)
     if expected_id:
@@ -169,9 +169,9 @@ class StateCommitter:
        preserved.
     """
 
-    def __init__(self, path: str | Path, map_bytes: int = 0, memory_scale: float = 1.0) -> None:
+    def __init__(self, path: str | DataPath, map_bytes: int = 0, memory_scale: float = 1.0) -> None:
         self._memory_scale = memory_scale
-        expected_id = check_state_file(Path(path))
+        expected_id = check_state_file(as_path(path))
         self.trees = StateTrees(path, readonly=False, map_bytes=map_bytes)
         self._environment = self.trees.environment
         flags = self._environment.flags()
@@ -183,16 +183,16 @@ class StateCommitter:
         self._restoring: list[Any] = []
         self._blocked_commit: Callable[[], list[tuple[Any, ...]]] | None = None
         self._backlog: deque[tuple[Any, ...]] = deque()
-        self._guard = DiskFullGuard(Path(path) / "data.mdb")
+        self._guard = DiskFullGuard(as_path(path) / "data.mdb")
         self.sequence = self.trees.sequence
         try:
             if self.trees.is_new:
                 with self._environment.begin(write=True) as transaction:
                     transaction.put(FORMAT_KEY, STATE_FORMAT, db=self.trees.metadata)
                     transaction.put(*encode_digest(b"", EMPTY_DIGEST), db=self.trees.digests)
-            environment_id = ensure_environment_id(Path(path), expected_id, self._environment, self.trees.metadata)
+            environment_id = ensure_environment_id(as_path(path), expected_id, self._environment, self.trees.metadata)
             if not expected_id:
-                write_environment_id(Path(path), environment_id)
+                write_environment_id(as_path(path), environment_id)
         except (lmdb.Error, OSError) as error:
             self.close()
             raise DiskError(f"the state store {path} cannot be created: {error}") from error
@@ -245,7 +245,7 @@ class StateCommitter:
         """Run a commit, and keep it for a retry if the disk is full. A failed `action` must leave this object
         unchanged.
         """
-        path = self._environment.path()
+        path = self.trees.path
         try:
             self._environment.reader_check()  # The reader of a killed process would keep all freed pages from reuse.
             return action()
@@ -314,7 +314,7 @@ class StateCommitter:
     def _on_restore(self, *fields: Any) -> list[tuple[Any, ...]]:
         assert not self._restoring, "another restore is in progress"
         assert not self.has_uncommitted, "the node must flush its memtable before a restore"
-        self._restoring = [fields, new_chunk_list(Path(self.trees.path), self._memory_scale)]
+        self._restoring = [fields, new_chunk_list(as_path(self.trees.path), self._memory_scale)]
         return self._commit(self._restore) if fields[-1] == 0 else []
 
     def _on_chunk(self, chunk: bytes) -> list[tuple[Any, ...]]:
@@ -413,13 +413,13 @@ def main(arguments: Sequence[str]) -> int:
     The arguments are the environment's path, the node's process id, the map size, the descriptors of the two pipes, and
     the memory scale.
     """
-    path = arguments[0]
+    path = PinnedPath.from_argument(arguments[0])
     parent, map_bytes, commands, responses = map(int, arguments[1:5])
     exit_with_parent(parent)
     gc.disable()  # This process creates no reference cycles, and collections would scan all its buffered rows.
     try:
         _send_responses(responses, [(WriterResponse.STARTED,)])
-        convert_format(Path(path), TREES)
+        convert_format(path, TREES)
         committer = StateCommitter(path, map_bytes, float(arguments[5]))
         _send_responses(responses, [(WriterResponse.HELLO, committer.sequence)])
         _serve(committer, commands, responses)

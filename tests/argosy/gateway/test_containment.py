@@ -30,6 +30,7 @@ from argosy.gateway.postgres.connection import Connection
 from argosy.gateway.postgres.framing import MessageQueue
 from argosy.gateway.rpc import server as rpc_server
 from argosy.gateway.rpc.grpc import GrpcCall
+from argosy.node.base.pinned_path import for_child
 from argosy.sql.postgres.session import PostgresSession
 from argosy.txn.access import follower
 from argosy.txn.client.database import KvDatabase
@@ -89,7 +90,7 @@ def running(tmp_path_factory):
         db = stack.enter_context(argosy.open(directory, listen="127.0.0.1:0"))
         listeners = {name: stack.enter_context(socket.create_server(("127.0.0.1", 0))) for name in SERVERS}
         gateways.ports = {name: each.getsockname()[1] for name, each in listeners.items()}
-        config = GatewayConfig(1, address_of(db), 0, str(directory), None, False, False, {}, [])
+        config = GatewayConfig(1, address_of(db), 0, for_child(directory)[0], None, False, False, {}, [])
         done = stack.enter_context(ThreadPoolExecutor(1)).submit(trio.run, serve, config, listeners)
         token = wait_for("the gateway", lambda: tokens)[0]
         try:

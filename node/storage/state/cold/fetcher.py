@@ -9,10 +9,10 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from math import inf
-from pathlib import Path
 from queue import SimpleQueue
 from typing import Final, NamedTuple
 
+from argosy.node.base.pinned_path import DataPath
 from argosy.node.protocol.events import PagesFetched
 from argosy.node.storage.disk.lmdb_btree import Extent
 from argosy.node.storage.disk.page_cache import REQUEST_BYTES_MAX, disable_read_ahead, request_pages
@@ -60,7 +60,7 @@ class _Job(NamedTuple):
 class PageFetcher:
     """Fetches extents of a file, and passes `PagesFetched` to `notify`. Threads start as they are needed."""
 
-    def __init__(self, file: Path, notify: Callable[[object], None]) -> None:
+    def __init__(self, file: DataPath, notify: Callable[[object], None]) -> None:
         self._file = file
         self._notify: Callable[[object], None] | None = notify
         self._lock = threading.Lock()  # It guards `_notify` and `_finished`.

@@ -11,10 +11,10 @@ import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import islice
-from pathlib import Path
 from typing import Final
 
 from argosy.node.base.child_process import exit_with_parent, private_pipe, start_child
+from argosy.node.base.pinned_path import DataPath, PinnedPath, for_child
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.lmdb_pages import read_metas
 from argosy.node.storage.disk.page_cache import CachedFile
@@ -32,12 +32,15 @@ NICENESS: Final = 10
 class FirstPass:
     """A process that verifies the store in `path` from the key `start` on. The constructor raises `OSError`."""
 
-    def __init__(self, path: Path, start: bytes) -> None:
+    def __init__(self, path: DataPath, start: bytes) -> None:
         self.has_ended = False
         self._decoder = PipeFrameDecoder()
         self._pipe, theirs = private_pipe()
         try:
-            self._child = start_child(__name__, (str(path), str(os.getpid()), str(theirs), start.hex()), (theirs,))
+            argument, directory = for_child(path)
+            self._child = start_child(
+                __name__, (argument, str(os.getpid()), str(theirs), start.hex()), (theirs, *directory)
+            )
         except BaseException:
             os.close(self._pipe)
             raise
@@ -61,7 +64,7 @@ class FirstPass:
         os.close(self._pipe)
 
 
-def verify_step(path: str, file: CachedFile, key: bytes) -> IntactSpan | None:
+def verify_step(path: DataPath, file: CachedFile, key: bytes) -> IntactSpan | None:
     """Verify some segments from a key on. Returns None if the first one fails although no commit has interfered."""
     while True:
         commit = read_metas(file.fd)[0].transaction_id
@@ -73,7 +76,7 @@ def verify_step(path: str, file: CachedFile, key: bytes) -> IntactSpan | None:
             return None
 
 
-def _verify_strictly(path: str, fd: int, key: bytes) -> IntactSpan:
+def _verify_strictly(path: DataPath, fd: int, key: bytes) -> IntactSpan:
     """Return the span from a key up to the first segment that fails."""
     end = key
     huge_rows: list[bytes] = []
@@ -86,14 +89,15 @@ def _verify_strictly(path: str, fd: int, key: bytes) -> IntactSpan:
 
 def main(arguments: Sequence[str]) -> None:
     """Verify a store. The arguments are its path, the node's process id, the pipe, and the first key in hex."""
-    path, parent, descriptor, start = arguments
+    directory, parent, descriptor, start = arguments
+    path = PinnedPath.from_argument(directory)
     exit_with_parent(int(parent))
     gc.freeze()
     bytes(HEAP_BYTES)  # After freeing so large a block, glibc stops returning each step's memory to the system.
     with suppress(OSError):
         os.nice(NICENESS)
     key = bytes.fromhex(start)
-    with suppress(*DOUBTS), open(Path(path) / "data.mdb", "rb") as data, open(int(descriptor), "wb") as pipe:
+    with suppress(*DOUBTS), open(path / "data.mdb", "rb") as data, open(int(descriptor), "wb") as pipe:
         file = CachedFile(data.fileno())
         while key < KEYS_END and (span := verify_step(path, file, key)) is not None:
             pipe.write(encode_pipe_frame(tuple(span)))

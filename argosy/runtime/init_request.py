@@ -12,10 +12,10 @@ import os
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from pathlib import Path
 
 from argosy.node.base.clock import Clock
-from argosy.node.base.pinned_path import DataPath
+from argosy.node.base.files import create_file
+from argosy.node.base.pinned_path import DataPath, pinned
 from argosy.node.protocol.events import Disconnected, Hello
 from argosy.node.transport.handshake import STARTING_MESSAGE
 from argosy.node.transport.resolver import DnsResolver
@@ -32,7 +32,8 @@ class InitRequest:
 
     def submit(self) -> None:
         """Make the request. Raises `OSError`."""
-        Path(self._path).write_text("")
+        with pinned(self._path.parent) as directory:
+            os.close(create_file(directory / self._path.name, os.O_WRONLY | os.O_TRUNC))
         os.chmod(self._path, 0o666)  # The node may run as another user. The directory itself is private.
 
     @property

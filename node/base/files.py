@@ -1,4 +1,4 @@
-"""Portable sync and preallocation of files.
+"""Portable sync, preallocation and creation of files.
 
 On macOS, fsync(2) hands data to the drive without flushing the drive's cache, so only `F_FULLFSYNC` survives a power
 cut. macOS also lacks `os.fdatasync` and `os.posix_fallocate`. The LMDB that py-lmdb bundles needs no help: it issues
@@ -13,7 +13,7 @@ from pathlib import Path
 from stat import S_IMODE
 from typing import Final
 
-from argosy.node.base.pinned_path import DataPath
+from argosy.node.base.pinned_path import DataPath, other_owner
 
 UNSUPPORTED_ERRNOS: Final = frozenset((errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY))
 ZERO_FILL_BYTES: Final = 1 << 20  # the largest single write where preallocation is emulated
@@ -66,8 +66,11 @@ def preallocate(descriptor: int, count: int) -> None:
 
 def make_directory(path: DataPath) -> None:
     """Create a directory if it is missing. Raises `OSError`, with a specific message for a dangling symlink."""
+    is_new = not os.path.lexists(path)
     try:
         Path(path).mkdir(mode=0o700, parents=True, exist_ok=True)
+        if is_new:
+            give_to_owner(path)
     except OSError as error:
         link = Path(error.filename)
         if link == Path(path):
@@ -77,6 +80,33 @@ def make_directory(path: DataPath) -> None:
         raise OSError(
             f"{error.filename} is a link to {link.readlink()}, which does not exist; check that its disk is mounted"
         ) from error
+
+
+def create_file(path: DataPath, flags: int, mode: int = 0o600) -> int:
+    """Open a file, and create it if it is missing. In a data directory, a new file gets the owner of that directory.
+
+    An existing file keeps its owner, because it could be a link to any file of the system.
+    """
+    flags |= os.O_CREAT | os.O_CLOEXEC
+    if (owner := other_owner(path)) is not None:
+        with suppress(FileExistsError):
+            descriptor = os.open(path, flags | os.O_EXCL, mode)
+            copy_owner(descriptor, owner)
+            return descriptor
+    return os.open(path, flags, mode)
+
+
+def create_for_owner(path: DataPath) -> None:
+    """Create an empty file for the data directory's owner, if a library would create it for another user."""
+    if other_owner(path) is not None and not path.exists():
+        os.close(create_file(path, os.O_WRONLY))
+
+
+def give_to_owner(path: DataPath) -> None:
+    """Give a new socket or subdirectory the owner of its data directory, if this process is allowed to."""
+    if (owner := other_owner(path)) is not None:
+        with suppress(OSError):
+            os.lchown(path, owner.st_uid, owner.st_gid)
 
 
 def copy_owner(descriptor: int, model: os.stat_result) -> None:
@@ -93,7 +123,7 @@ def write_atomic(
     With `like`, the file gets that owner and those permissions.
     """
     temporary = directory / f"{name}.new"
-    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, mode)
+    fd = create_file(temporary, os.O_WRONLY | os.O_TRUNC, mode)
     try:
         if like is not None:
             os.fchmod(fd, S_IMODE(like.st_mode))

@@ -179,6 +179,14 @@ def pinned(directory: str | os.PathLike[str]) -> Iterator[PinnedPath]:
         path.release()
 
 
+def other_owner(path: DataPath) -> os.stat_result | None:
+    """Return the status of the pinned directory of `path` if it belongs to another user than this process."""
+    if not isinstance(path, PinnedPath) or path._pin.status is None:
+        return None
+    status = os.fstat(path._pin.descriptor)
+    return None if status.st_uid == os.geteuid() else status
+
+
 def shown_filename(error: OSError) -> str:
     """Return the file of an error as the user knows it, or an empty string."""
     return error.filename.shown if isinstance(error.filename, _SystemPath) else str(error.filename or "")

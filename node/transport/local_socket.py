@@ -19,6 +19,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from argosy.node.base.files import give_to_owner
+from argosy.node.base.pinned_path import as_path
 from argosy.node.transport.sockets import BACKLOG, Listener, Poller, Socket
 
 SOCKET_FILE: Final = "node.sock"
@@ -103,6 +105,7 @@ def _bind_file(sock: Socket, directory: os.PathLike[str]) -> bool:
             raise
         return False  # The disk is full, or the file system has no sockets.
     os.chmod(Path(directory, SOCKET_FILE), SOCKET_MODE)  # No peer can connect before `listen`.
+    give_to_owner(as_path(directory) / SOCKET_FILE)
     return True
 
 

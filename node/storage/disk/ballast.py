@@ -8,7 +8,7 @@ import os
 from contextlib import suppress
 from typing import Final
 
-from argosy.node.base.files import preallocate, sync_file
+from argosy.node.base.files import create_file, preallocate, sync_file
 from argosy.node.base.pinned_path import DataPath
 
 BALLAST_FILE: Final = "ballast"
@@ -31,7 +31,7 @@ class Ballast:
     def grow(self, count: int) -> None:
         """Occupy up to `count` more bytes."""
         with suppress(OSError):
-            fd = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            fd = create_file(self._path, os.O_WRONLY)
             try:
                 preallocate(fd, min(count, GROWTH_BYTES_MAX))
             finally:

@@ -17,7 +17,7 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import RECOVERY_ADVICE, DirectoryError, DirectoryInUse, Malformed
-from argosy.node.base.files import make_directory, sync_directory, sync_file, write_atomic
+from argosy.node.base.files import create_file, make_directory, sync_directory, sync_file, write_atomic
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path, deleted_message, is_replaced, pinned
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, PLANES_VERSION, incompatibility
@@ -334,7 +334,7 @@ def _open_lock_file(root: DataPath) -> int:
                 f"{root} is not an Argosy data directory: it contains {min(unrelated)!r}; use an empty directory"
             )
         os.chmod(root, 0o700)
-        return os.open(root / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        return create_file(root / "lock", os.O_RDWR)
     except (OSError, ValueError) as error:
         raise DirectoryError(f"{root} cannot be opened as a data directory: {error}") from error
 

@@ -17,7 +17,7 @@ from typing import Any, Final
 import lmdb
 
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
-from argosy.node.base.files import make_directory, sync_directory
+from argosy.node.base.files import create_for_owner, make_directory, sync_directory
 from argosy.node.base.pinned_path import DataPath, as_path
 from argosy.node.storage.disk.space import LmdbUsage
 
@@ -65,7 +65,14 @@ def open_environment(directory: str | DataPath, map_bytes: int, **options: Any) 
     slot in the reader table.
     """
     options = {"lib_version": LIB_VERSION, **options}
-    path = str(os.fspath(directory))
+    try:
+        path = str(os.fspath(directory))
+        if not options.get("readonly"):
+            create_for_owner(as_path(directory) / DATA_FILE)
+        if options.get("lock", True):
+            create_for_owner(as_path(directory) / "lock.mdb")
+    except OSError as error:
+        raise lmdb.Error(str(error)) from error
     try:
         return lmdb.open(
             path, map_size=map_bytes, mode=0o600, create=False, readahead=False, max_spare_txns=0, **options

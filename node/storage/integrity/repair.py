@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 import lmdb
 
 from argosy.node.base.errors import DiskError, UpgradeNeeded
-from argosy.node.base.files import make_directory, sync_directory
+from argosy.node.base.files import create_file, create_for_owner, make_directory, sync_directory
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.base.spans import Span, SpanSet
 from argosy.node.base.terminal import format_groups
@@ -177,7 +177,7 @@ def salvage(path: DataPath, inspection: Inspection, damage: DamagedReplicas, tar
 def writer_lock(path: DataPath) -> Iterator[None]:
     """Hold the writer's lock. This waits until the writer process of a killed node has exited."""
     try:
-        lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        lock = create_file(path / "writer.lock", os.O_RDWR)
     except OSError as error:
         raise DiskError(f"the state store {path} cannot be opened: {error}") from error
     try:
@@ -232,6 +232,7 @@ def _rebuild(path: DataPath, inspection: Inspection, quarantined: dict[int, Span
         try:
             os.link(file, backup)
         except OSError:  # Some file systems have no hard links.
+            create_for_owner(backup)
             shutil.copy(file, backup)
         sync_directory(path)
         os.replace(directory / "data.mdb", file)

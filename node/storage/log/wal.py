@@ -20,7 +20,7 @@ from typing import Final
 from zlib import crc32
 
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
-from argosy.node.base.files import sync_data, sync_file
+from argosy.node.base.files import create_file, sync_data, sync_file
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
 from argosy.node.storage.log.record import CHECKSUM_BYTES
@@ -86,7 +86,7 @@ class WriteAheadLog:
 
     def _create(self, size: int) -> None:
         """Write the whole file, so that later syncs need no metadata update and its space stays allocated."""
-        fd = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+        fd = create_file(self._path, os.O_WRONLY | os.O_TRUNC)
         try:
             _write_all(fd, self._file_header(size).ljust(size, b"\x00"), 0)
             sync_file(fd)

@@ -12,6 +12,7 @@ from mypy_extensions import mypyc_attr
 from argosy.node.base.child_process import INTERPRETER_ADVICE, private_descriptor, private_pipe, start_child, stop_child
 from argosy.node.base.clock import Clock
 from argosy.node.base.errors import DiskError
+from argosy.node.base.files import create_file
 from argosy.node.base.pinned_path import DataPath, deleted_message, for_child, is_replaced
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, map_size
 from argosy.node.storage.disk.suspect_marker import mark_suspect
@@ -62,7 +63,7 @@ class WriterClient:
             raise
 
     def _take_lock(self, path: DataPath) -> None:
-        lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        lock = create_file(path / "writer.lock", os.O_RDWR)
         self._lock = os.fdopen(private_descriptor(lock), "rb", buffering=0)
         # This waits only for the writer of a killed node, which exits at the end of its pipe after at most one commit.
         fcntl.flock(self._lock, fcntl.LOCK_EX)

@@ -1,5 +1,6 @@
 """Tests of opening and closing an embedded node: restarts, invalid arguments and Ctrl-C."""
 
+import os
 import signal
 import threading
 
@@ -116,3 +117,27 @@ def test_second_open_in_one_process_suggests_sharing(tmp_path):
         pytest.raises(DirectoryError, match="this process; share the open database between threads"),
     ):
         argosy.open(tmp_path / "data").__enter__()
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can open the directory of another user")
+def test_new_files_belong_to_the_owner_of_the_directory(tmp_path):
+    data, restored, outside = tmp_path / "data", tmp_path / "restored", tmp_path / "outside"
+
+    def owners(path):
+        return {(each.stat().st_uid, each.stat().st_gid) for each in path.rglob("*")}
+
+    for path in data, restored:
+        path.mkdir()
+        os.chown(path, 1234, 5678)
+    with argosy.open(data, shared=True, listen="127.0.0.1:0") as db:
+        db["a"] = "1"
+        db.backup(tmp_path / "backups")
+        assert (data / "node.sock").exists() and owners(data) == {(1234, 5678)}
+    argosy.compact(data)
+    argosy.restore(tmp_path / "backups", restored)
+    assert owners(data) == owners(restored) == {(1234, 5678)}
+    outside.touch()
+    (data / "lock").unlink()
+    (data / "lock").symlink_to(outside)
+    argosy.open(data).close()
+    assert outside.stat().st_uid == 0

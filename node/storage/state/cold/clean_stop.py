@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from argosy.node.base.files import create_file
 from argosy.node.base.pinned_path import DataPath
 
 NOTE_FILE: Final = "verified"
@@ -26,7 +27,8 @@ def leave_note(path: DataPath, inherited_at: float | None) -> None:
     with suppress(OSError):
         content = b"%f %b" % (time.monotonic() if inherited_at is None else inherited_at, _fingerprint(path))
         time.sleep(PAUSE_SECONDS)
-        Path(path, NOTE_FILE).write_bytes(content)
+        with open(create_file(path / NOTE_FILE, os.O_WRONLY | os.O_TRUNC), "wb") as note:
+            note.write(content)
 
 
 def take_note(path: DataPath) -> float | None:

@@ -22,8 +22,10 @@ from argosy.node.base.pinned_path import DataPath, pinned
 from argosy.node.base.terminal import escape_control_chars, format_groups
 from argosy.node.protocol.events import RecoveredLog
 from argosy.node.protocol.replica_state import decode_quarantine, decode_replica_state, decode_tombstone
+from argosy.node.raft.membership import all_members
+from argosy.node.raft.messages import EntryId
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID, reconcile_log
-from argosy.node.storage.disk.data_dir import DataDir, open_stopped_data_dir, store_directories
+from argosy.node.storage.disk.data_dir import DataDir, has_peers, open_stopped_data_dir, store_directories
 from argosy.node.storage.disk.lmdb_environment import convert_format
 from argosy.node.storage.integrity.inspection import inspect_state
 from argosy.node.storage.integrity.repair import ReplicaStates, assess_damage, salvage, writer_lock
@@ -280,20 +282,40 @@ def _check_stores(directory: DataDir, report: CheckReport, salvage_to: Path | No
             report.damaged.append(
                 _range_finding(group_id, None, None, "its replica is quarantined, and waits to be replaced")
             )
-    _check_logs(directory, replica_states)
+    new_bases = _check_logs(directory, replica_states, report)
     if salvage_to is not None:
         salvage(path, inspection, damage, salvage_to)
+        if new_bases:
+            from argosy.runtime.offline.salvage import continue_without_logs
+
+            continue_without_logs(salvage_to, new_bases)
         report.advice = f"Copied the readable rows to {salvage_to}. Use it instead of {directory.path}; never run both."
-        if damage.irreplaceable:
+        if damage.irreplaceable or new_bases:
             report.advice += " In the damaged ranges, keys may be missing or have an older value."
 
 
-def _check_logs(directory: DataDir, replica_states: ReplicaStates) -> None:
-    """Raise `DiskError` unless the Raft logs are intact and continue where the state store ends."""
+def _check_logs(directory: DataDir, replica_states: ReplicaStates, report: CheckReport) -> dict[int, EntryId]:
+    """Raise `DiskError` unless the Raft logs are intact and continue where the state store ends.
+
+    A single node has promised nothing to others, so a salvage may discard its logs that do not fit. Those are only
+    reported, and the result has the position at which each can restart.
+    """
     if not directory.log_path.exists():
         raise DiskError(f"{directory.log_path} is missing")
     logs = read_logs(directory)
+    new_bases: dict[int, EntryId] = {}
     for group_id, (applied, replica_state) in replica_states.items():
         log = logs.get(group_id, RecoveredLog())
         if not decode_tombstone(replica_state) and not (applied == 0 and log.base == INITIAL_ENTRY_ID):
-            reconcile_log(group_id, applied, decode_replica_state(replica_state)[3], log)
+            _, configuration, _, start = decode_replica_state(replica_state)
+            try:
+                reconcile_log(group_id, applied, start, log)
+            except DiskError:
+                if has_peers(directory.path) or len(all_members(configuration)) > 1:
+                    raise
+                term = start.term if applied == start.index else max(start.term, log.hard_state[0])
+                new_bases[group_id] = EntryId(applied, term)
+                problem = "the Raft log and the state store do not match"
+                report.damaged.append(_range_finding(group_id, None, None, problem))
+                report.advice = "Restore a backup, or add --salvage-to NEW_DIRECTORY to copy the rows without that log."
+    return new_bases

@@ -12,8 +12,8 @@ them to one directory in four steps:
 After a crash at any point, applying the same plan again resumes the work. Applying a finished plan changes nothing.
 """
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 
 from argosy.node.base.codec import Message
@@ -196,3 +196,20 @@ def read_logs(directory: DataDir) -> dict[int, RecoveredLog]:
         return log_store.recover()
     finally:
         log_store.close()
+
+
+def restart_logs(path: DataPath, bases: Mapping[int, EntryId]) -> None:
+    """Empty the logs of some groups in a salvaged copy of a single node, and continue each after its base."""
+    records = [
+        GroupRecord(group_id, (base.term, 0, base.index), base.index + 1, [], (base.index, base.term))
+        for group_id, base in bases.items()
+    ]
+    events: list[object] = []
+    with (
+        closing(open_stopped_data_dir(path)) as directory,
+        closing(LogStore(directory.log_path, events.append)) as store,
+    ):
+        store.recover()
+        store.submit(LogRecord(1, records))
+    if not any(isinstance(each, LogSynced) for each in events):
+        raise DiskError(f"the logs in {path} could not be written: {store.space.write_error or events}")

@@ -4,8 +4,10 @@ import os
 import shutil
 
 import pytest
+from click.testing import CliRunner
 
 import argosy
+from argosy.cli import main
 from argosy.node.base import pinned_path
 from argosy.node.storage.state import local_writers
 from tests.argosy.runtime.fork_support import exit_code, fork_child
@@ -160,3 +162,25 @@ def test_closing_releases_the_directory(data, options):
     with argosy.open(data, **options):
         assert is_held()
     assert not is_held()
+
+
+def test_directories_with_exchanged_state_stores_can_be_salvaged(data, tmp_path):
+    """Release 0.5.0 left one state store behind its log, and the other ahead of it."""
+    other = shutil.copytree(data, tmp_path / "other")
+    for _ in range(3):
+        with argosy.open(data) as db:
+            db["b"] = "2"
+            last_id = db.next_id()
+    spare = (data / "state").rename(tmp_path / "spare")
+    (other / "state").rename(data / "state")
+    spare.rename(other / "state")
+    for damaged, keys in (data, b"ac"), (other, b"abc"):
+        saved = damaged.with_suffix(".saved")
+        result = CliRunner().invoke(main, ["check", f"--data={damaged}", f"--salvage-to={saved}"])
+        assert result.exit_code == 1 and "keys may be missing" in result.output
+        with argosy.open(saved) as db:
+            db["c"] = "3"
+            assert db.next_id() > last_id
+        assert keys_in(saved) == keys
+        with pytest.raises(argosy.DiskError, match="do not match"):
+            argosy.open(damaged)

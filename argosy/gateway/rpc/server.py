@@ -6,7 +6,6 @@ therefore wakes no task of its own, unless its client reads slowly.
 
 import logging
 import socket
-import ssl
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
@@ -73,9 +72,9 @@ class _Client:
                 self._set_reading(False)
                 connection.close()
 
-    def close_if_distrusted(self, context: ssl.SSLContext) -> None:
-        """End the connection if the current TLS context lacks the authority of the client's certificate."""
-        if self._channel.tls is not None and not self._channel.tls.is_trusted_by(context):
+    def close_if_distrusted(self, is_trusted: Callable[[TlsPipe], bool]) -> None:
+        """End the connection if the authority of the client's certificate is no longer trusted."""
+        if self._channel.tls is not None and not is_trusted(self._channel.tls):
             self._fail(Disconnected())
 
     def _peer(self) -> Peer:
@@ -172,9 +171,9 @@ class _Server:
         """Close the connections whose authorities are removed from `ca.crt`, until cancelled."""
         while self._certificate is not None:
             await trio.sleep(TRUST_CHECK_SECONDS)
-            context = self._certificate.context()
+            is_trusted = partial(TlsPipe.is_trusted_by, context=self._certificate.context())
             for client in self._clients:
-                client.close_if_distrusted(context)
+                client.close_if_distrusted(is_trusted)
 
     async def serve_connection(
         self, accepted: socket.socket, host: str, count_connections: Callable[[int], None]

@@ -4,6 +4,7 @@ import gc
 import os
 import signal
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -74,6 +75,24 @@ def _varied_product(request: pytest.FixtureRequest, default_variation: str | Non
     print(f"To repeat this test, pass --vary='{variation.options()}'")
     with variation.applied():
         yield
+
+
+@pytest.fixture
+def internal_errors() -> Counter[str]:
+    """Return the errors that this process has contained. A test that does not use this fixture must cause none."""
+    from argosy.node.base.containment import contained_errors
+
+    return contained_errors
+
+
+@pytest.fixture(autouse=True)
+def _no_internal_errors(request: pytest.FixtureRequest) -> Iterator[None]:
+    from argosy.node.base.containment import contained_errors
+
+    yield
+    origins = list(contained_errors)
+    contained_errors.clear()
+    assert not origins or "internal_errors" in request.fixturenames, f"internal errors were contained at {origins}"
 
 
 @pytest.fixture

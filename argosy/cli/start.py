@@ -33,6 +33,7 @@ from argosy.gateway.process.listeners import Listeners, bound_addresses, local_a
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.gateway.process.supervisor import Gateways
 from argosy.node.base.config import TIGHT_SCALE, NodeSettings
+from argosy.node.base.containment import containing
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
@@ -512,8 +513,9 @@ async def _run_monitors(
     )
     while True:
         await trio.sleep(MONITOR_INTERVAL_SECONDS)
-        health_monitor.poll()
-        peer_monitor.poll(node.store.outbox.connection_by_node)
+        with containing("the monitors"):
+            health_monitor.poll()
+            peer_monitor.poll(node.store.outbox.connection_by_node)
         if cert_monitor is not None:
             cert_monitor.poll()
 
@@ -521,7 +523,8 @@ async def _run_monitors(
 async def _flush_events(events: EventLog) -> None:
     while True:
         await trio.sleep(EVENT_FLUSH_SECONDS)
-        events.flush()
+        with containing("the log of events"):
+            events.flush()
 
 
 async def _discover_peers(node: LocalNode, log: Any, seeds: list[str]) -> None:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final, TypeVar
 
 from argosy.node.base.coroutine import Coro, Send
-from argosy.node.protocol.access import Denied
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.versions import UnservableRequest
 from argosy.ranges.placement.protocol.requests import PdService
 from argosy.txn.client.interception import intercept

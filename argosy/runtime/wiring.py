@@ -261,6 +261,7 @@ def _node_router(
     range_cache.update_addresses([(identity.node, identity.address)])
     router = Router(range_cache, rng, clock)
     router.cluster = identity.cluster
+    router.raises_internal_errors = False
     return router
 
 

@@ -23,7 +23,7 @@ from math import inf
 from typing import Any, TypeVar
 
 from argosy.node.base.codec import Dispatchable
-from argosy.node.base.errors import PermissionDenied
+from argosy.node.base.errors import InternalError, PermissionDenied
 
 T = TypeVar("T")
 Coro = Generator[Any, Any, T]
@@ -453,6 +453,7 @@ def _fail(error: Exception) -> Coro[None]:
 
 
 def _raise_on_error(_: Any, error: BaseException | None) -> None:
-    # A client's background work ends when its user loses a role. The application's next call gets the same error.
-    if error is not None and not isinstance(error, PermissionDenied):
+    # A client's background work ends when its user loses a role, or a node reports a bug. The application's next call
+    # gets the same error.
+    if error is not None and not isinstance(error, PermissionDenied | InternalError):
         raise error

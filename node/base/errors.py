@@ -57,6 +57,11 @@ class PermissionDenied(RequestRejected):
 
 
 @public
+class InternalError(RequestRejected):
+    """The operation met a bug in a node, whose log says where. It had no effect, and is not retried."""
+
+
+@public
 class NodeError(ArgosyError):
     """A node cannot start or continue. The message says what happened, where, and what to do."""
 

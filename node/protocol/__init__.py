@@ -6,6 +6,7 @@ state_machine.py   the interface of a replicated state machine
 requests.py        the base classes of requests, one for each dispatch path
 messages.py        routing replies and admin requests
 access.py          the messages and interfaces of access control
+denials.py         the reply for a lack of permission, or after an internal error
 disk_messages.py   messages about full disks
 scrub_messages.py  messages that verify and compare replicas
 versions.py        the supported wire and cluster versions, and the gate for newer requests

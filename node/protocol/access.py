@@ -2,12 +2,12 @@
 
 from typing import Any, ClassVar, Final, NamedTuple, Protocol
 
-from argosy.node.base.codec import Message, UInt
+from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.errors import PermissionDenied
 from argosy.node.base.permissions import is_user_name
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Busy
-from argosy.node.protocol.requests import ServiceRequest
+from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
 from argosy.node.protocol.state_machine import Caller
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import PRIVILEGES_VERSION
@@ -24,36 +24,12 @@ class Sender(NamedTuple):
     is_sql_gateway: bool = False
 
 
-class LeaseIdDenied(PermissionDenied):
-    """The user may have a TTL lease, but only with an id from `first_lease_id` on."""
-
-    def __init__(self, message: str, user: str, first_lease_id: int) -> None:
-        super().__init__(message, user)
-        self.first_lease_id = first_lease_id
-
-
-class Denied(Message, frozen=True, tag=Tag.DENIED):
-    """The definite reply to a request that its user may not send. `reason` names the user and what was refused.
-
-    If `first_lease_id` is not 0, the user may have TTL leases, but only with ids from that one on.
-    """
-
-    user: str
-    reason: str
-    first_lease_id: UInt = 0
-
-    def error(self) -> PermissionDenied:
-        """Return the exception for the caller."""
-        if self.first_lease_id:
-            return LeaseIdDenied(self.reason, self.user, self.first_lease_id)
-        return PermissionDenied(self.reason, self.user)
-
-
 class ActAs(ServiceRequest, Message, frozen=True, tag=Tag.ACT_AS):
     """An encoded request that is to be checked and served as if `user` had sent it. The reply is that request's."""
 
     user: str
     body: bytes
+    on_error: ClassVar[ErrorPolicy] = "stop"  # It dispatches the inner request, whose errors are contained as usual.
 
     def check(self) -> None:
         """Validate the name."""

@@ -10,10 +10,12 @@ Dispatch compares `kind` and then treats the message as an instance of the match
 """
 
 from collections.abc import Sequence
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Literal
 
 from argosy.node.base.codec import Dispatchable, Message, RequestKind
 from argosy.node.protocol.state_machine import Request
+
+ErrorPolicy = Literal["refuse", "ambiguous", "stop"]
 
 
 class CommandRequest(Dispatchable):
@@ -73,6 +75,9 @@ class ServiceRequest(Dispatchable):
     kind: ClassVar[RequestKind | None] = "service"
     # The reply to send at once if a partition cuts this node off from the majority. With None, the client waits.
     reply_if_cut_off: ClassVar[Message | None] = None
+    # The result of an exception in the handler: a definite internal error, an unknown outcome for a handler that may
+    # have sent commands, or the end of the node for one that calls Raft.
+    on_error: ClassVar[ErrorPolicy] = "refuse"
 
 
 class AdminRequest(Dispatchable):

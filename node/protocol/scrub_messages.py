@@ -4,7 +4,7 @@ from typing import ClassVar
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
-from argosy.node.protocol.requests import ServiceRequest
+from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
 from argosy.node.protocol.tags import Tag
 
 
@@ -39,6 +39,7 @@ class CompareReplicas(ScrubRequest, Message, frozen=True, tag=Tag.COMPARE_REPLIC
     """
 
     permission: ClassVar[Permission] = "inspect"
+    on_error: ClassVar[ErrorPolicy] = "stop"
 
 
 class CompareReplicasResponse(Message, frozen=True, tag=Tag.COMPARE_REPLICAS_RESPONSE):

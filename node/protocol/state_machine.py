@@ -280,6 +280,10 @@ class StateMachine(Protocol):
         """Answer a query, park it, or grant a follower read."""
         ...
 
+    def drop_caches(self) -> None:
+        """Discard what a query may have left half changed, after it has raised an exception."""
+        ...
+
     def on_become_leader(self, term: int) -> None:
         """Create empty leader state. This is called when the new leader has applied an entry of its own term."""
         ...

@@ -28,8 +28,10 @@ class Tag:
     DURABLE_STATE_RESPONSE: Final = 30
     READ_INDEX_GRANT: Final = 31
 
-    # node/protocol/access.py
+    # node/protocol/denials.py
     DENIED: Final = 340
+
+    # node/protocol/access.py
     ACT_AS: Final = 341
 
     # node/raftstore/proxy.py

@@ -8,8 +8,9 @@ from collections.abc import Callable
 from typing import Any, ClassVar, Final, NamedTuple
 
 from argosy.node.base.codec import Dispatchable, Message, decode
-from argosy.node.base.errors import ClusterTooOld, InvalidMessage, UnknownMessage
+from argosy.node.base.errors import ClusterTooOld, InvalidMessage, Malformed, UnknownMessage
 from argosy.node.base.permissions import Permission
+from argosy.node.protocol.denials import internal_error_reply
 from argosy.node.protocol.messages import Busy, Refused
 from argosy.node.protocol.tags import Tag
 
@@ -107,6 +108,10 @@ def decode_request(body: bytes) -> Any:
             f"({error.problem}); {FINALIZE_ADVICE}"
         )
         return UnservableRequest(Unsupported(reason))
+    except Malformed:
+        raise
+    except Exception as error:
+        return UnservableRequest(internal_error_reply("the decoding of a request", error))
 
 
 class VersionGate:

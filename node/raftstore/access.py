@@ -13,13 +13,15 @@ because its target sees only a request from a node.
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, cast
 
+from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import Malformed
 from argosy.node.base.permissions import DIRECTORY_OWNER, NODE_CERTIFICATE
-from argosy.node.protocol.access import UNDECIDED, ActAs, ActInSql, Authority, Denied, Sender
+from argosy.node.protocol.access import UNDECIDED, ActAs, ActInSql, Authority, Sender
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Busy, NotLeader, Refused
 from argosy.node.protocol.state_machine import Caller, Request
-from argosy.node.protocol.versions import decode_request
+from argosy.node.protocol.versions import UnservableRequest, decode_request
 from argosy.node.raftstore.audit import AuditedCaller, AuditLog
 from argosy.node.raftstore.proxy import ProxyRequest
 
@@ -49,10 +51,18 @@ class AccessControl:
             if not authority.is_current():
                 self._store.start_task(self._authorize_later(authority, sender, requests, needs_grants=False))
                 return []
-            caller = authority.caller(sender, is_refreshed)
+            try:
+                caller = authority.caller(sender, is_refreshed)
+            except Exception as error:
+                for request in requests:
+                    self._store.reply(request, self._store.failure_reply(request, error))
+                return []
         permitted = []
         for position, request in enumerate(requests):
-            refusal = self._check(request, sender, authority, caller)
+            try:
+                refusal = self._check(request, sender, authority, caller)
+            except Exception as error:
+                refusal = self._store.failure_reply(request, error)
             if refusal is None:
                 permitted.append(request)
             elif refusal is UNDECIDED and authority is not None:  # The later requests must not overtake this one.
@@ -99,7 +109,7 @@ class AccessControl:
 
     def _check(
         self, request: Request, sender: Sender, authority: Authority | None, caller: Caller | None
-    ) -> Refused | Denied | Busy | None:
+    ) -> Message | None:
         """Return the refusal of a request, or else attach the caller that will see its reply."""
         user = sender.user
         message: Any = request.message
@@ -108,6 +118,8 @@ class AccessControl:
                 message = decode_request(message.body)
             except Malformed:
                 return None  # The proxy service refuses a malformed request and gives the reason.
+            if isinstance(message, UnservableRequest):  # A second decoding must not succeed without any check.
+                return message.refusal
         permission = message.permission
         if permission == "node" and user != NODE_CERTIFICATE:
             reason = (

@@ -224,10 +224,14 @@ class Dispatcher(DispatchQueues):
         """
         message = request.message
         kind, versions = message.kind, self._store.hooks.versions
-        is_gated = message.since > versions.version or versions.version < versions.sizes_version
-        if is_gated and (refusal := versions.refusal(message)) is not None:
+        try:
+            is_gated = message.since > versions.version or versions.version < versions.sizes_version
+            refusal = versions.refusal(message) if is_gated else None
+        except Exception as error:
+            refusal = self._store.failure_reply(request, error)
+        if refusal is not None:
             self._store.reply(request, refusal)
-        elif is_gated and versions.version < versions.sizes_version and len(request.body) > LEGACY_ENTRY_BYTES_MAX:
+        elif versions.version < versions.sizes_version and len(request.body) > LEGACY_ENTRY_BYTES_MAX:
             self._store.reply(request, Busy())
         elif kind == "service":
             self._run_service(request)
@@ -308,12 +312,18 @@ class Dispatcher(DispatchQueues):
 
         def on_done(reply: Any, error: BaseException | None) -> None:
             if error is not None:
-                raise error
+                if message.on_error == "stop":
+                    raise error
+                failure = store.failure_reply(request, error)
+                reply = failure if message.on_error == "refuse" else message.reply_if_cut_off
             answered = interruptible and self.interruptible.pop(key, None) is None
             if reply is not None and not answered:
                 store.reply(request, reply)
 
-        store.start_task(service(request), on_done)
+        try:
+            store.start_task(service(request), on_done)
+        except Exception as error:
+            on_done(None, error)
 
     def interrupt_if_partitioned(self) -> None:
         """Answer the running services with their `reply_if_cut_off` if this node is on a partition's minority side.

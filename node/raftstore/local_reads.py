@@ -55,9 +55,12 @@ class LocalReader:
         request = Request(
             LOCAL_CONNECTION, 0, instruction.group_id, instruction.range_version, b"", message, now, timestamp
         )
-        if store.state.is_cold and not store.page_waits.is_known_cached(machine.request_footprint(request)):
-            return None
-        outcome = machine.read(request, now)
+        try:
+            if store.state.is_cold and not store.page_waits.is_known_cached(machine.request_footprint(request)):
+                return None
+            outcome = machine.read(request, now)
+        except Exception as error:
+            outcome = Answer(store.failure_reply(request, error, machine))
         store.keys_scanned += request.keys_scanned
         # A replica that serves only local reads never handles a `Ready`, which would start these tasks.
         if machine.may_have_tasks:

@@ -123,7 +123,11 @@ class PageWaits:
         is_redirected = replica.is_follower and request.message.kind != "nearby"
         if request is self._released or machine is None or is_redirected:
             return False
-        footprint = machine.request_footprint(request)
+        try:
+            footprint = machine.request_footprint(request)
+        except Exception as error:
+            self._store.reply(request, self._store.failure_reply(request, error, machine))
+            return True
         if self._waiting_requests >= WAITING_REQUESTS_MAX:
             if self.is_known_cached(footprint):
                 return False

@@ -7,14 +7,14 @@ use a proxy.
 """
 
 from collections.abc import Callable, Iterable
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 from argosy.node.base.codec import Message, UInt, encode
 from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import NotLeader, Refused
-from argosy.node.protocol.requests import ServiceRequest
+from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import UnservableRequest, decode_request
@@ -33,6 +33,7 @@ class ProxyRequest(ServiceRequest, Message, frozen=True, tag=Tag.PROXY_REQUEST):
     group_id: UInt  # This and the following fields are those of the forwarded request.
     range_version: UInt
     body: bytes
+    on_error: ClassVar[ErrorPolicy] = "ambiguous"
 
 
 def wrap_for_proxy(node: int, row: RequestRow, proxies: Iterable[int]) -> tuple[int, RequestRow]:

@@ -19,8 +19,10 @@ from argosy.node.base.config import (
     PD_GROUP_ID,
     NodeSettings,
 )
+from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
 from argosy.node.protocol.access import Sender
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.events import (
     Connected,
     DigestComputed,
@@ -411,9 +413,17 @@ class Store(StoreContext):
         if request.conn_id == LOCAL_CONNECTION:
             self._resumptions.append((self.coroutines.on_reply, request.request_id, reply))
             return
-        if request.caller is not None:
-            reply = request.caller.filter_reply(reply)
-        body = encode(reply)
+        try:
+            if request.caller is not None:
+                reply = request.caller.filter_reply(reply)
+            body = encode(reply)
+        except Exception as error:
+            reply = self.failure_reply(request, error)
+            if not isinstance(request.message, QueryRequest):
+                return  # The request may have had its effect, so its sender must not get a definite error.
+            body = encode(reply)
+        if type(reply) is Denied and reply.is_internal and self.outbox.gate.older.get(request.conn_id) == 0:
+            body = encode(Busy(reply.reason))  # A node of 0.5.0 or earlier can stop when its own request is denied.
         if len(body) >= LARGE_REPLY_BYTES:
             # A proxied read is a service here, and only its reply shows that it has changed nothing.
             rejectable = reply.holds_rows or request.message.kind == "query"
@@ -422,7 +432,10 @@ class Store(StoreContext):
         if self.admission.total:
             self.admission.completed.append(request)
         if self.on_reply is not None:
-            self.on_reply(request, reply)
+            try:
+                self.on_reply(request, reply)
+            except Exception as error:
+                contain("the metrics of requests", error)
         self.outbox.send_reply(request.conn_id, request.request_id, body)
 
     def refuse_command(self, request: Request) -> Busy | None:

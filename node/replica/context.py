@@ -12,9 +12,10 @@ from mypy_extensions import mypyc_attr
 from argosy.node.base.codec import Dispatchable
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.coroutine import Coro, DoneCallback
+from argosy.node.protocol.denials import Denied, internal_error_reply
 from argosy.node.protocol.messages import Busy, NotLeader
 from argosy.node.protocol.ports import NodeIdentity, StateStorePort
-from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.state_machine import Request, StateMachine
 from argosy.node.raft.messages import Entry, RaftMessage
 from argosy.node.replica.observer import ReplicaObserver
 from argosy.node.replica.reply_budget import ReplyBudget
@@ -93,6 +94,13 @@ class StoreContext:
     def reply(self, request: Request, reply: Dispatchable) -> None:
         """Answer a request."""
         raise NotImplementedError
+
+    def failure_reply(self, request: Request, error: BaseException, machine: StateMachine | None = None) -> Denied:
+        """Contain the error of a request that has had no effect, and return its reply. `machine` has evaluated it."""
+        reply = internal_error_reply(f"{type(request.message).__name__} on node {self.identity.node}", error)
+        if machine is not None:
+            machine.drop_caches()
+        return reply
 
     def redirect(self, group_id: int, node: int) -> NotLeader:
         """Return the reply that names `node` as the likely leader, with its address if that is known."""

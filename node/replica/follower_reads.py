@@ -32,6 +32,7 @@ from dataclasses import dataclass
 from typing import Any, cast
 
 from argosy.node.base.config import KEYS_SCANNED_PER_STEP
+from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Send, Sleep, Spawn
 from argosy.node.protocol.messages import ReadIndexGrant
 from argosy.node.protocol.requests import FollowerReadRequest
@@ -97,7 +98,12 @@ class FollowerReads:
         if not node or not self._is_readable(replica):
             self._redirect_to_leader(replica, requests)
             return
-        query = cast(FollowerReadRequest, requests[0].message).read_index_request(replica.machine, requests)
+        try:
+            query = cast(FollowerReadRequest, requests[0].message).read_index_request(replica.machine, requests)
+        except Exception as error:  # The leader serves each query by itself, so only the cause of the error can fail.
+            contain("a request for a read index", error)
+            self._redirect_to_leader(replica, requests)
+            return
         reply = yield Send(node, replica.group_id, range_version, query, READ_INDEX_TIMEOUT_SECONDS)
         if type(reply) is not ReadIndexGrant:
             self._redirect_to_leader(replica, requests)
@@ -137,7 +143,10 @@ class FollowerReads:
         if store.keys_scanned >= KEYS_SCANNED_PER_STEP and store.try_defer(request):
             return True
         query: FollowerReadRequest = request.message  # type: ignore[assignment]
-        reply = query.try_answer(replica.machine, request, granted)
+        try:
+            reply = query.try_answer(replica.machine, request, granted)
+        except Exception as error:
+            reply = store.failure_reply(request, error, replica.machine)
         store.keys_scanned += request.keys_scanned
         if reply is not None:
             store.reply(request, reply)

@@ -17,6 +17,9 @@ from argosy.node.base.config import (
     REQUEST_TIMEOUT_SECONDS,
     RIDE_WAIT_SECONDS,
 )
+from argosy.node.base.containment import contain
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import ArgosyError
 from argosy.node.protocol.messages import OVERLOADED, Busy, Done, NotLeader, ReadIndexGrant
 from argosy.node.protocol.raft_codec import RoutedMessage
 from argosy.node.protocol.replica_state import ReplicaStateTemplate
@@ -234,7 +237,11 @@ class Replica:
         if not store.has_ample_room and (refusal := store.refuse_command(request)) is not None:
             store.reply(request, refusal)
             return
-        outcome = machine.admit(request, store.now)
+        try:
+            outcome = machine.admit(request, store.now)
+        except Exception as error:
+            outcome = Answer(store.failure_reply(request, error))
+            store.start_task(self._resign_later())
         if type(outcome) is Proposal:
             if outcome.can_wait and self._may_hold(request):
                 self.park(request, Wait(NEXT_ENTRY_TOKEN, timeout=RIDE_WAIT_SECONDS))
@@ -245,6 +252,11 @@ class Replica:
         else:
             assert type(outcome) is Wait, "admit must return Proposal, Answer or Wait"
             self.park(request, outcome)
+
+    def _resign_later(self) -> Coro[None]:
+        """End the term after a failed admission, whose in-flight writes would otherwise block their keys forever."""
+        yield from ()
+        self.resign()
 
     def _may_hold(self, request: Request) -> bool:
         """Return whether a command is recent, has no other to go with, and cannot be holding up a parked request."""
@@ -259,7 +271,10 @@ class Replica:
             return
         if store.keys_scanned >= KEYS_SCANNED_PER_STEP and store.try_defer(request):
             return
-        outcome = machine.read(request, store.now)
+        try:
+            outcome = machine.read(request, store.now)
+        except Exception as error:
+            outcome = Answer(store.failure_reply(request, error, machine))
         store.keys_scanned += request.keys_scanned
         if type(outcome) is Answer:
             store.reply(request, outcome.reply)
@@ -291,11 +306,13 @@ class Replica:
             self.store.timers.add_timeout(deadline, self, token)
         if wait.coroutine is not None and token not in pending.running_tokens:
             pending.running_tokens.add(token)
-            self.store.start_task(wait.coroutine, lambda _, __: self._on_wait_task_done(token))
+            self.store.start_task(wait.coroutine, lambda _, error: self._on_wait_task_done(token, error))
         if token != NEXT_ENTRY_TOKEN:
             self.unpark(NEXT_ENTRY_TOKEN)
 
-    def _on_wait_task_done(self, token: Hashable) -> None:
+    def _on_wait_task_done(self, token: Hashable, error: BaseException | None) -> None:
+        if error is not None and not isinstance(error, ArgosyError):
+            contain("the work that a request waits for", error)
         self.pending().running_tokens.discard(token)
         self.unpark(token)
 

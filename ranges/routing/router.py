@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Gather, Send, Sleep
-from argosy.node.protocol.access import Denied
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader
 from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.descriptor import RangeDescriptor
@@ -47,6 +47,7 @@ PD_REFRESH_TIMEOUT_SECONDS = 3_600.0  # a sync client reads the reply only durin
 PD_BYPASS_SECONDS = 5.0  # After the placement driver has not answered, the nodes are asked first for this long.
 NODES_PER_WAVE = 16  # the nodes that are asked at the same time
 NODE_LOOKUP_PAUSE_SECONDS = 0.05  # between the starts of two lookups at the nodes
+FAILURE_PAUSE_SECONDS = 0.2  # after an internal error, because a node may repeat its work at once
 PD_SILENT_REASON = (
     "neither the range's leader nor the placement driver, which issues the timestamps, has responded; check with "
     "`argosy status` that a majority of the nodes of each is running"
@@ -75,6 +76,7 @@ class SendResult:
     ambiguous: int = 0
     range_version: int = 0
     reason: str = ""  # for error messages: why the leader refused, such as a full disk or overload
+    failure: Denied | None = None  # the internal error that has ended the attempts of a node's router
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,6 +123,8 @@ class Router:
       it.
     - `timestamp_relay` is the node through which to fetch timestamps while `is_reachable` holds for it, or 0. Only
       nodes set the two (rule O4).
+    - `raises_internal_errors` is False for a node's own work. That is prepared for a timeout everywhere, but not for an
+      exception, so it sees an internal error as a missing reply.
     - After one timeout, a node is forgotten as the leader of all groups. It is tried last until it answers or
       `UNRESPONSIVE_SECONDS` have passed. Otherwise each of its ranges would cost another timeout.
     """
@@ -140,6 +144,7 @@ class Router:
         "min_start_ts",
         "nearest_node",
         "now",
+        "raises_internal_errors",
         "range_cache",
         "rng",
         "timestamp_relay",
@@ -153,6 +158,7 @@ class Router:
         self._backoff = Backoff(rng, now)
         self.cluster = b""
         self.local_node = 0
+        self.raises_internal_errors = True
         self.background: Background | None = None
         self.latest_ts = 0
         self._latest_ts_at = -inf  # when `latest_ts` last rose
@@ -212,6 +218,10 @@ class Router:
         elif type(reply) is EpochNotMatch:
             self.range_cache.update(reply.descriptors)
         elif type(reply) in REJECTIONS:
+            self._on_rejected(reply)
+
+    def _on_rejected(self, reply: Denied | Unsupported) -> None:
+        if self.raises_internal_errors or not (isinstance(reply, Denied) and reply.is_internal):
             raise reply.error()
 
     # -- ranges ----------------------------------------------------------------------------------------------------
@@ -259,6 +269,11 @@ class Router:
                 if type(reply) not in ROUTING_ERRORS:
                     self._record_success(descriptor.group_id, node)
                     result.reply = reply
+                    return result
+                if type(reply) in REJECTIONS:
+                    self._on_rejected(reply)
+                    result.failure = reply
+                    yield Sleep(FAILURE_PAUSE_SECONDS)
                     return result
             deadline += self._stall_seconds(deadline - remaining + wait)
             if (yield from self._handle_routing_error(result, retry, key, descriptor, node, reply)):
@@ -314,8 +329,6 @@ class Router:
             case RangeNotReady():
                 range_cache.set_leader(group_id, node)
                 yield from self.locate(key, RPC_TIMEOUT_SECONDS)
-            case Denied() | Unsupported():
-                raise reply.error()
             case _:  # Busy: retry at the same node after a delay
                 result.reason = reply.reason or "the leader of the range is overloaded"
                 range_cache.set_leader(group_id, node)
@@ -441,7 +454,7 @@ class Router:
             is_accepted = False
             for node, reply in zip(wave, replies, strict=True):
                 if type(reply) is Denied:
-                    raise reply.error()
+                    self._on_rejected(reply)
                 if reply is None:
                     self._unresponsive_until[node] = self.now() + UNRESPONSIVE_SECONDS
                 elif accept(reply):
@@ -581,7 +594,7 @@ class Router:
         """Update the cached leader after a timeout or routing error. Raises RequestRejected."""
         kind, range_cache = type(reply), self.range_cache
         if kind in REJECTIONS:
-            raise reply.error()
+            self._on_rejected(reply)
         if reply is None:
             self._record_timeout(group_id, node)
         if kind is NotLeader:

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 from mypy_extensions import mypyc_attr
 
 from argosy.node.base.codec import decode_trusted
+from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.state_machine import (
@@ -248,6 +249,19 @@ class RangeStateMachine:
             self.leader_state.live_txns.clear()
             self.leader_observer.on_lead(self)
 
+    def drop_caches(self) -> None:
+        """Discard what a failed query may have left half changed.
+
+        The timestamp cache may have lost reads, so writes wait for a new low-water mark (rule L2).
+        """
+        self._size_finder = self._load_finder = None
+        self.mvcc.forget_spans()
+        self.detach_observer()
+        if self.leader_state is not None and self.leader_state.writes_enabled:
+            self.leader_state.writes_enabled = False
+            self.leader_state.may_have_pins = True
+            self.start_leader_task(self._enable_writes(self.leader_state))
+
     def detach_observer(self) -> None:
         """Remove the observer of writes, which is valid for one term and one range version (rule W4)."""
         observer, self.mvcc.observer = self.mvcc.observer, None
@@ -335,7 +349,11 @@ class RangeStateMachine:
             leader_state.pay_owed_reads(request.ts, request.arrived_at)
         self.request_count += 1
         if self._load_finder is not None and isinstance(message, KeyedRequest):
-            self._load_finder.record(message.key_bounds())
+            try:
+                self._load_finder.record(message.key_bounds())
+            except Exception as error:
+                self._load_finder = None
+                contain("the samples of load", error)
 
     @property
     def active_leader_state(self) -> RangeLeaderState:

@@ -15,6 +15,7 @@ from argosy.txn.protocol.errors import (
     BadInput,
     ClusterTooOld,
     Deadlock,
+    InternalError,
     LockTimeout,
     OutcomeUnknown,
     PermissionDenied,
@@ -38,6 +39,7 @@ _STATES: Final[tuple[tuple[type[ArgosyError], str], ...]] = (
     (Unavailable, "08006"),
     (PermissionDenied, "42501"),
     (ClusterTooOld, "0A000"),
+    (InternalError, "XX000"),
     (BadInput, "54000"),
 )
 

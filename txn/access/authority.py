@@ -7,7 +7,8 @@ from typing import Any, Final
 from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.permissions import KeyAccess
-from argosy.node.protocol.access import UNDECIDED, Denied, Sender
+from argosy.node.protocol.access import UNDECIDED, Sender
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Busy, NotLeader
 from argosy.node.protocol.state_machine import Caller
 from argosy.node.raftstore.audit import AuditLog

@@ -6,7 +6,7 @@ from typing import Final, Generic, NamedTuple, TypeVar
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send, Sleep
-from argosy.node.protocol.access import Denied
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.versions import FINALIZE_ADVICE, OPERATIONS_VERSION, Unsupported
 from argosy.ranges.routing.router import Router

@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any, cast
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep, Spawn, Wait
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
@@ -129,7 +130,7 @@ class TxnCoordinator:
             if kind in (ReadConflict, TxnAborted) or refused:  # At least one key can never be prewritten.
                 yield Spawn(self._clean_up_aborted(txn))
                 return txn.failure
-            return (yield from self._abort(txn))
+            return (yield from self._abort(txn, txn.failure))
         assert len(txn.key_commit_ts) == len(txn.keys), (
             "a commit that has not failed must have a commit_ts for every key"
         )
@@ -196,7 +197,7 @@ class TxnCoordinator:
                 result = yield from router.call(
                     writes[0][0], message, remaining, result=result, follow_range_change=False, rpc_timeout=rpc_timeout
                 )
-                reply = result.reply or AmbiguousCommit()  # There was no reply before the deadline.
+                reply = result.reply or result.failure or AmbiguousCommit()  # The last stands for a timeout.
                 txn.ambiguous = txn.ambiguous or result.ambiguous > 0
             match reply:
                 case PrewriteResponse(key_commit_ts):
@@ -254,7 +255,7 @@ class TxnCoordinator:
             yield Spawn(self._clean_up_aborted(txn))
             return refreshed
         if type(refreshed) is not Done:
-            return (yield from self._abort(txn))
+            return (yield from self._abort(txn, refreshed))
         return (yield from self._finalize(txn, commit_ts))
 
     def validate_reads(self, txn: CommitState, read_ts: int) -> Coro[Any]:
@@ -308,7 +309,7 @@ class TxnCoordinator:
         while True:
             remaining = txn.deadline - router.now()
             result = yield from router.call(key, message, remaining, follow_range_change=False)
-            reply = result.reply
+            reply = result.reply or result.failure
             if type(reply) is not Locked:
                 if not txn.keys and type(reply) in (Done, RefreshResume):
                     # No client waits for a coordinator's reply, so only a lack of progress ends this refresh.
@@ -320,9 +321,10 @@ class TxnCoordinator:
 
     # -- Transaction record and intent resolution --------------------------------------------------------------------
 
-    def _abort(self, txn: CommitState) -> Coro[Any]:
+    def _abort(self, txn: CommitState, cause: object = None) -> Coro[Any]:
         """Request an aborted record. The record decides the outcome, which may still be a commit (rule F3)."""
-        return (yield from self._finalize(txn, 0))
+        outcome = yield from self._finalize(txn, 0)
+        return cause if type(cause) is Denied and type(outcome) is TxnAborted else outcome  # No client retries a bug.
 
     def _finalize(self, txn: CommitState, commit_ts: int) -> Coro[Any]:
         """Write the transaction record (0 for aborted), queue the intents for resolution, and return the outcome."""

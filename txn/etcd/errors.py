@@ -12,6 +12,7 @@ PERMISSION_DENIED: Final = 7
 RESOURCE_EXHAUSTED: Final = 8
 FAILED_PRECONDITION: Final = 9
 OUT_OF_RANGE: Final = 11
+INTERNAL: Final = 13
 UNAVAILABLE: Final = 14
 
 
@@ -123,6 +124,12 @@ class NotCapable(EtcdError):
     code = FAILED_PRECONDITION
 
 
+class Internal(EtcdError):
+    """The request met a bug in a node."""
+
+    code = INTERNAL
+
+
 def as_etcd_error(error: errors.ArgosyError) -> EtcdError:
     """Return the form in which an etcd client gets an error that a coroutine of this package has raised."""
     if isinstance(error, EtcdError):
@@ -131,6 +138,8 @@ def as_etcd_error(error: errors.ArgosyError) -> EtcdError:
         return NotPermitted()
     if isinstance(error, errors.ClusterTooOld):
         return NotCapable(f"argosy: {error}")
+    if isinstance(error, errors.InternalError):
+        return Internal(f"argosy: {error}")
     if isinstance(error, errors.LeaseExpired):
         return LeaseNotFound()
     if isinstance(error, errors.BadInput):

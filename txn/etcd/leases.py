@@ -6,7 +6,7 @@ from hashlib import blake2b
 from typing import Final, TypeVar
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.access import LeaseIdDenied
+from argosy.node.protocol.denials import LeaseIdDenied
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
 from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase

@@ -7,7 +7,7 @@ from math import ceil, floor, log2
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
-from argosy.node.protocol.access import LeaseIdDenied
+from argosy.node.protocol.denials import LeaseIdDenied
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import COORDINATION_SPACE
@@ -36,6 +36,7 @@ from argosy.txn.protocol.errors import (
     Aborted,
     OutcomeUnknown,
     PermissionDenied,
+    RequestRejected,
     Unavailable,
 )
 from argosy.txn.protocol.replies import StartTsTooOld, TxnAborted
@@ -237,7 +238,7 @@ class LeaseClient:
         if value is not None:
             try:
                 yield from clean_up(self._database, lease_id)
-            except (Aborted, OutcomeUnknown, Unavailable, PermissionDenied) as error:
+            except (Aborted, OutcomeUnknown, Unavailable, RequestRejected) as error:
                 raise Unavailable(f"lease {lease_id} has ended, but the cluster has yet to delete its keys") from error
         return was_live
 

@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
-from argosy.node.protocol.requests import ServiceRequest
+from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.txn.protocol.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
 from argosy.txn.protocol.validation import (
@@ -50,6 +50,7 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST
     writes: tuple[tuple[bytes, bytes | None], ...]
     min_commit_ts: int = 0
     permission: ClassVar[Permission] = "keys"
+    on_error: ClassVar[ErrorPolicy] = "ambiguous"
 
     def check(self) -> None:
         """Validate the fields."""

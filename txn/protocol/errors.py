@@ -6,6 +6,7 @@ in starting and stopping a node are in `node/base/errors.py`.
 
 from argosy.node.base.errors import ArgosyError as ArgosyError
 from argosy.node.base.errors import ClusterTooOld as ClusterTooOld
+from argosy.node.base.errors import InternalError as InternalError
 from argosy.node.base.errors import PermissionDenied as PermissionDenied
 from argosy.node.base.errors import RequestRejected as RequestRejected
 from argosy.node.base.errors import public
@@ -143,4 +144,5 @@ OPERATION_ERRORS = (
     LockTimeout,
     PermissionDenied,
     ClusterTooOld,
+    InternalError,
 )

@@ -11,6 +11,8 @@ from argosy.ranges.state.blocks import ColumnDecoder
 
 P = ParamSpec("P")
 T = TypeVar("T")
+# No program and no value causes these. An assertion does fail on a row that is newer than its program's schema.
+BUGS = (NameError, UnboundLocalError, RuntimeError)
 
 
 class Declined(Exception):
@@ -18,15 +20,15 @@ class Declined(Exception):
 
 
 def declining(function: Callable[P, T]) -> Callable[P, T]:
-    """Wrap a function of untrusted input so that it raises only Declined, which cannot stop the node."""
+    """Wrap a function of untrusted input so that it raises Declined for every error that such input can cause."""
 
     @wraps(function)
     def guarded(*args: P.args, **kwargs: P.kwargs) -> T:
         try:
             return function(*args, **kwargs)
-        except Declined:
-            raise
         except Exception as error:
+            if isinstance(error, Declined) or type(error) in BUGS:
+                raise
             raise Declined(f"{type(error).__name__}: {str(error)[:200]}") from None
 
     return guarded

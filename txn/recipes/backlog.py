@@ -10,7 +10,7 @@ from typing import Final
 from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
 from argosy.node.base.spans import after_prefix
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.errors import PermissionDenied
+from argosy.txn.protocol.errors import RequestRejected
 from argosy.txn.recipes.client import recipe_client
 from argosy.txn.recipes.deadline import Deadline
 from argosy.txn.recipes.view import SpanView
@@ -133,7 +133,7 @@ class Backlog:
             while self._views.get(lane) is view and router.now() < self._used_at + IDLE_SECONDS:
                 if (yield from view.follow(forever)):
                     self._notify()
-        except PermissionDenied:
+        except RequestRejected:
             self._notify()  # Without a copy, the waiting consumers scan, and get the error too.
         finally:
             view.close()

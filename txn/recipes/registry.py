@@ -12,7 +12,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import check_ttl
 from argosy.txn.leases.renewal import KvLease
-from argosy.txn.protocol.errors import BadInput, BadType, LeaseExpired
+from argosy.txn.protocol.errors import BadInput, BadType, InternalError, LeaseExpired
 from argosy.txn.recipes.client import TRANSIENT_ERRORS
 from argosy.txn.recipes.deadline import WAKE_SECONDS
 from argosy.txn.recipes.entry import Entry
@@ -148,7 +148,7 @@ class KvRegistration:
                     pending = False
                 except LeaseExpired:
                     pending = False  # The instance is gone, until a heartbeat brings it back.
-                except TRANSIENT_ERRORS:
+                except (*TRANSIENT_ERRORS, InternalError):
                     pending = True
 
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 from argosy.node.base.codec import UINT_MAX
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.node.base.permissions import KeyAccess
-from argosy.node.protocol.access import Denied
+from argosy.node.protocol.denials import Denied
 from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.sizes import oversized_part, too_old

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, Send, Signal, Spawn, Wait
-from argosy.node.protocol.access import Denied
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Busy
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting

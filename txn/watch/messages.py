@@ -5,7 +5,7 @@ from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import KeyAccess, Permission
-from argosy.node.protocol.access import Denied
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Answer, Request

@@ -6,6 +6,7 @@ leader fails right after committing it.
 
 from argosy.cli.support.event_log import Event, EventLog
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.containment import containing
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.raft.messages import Configuration, EntryId
 from argosy.node.replica.observer import ReplicaObserver
@@ -58,6 +59,7 @@ class EventObserver(ReplicaObserver):
         else:
             self._events.add(event, **fields)
 
+    @containing("the log of events")
     def on_leadership_changed(self, replica: Replica, term: int, is_leader: bool) -> None:
         """Record that this node has gained or lost a leadership."""
         if replica.group_id == PD_GROUP_ID:
@@ -66,6 +68,7 @@ class EventObserver(ReplicaObserver):
             event = Event.LEADERSHIP_GAINED if is_leader else Event.LEADERSHIP_LOST
             self._events.add(event, range=replica.group_id, term=term)
 
+    @containing("the log of events")
     def on_split(self, left: Replica, entry: EntryId, right_group_id: int) -> None:
         """Record a split. A replayed split also brings back the right side's log, which is replayed next."""
         if right_group_id in self._replicas:
@@ -73,12 +76,14 @@ class EventObserver(ReplicaObserver):
         key = format_range_key(_range_of(left).end)
         self._add(left, entry, Event.RANGE_SPLIT, range=left.group_id, new_range=right_group_id, key=key)
 
+    @containing("the log of events")
     def on_merge(self, left: Replica, entry: EntryId, right_group_id: int) -> None:
         """Record a merge, with the boundary that has disappeared."""
         self._replay_ends.pop(right_group_id, None)
         key = format_range_key(_range_of(self._replicas[right_group_id]).start)
         self._add(left, entry, Event.RANGE_MERGED, range=right_group_id, into_range=left.group_id, key=key)
 
+    @containing("the log of events")
     def on_configuration_changed(self, replica: Replica, entry: EntryId, previous: Configuration) -> None:
         """Record a completed change of voters. Learners and joint configurations are only steps towards one."""
         if replica.configuration.outgoing:
@@ -93,10 +98,12 @@ class EventObserver(ReplicaObserver):
         for node in removed[len(added) :]:
             self._add(replica, entry, Event.REPLICA_REMOVED, node=node, **fields)
 
+    @containing("the log of events")
     def on_notified(self, replica: Replica, entry: EntryId) -> None:
         """Record the changes to the catalog's node records."""
         self._compare_nodes(replica, entry)
 
+    @containing("the log of events")
     def on_snapshot_restored(self, replica: Replica) -> None:
         """Record a snapshot. The nodes in this node's first copy of the catalog are not news."""
         self._replay_ends.pop(replica.group_id, None)
@@ -105,6 +112,7 @@ class EventObserver(ReplicaObserver):
             self._nodes = self._nodes or _node_records(replica)
             self._compare_nodes(replica, None)
 
+    @containing("the log of events")
     def on_removed(self, replica: Replica) -> None:
         """Record the deletion of a replica. It may never have applied the entry that removed it from its group."""
         self._replay_ends.pop(replica.group_id, None)

@@ -3,19 +3,17 @@
 import logging
 import os
 import sys
-import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, TypeAlias
 
 import structlog
 from structlog.typing import FilteringBoundLogger
 
+from argosy.node.base.containment import contained_errors, origin_of
 from argosy.node.base.terminal import escape_control_chars
 
 Log: TypeAlias = FilteringBoundLogger
-TRACEBACK_FRAMES: Final = 8
 
 
 def first_error(error: BaseException) -> BaseException:
@@ -23,12 +21,6 @@ def first_error(error: BaseException) -> BaseException:
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     return error
-
-
-def origin_of(error: BaseException) -> str:
-    """Return the innermost frames of an error's traceback on one line. This reads no source file."""
-    frames = list(traceback.walk_tb(error.__traceback__))[-TRACEBACK_FRAMES:]
-    return " < ".join(f"{'/'.join(Path(frame.f_code.co_filename).parts[-2:])}:{line}" for frame, line in frames[::-1])
 
 
 class _StderrLogger:
@@ -54,6 +46,8 @@ class _ForwardingHandler(logging.Handler):
         write = self._log.error if record.levelno >= logging.ERROR else self._log.warning
         error = record.exc_info and record.exc_info[1]
         facts = {"why": escape_control_chars(repr(error)), "where": origin_of(first_error(error))} if error else {}
+        if error and record.levelno >= logging.ERROR:  # The servers of HTTP and gRPC report a failed handler so.
+            contained_errors[facts["where"]] += 1
         write(escape_control_chars(record.getMessage()), **facts)
 
 

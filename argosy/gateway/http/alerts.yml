@@ -52,6 +52,12 @@ groups:
           unless argosy_gc_refused_deletions_total == argosy_gc_refused_deletions_total offset 1d
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} has kept SQL data that was marked as dropped."}
+      - alert: ArgosyInternalError
+        expr: >-
+          argosy_internal_errors_total > 0
+          unless argosy_internal_errors_total == argosy_internal_errors_total offset 1h
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} has met a bug. Its log says where."}
       - alert: ArgosyGarbageCollectionFailing
         expr: >-
           sum by (job) (increase(argosy_gc_failed_passes_total[1h])) > 0

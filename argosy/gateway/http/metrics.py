@@ -43,6 +43,7 @@ COUNTERS: Final = {
     "busy_seconds": "Time in which the node's event loop was not waiting for work.",
     "placement_requests": "Requests for the placement driver that this node has answered.",
     "overload_rejections": "Frames of requests that admission control has rejected, in whole or in part.",
+    "internal_errors": "Bugs that this node and its gateways have met and survived.",
     "gc_passes": "Garbage collection passes that this node has completed.",
     "gc_failed_passes": "Garbage collection passes that this node could not complete.",
     "gc_removed_rows": "Rows that this node's garbage collection has removed.",

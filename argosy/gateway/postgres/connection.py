@@ -15,7 +15,6 @@ from argosy.gateway.access.logins import Logins
 from argosy.gateway.base.channel import Channel, Disconnected
 from argosy.gateway.base.containment import contained, log_internal_error
 from argosy.gateway.base.context import Gateway
-from argosy.gateway.base.log import origin_of
 from argosy.gateway.postgres.activity.monitor import Monitor
 from argosy.gateway.postgres.activity.tracker import Tracker
 from argosy.gateway.postgres.backend import Backend
@@ -24,6 +23,7 @@ from argosy.gateway.postgres.housekeeping import collect_before_long_message
 from argosy.gateway.postgres.login import Client
 from argosy.gateway.postgres.preemption import Preemption
 from argosy.node.base.clock import Clock, wall_time
+from argosy.node.base.containment import origin_of
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.session import PostgresSession

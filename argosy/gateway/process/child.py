@@ -16,6 +16,7 @@ from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.gateway.process.watchdog import HEARTBEAT_SECONDS
 from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.clock import Clock
+from argosy.node.base.containment import contained_errors
 from argosy.node.drivers.gc_tuning import GcTuner
 
 
@@ -30,7 +31,7 @@ async def _serve(config: GatewayConfig, heartbeats: int, log: Log) -> None:
             # Only Linux tells a process that its parent has died. A broken connection needs a new process too.
             while os.getppid() == config.node_pid and gateway.connection.stop_reason is None:
                 with suppress(OSError):  # The node is paused or gone.
-                    os.write(heartbeats, b".")
+                    os.write(heartbeats, b"[%d]" % contained_errors.total())
                 with trio.move_on_after(HEARTBEAT_SECONDS):
                     await anext(signals)
                     break
@@ -40,7 +41,8 @@ async def _serve(config: GatewayConfig, heartbeats: int, log: Log) -> None:
 def main(config: GatewayConfig, heartbeats: int) -> None:
     """Serve the protocols that have a listener.
 
-    The event loop writes to the descriptor `heartbeats`. It stays open, so that the node also notices a hung exit.
+    The event loop writes its number of internal errors to the descriptor `heartbeats`. That stays open, so that the
+    node also notices a hung exit.
     """
     os.set_blocking(heartbeats, False)
     exit_with_parent(config.node_pid)

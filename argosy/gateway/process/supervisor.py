@@ -63,6 +63,7 @@ class Gateways:
         return {
             "gateway_restarts": sum(each.watchdog.exits for each in self._supervisors),
             "gateway_hangs": sum(each.watchdog.hangs for each in self._supervisors),
+            "internal_errors": sum(each.internal_errors for each in self._supervisors),
             "gateways_failing": len(self.problems()),
         } | ({} if self._backups is None else self._backups.metrics)
 
@@ -151,6 +152,8 @@ class _GatewaySupervisor(ProcessSupervisor):
     def __init__(self, config: GatewayConfig, log: Log) -> None:
         super().__init__("gateway", log.bind(protocols=config.protocols))
         self._config = config
+        self.internal_errors = 0
+        self._errors_of_ended_processes = 0
 
     def problem(self) -> str:
         """Return what is wrong with the gateway as a sentence, or an empty string."""
@@ -163,7 +166,13 @@ class _GatewaySupervisor(ProcessSupervisor):
         descriptors = [*config.listeners.values(), heartbeats, *(config.workers.descriptors if config.workers else ())]
         return start_child(self.module, [config.to_json(), str(heartbeats)], [*descriptors, *config.data_descriptors])
 
+    def _on_heartbeat(self, data: bytes) -> None:
+        super()._on_heartbeat(data)
+        for count in re.findall(rb"\[(\d+)\]", data)[-1:]:
+            self.internal_errors = self._errors_of_ended_processes + int(count)
+
     def _on_exit(self, why: str) -> None:
+        self._errors_of_ended_processes = self.internal_errors
         if self._config.workers is not None:
             self._config.workers.publish(ABSENT)
 

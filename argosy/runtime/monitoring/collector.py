@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from argosy.node.base.config import DISK_STALL_TEXT, DISK_STALL_WARNING_SECONDS, PD_GROUP_ID
+from argosy.node.base.containment import contain, contained_errors
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.raftstore.store import Store
@@ -34,7 +35,13 @@ class Collector:
         self._catch_up = CatchUp(store)
         store.on_reply = self._requests.on_reply
         if isinstance(sources.log_store, LogStore):
-            sources.log_store.on_sync = self._fsyncs.observe
+            sources.log_store.on_sync = self._on_sync
+
+    def _on_sync(self, seconds: float) -> None:
+        try:
+            self._fsyncs.observe(seconds)
+        except Exception as error:
+            contain("the metrics of syncs", error)
 
     def serve(self, message: Any) -> Coro[Any]:
         """Serve a GetNodeMetrics or CheckNodeHealth."""
@@ -120,6 +127,7 @@ class Collector:
             "writes_stalled": float(bool(store.write_stall_reason())),
             **self._endpoint.gateway_metrics(),
         }
+        values["internal_errors"] = values.get("internal_errors", 0) + contained_errors.total()
         if store.replicas.disk_monitors:
             values["disk_headroom_bytes"] = min(each.write_headroom for each in store.replicas.disk_monitors)
         return values

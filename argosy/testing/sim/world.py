@@ -12,6 +12,7 @@ from operator import call
 from random import Random
 from typing import Any
 
+from argosy.node.base.containment import contains_errors
 from argosy.node.protocol.events import RAFT, Effects, Frame, Hello
 from argosy.node.protocol.ports import StorePort
 from argosy.testing.sim.network import SimNetwork
@@ -112,6 +113,7 @@ class SimWorld:
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
+        self.contains_errors = False  # whether nodes survive internal errors, as real ones do
         self.rng = Random(seed)
         self.clock_rate_error = Random(f"clocks of {seed}").choice((CLOCK_RATE_ERROR,) * 3 + (CLOCK_RATE_ERROR_LARGE,))
         self.now = 0.0
@@ -139,11 +141,15 @@ class SimWorld:
         """Advance time by `seconds`, or until `until` returns True. Returns False if it was given and never did."""
         end, event_queue = self.now + seconds, self.event_queue
         assert end < inf, "the duration must be finite"
-        while event_queue[0][0] <= end:
-            self.now, _, action, argument = heappop(event_queue)
-            action(argument)
-            if until is not None and until():
-                return True
+        setting = contains_errors.set(self.contains_errors)
+        try:
+            while event_queue[0][0] <= end:
+                self.now, _, action, argument = heappop(event_queue)
+                action(argument)
+                if until is not None and until():
+                    return True
+        finally:
+            contains_errors.reset(setting)
         self.now = end
         return until is None
 

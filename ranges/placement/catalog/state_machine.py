@@ -216,6 +216,9 @@ class ClusterCatalog:
             return Answer(Refused(f"the placement driver does not accept the query {type(request.message).__name__}"))
         return query(self, request.message)
 
+    def drop_caches(self) -> None:
+        """Do nothing. A heartbeat that has failed is not acknowledged, so its node reports the same changes again."""
+
     def on_become_leader(self, term: int) -> None:
         """Create the leader state. Its timestamp window starts above those of all earlier leaders (rule O1)."""
         self.leader_state = CatalogLeaderState(

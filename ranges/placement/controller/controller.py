@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Any, cast
 
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.messages import (
@@ -91,17 +92,27 @@ class OperatorController:
         """Schedule and start operators periodically until the term ends."""
         self._context = context = LeaderContext(catalog, term, self._router)
         while context.is_current:
-            for merge in list(catalog.merges.pending.values()):
-                if not {merge.left, merge.right} & catalog.cluster_view.target_placements.keys():
-                    yield Spawn(self._resolve_merge(context, merge))
-            cluster_view = catalog.refresh_view()
-            catalog.update_relays()
-            cluster_view.observe_load()
-            operators = schedule(cluster_view)
-            for operator in operators:
-                yield Spawn(self.execute(context, operator))
-            yield from self._decommissioner.remove_empty_nodes(context)
-            yield from wait_for_next_round(cluster_view, operators)
+            try:
+                yield from self._run_round(context)
+            except Exception as error:
+                contain("the scheduler", error)
+            else:
+                continue
+            yield Sleep(COOLDOWN_SECONDS)
+
+    def _run_round(self, context: LeaderContext) -> Coro[None]:
+        catalog = context.catalog
+        for merge in list(catalog.merges.pending.values()):
+            if not {merge.left, merge.right} & catalog.cluster_view.target_placements.keys():
+                yield Spawn(_contained(self._resolve_merge(context, merge)))
+        cluster_view = catalog.refresh_view()
+        catalog.update_relays()
+        cluster_view.observe_load()
+        operators = schedule(cluster_view)
+        for operator in operators:
+            yield Spawn(_contained(self.execute(context, operator)))
+        yield from self._decommissioner.remove_empty_nodes(context)
+        yield from wait_for_next_round(cluster_view, operators)
 
     @property
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
@@ -172,7 +183,7 @@ class OperatorController:
         yields_to_repair = isinstance(operator, MoveLeader | MoveByLoad | SplitByLoad)
         for group_id, target in targets.items():
             cluster_view.begin_operator(group_id, target, operator)
-        done = yield from action
+        done = yield from _contained(action)
         for group_id in targets if context.is_current else ():
             cluster_view.end_operator(group_id, done)
             if done and not needs_cooldown:
@@ -430,6 +441,15 @@ def _target_placements(context: LeaderContext, operator: Operator) -> dict[int, 
         case MergeRanges(group_id, left):
             return {group_id: context.placement(left), left: None}
     return {operator.group_id: None}
+
+
+def _contained(action: Coro[bool]) -> Coro[bool]:
+    """Treat an exception like any other failure of an operator. Later rounds finish or undo what it has begun."""
+    try:
+        return (yield from action)
+    except Exception as error:
+        contain("an operator of the scheduler", error)
+        return False
 
 
 def _release_after(context: LeaderContext, group_id: int, seconds: float) -> Coro[None]:

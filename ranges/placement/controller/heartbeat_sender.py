@@ -12,6 +12,7 @@ from math import exp
 from typing import Any, NamedTuple
 
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.ports import NodeIdentity
@@ -266,7 +267,12 @@ class HeartbeatSender:
 
     def send_heartbeat(self) -> Coro[None]:
         """Report all changes, in as many heartbeats as needed. Stop at the first one that is not acknowledged."""
-        self._sample()
+        changed = list(self._replicas.take_changed())
+        try:
+            self._sample(changed)
+        except Exception as error:
+            self._dirty.update(changed)
+            contain("the samples of load", error)
         changes = self._collect_changes()
         while True:
             count = count_fitting(
@@ -296,13 +302,13 @@ class HeartbeatSender:
             if not changes and not has_news:
                 return
 
-    def _sample(self) -> None:
+    def _sample(self, changed: list[int]) -> None:
         """Update the moving average of each active group's load, and mark changed groups as dirty."""
         now = self._replicas.now()
         elapsed, self._sampled_at = now - self._sampled_at, now
         weight = 1 - exp(-elapsed / LOAD_AVERAGE_SECONDS)
         sampled: list[tuple[int, ReplicaStats | None]] = []
-        for group_id in sorted({*self._replicas.take_changed(), *self._loads, *self._meter.active}):
+        for group_id in sorted({*changed, *self._loads, *self._meter.active}):
             stats = self._replicas.stats(group_id)
             load = self._loads.pop(group_id, 0.0)
             if stats is None:

@@ -13,6 +13,7 @@ from typing import ClassVar
 
 from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
+from argosy.node.protocol.requests import ErrorPolicy
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.placement.protocol.requests import PdQuery, PdService, require, require_non_negative
 
@@ -26,6 +27,7 @@ class GetNodePlan(PdService, Message, frozen=True, tag=Tag.GET_NODE_PLAN):
     node: int
     operation: str
     permission: ClassVar[Permission] = "inspect"
+    on_error: ClassVar[ErrorPolicy] = "refuse"
 
     def check(self) -> None:
         """Raise ValueError if the node id or operation is invalid."""

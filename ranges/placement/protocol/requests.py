@@ -4,7 +4,9 @@ A request's `check` method enforces its limits, so that no invalid request reach
 during decoding, in `node/base/codec.py`.
 """
 
-from argosy.node.protocol.requests import CommandRequest, QueryRequest, ServiceRequest
+from typing import ClassVar
+
+from argosy.node.protocol.requests import CommandRequest, ErrorPolicy, QueryRequest, ServiceRequest
 from argosy.ranges.placement.protocol.config import ADDRESS_CHARACTERS_MAX, LABELS_MAX, RANGES_PER_HEARTBEAT_MAX
 
 
@@ -34,6 +36,7 @@ class PdService(ServiceRequest):
     """A request that runs as a coroutine on the placement driver's leader. Other nodes answer `NotLeader`."""
 
     __slots__ = ()
+    on_error: ClassVar[ErrorPolicy] = "ambiguous"
 
 
 def require(condition: bool, message: str) -> None:

@@ -23,6 +23,7 @@ tests:
       - {series: 'argosy_gc_passes_total{job="argosy", instance="a"}', values: 0+1x40}
       - {series: 'argosy_gc_lag_seconds{job="argosy", instance="a"}', values: 600x40}
       - {series: 'argosy_gc_refused_deletions_total{job="argosy", instance="a"}', values: 0x40}
+      - {series: 'argosy_internal_errors_total{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_writes_stalled{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_disk_headroom_bytes{job="argosy", instance="a"}', values: 20x40}
       - {series: 'argosy_disk_size_bytes{job="argosy", instance="a"}', values: 100x40}
@@ -63,6 +64,7 @@ tests:
       - {series: 'argosy_gc_passes_total{job="argosy", instance="a"}', values: 3x40}
       - {series: 'argosy_gc_lag_seconds{job="argosy", instance="a"}', values: 600+60x40}
       - {series: 'argosy_gc_refused_deletions_total{job="argosy", instance="a"}', values: 1x40}
+      - {series: 'argosy_internal_errors_total{job="argosy", instance="a"}', values: 1x40}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
@@ -75,6 +77,7 @@ tests:
           - {labels: '{alertname="ArgosyBackupTooOld"}', value: 1}
           - {labels: '{alertname="ArgosyManyAborts"}', value: 1}
           - {labels: '{alertname="ArgosyDeletionRefused"}', value: 1}
+          - {labels: '{alertname="ArgosyInternalError"}', value: 1}
           - {labels: '{alertname="ArgosyGarbageCollectionFailing"}', value: 1}
           - {labels: '{alertname="ArgosyGarbageCollectionBehind"}', value: 1}
 

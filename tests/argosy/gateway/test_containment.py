@@ -112,7 +112,7 @@ def gateways(running):
 
 
 @pytest.fixture
-def plant(gateways, monkeypatch):
+def plant(gateways, monkeypatch, internal_errors):
     """Return a function that makes the next call of an attribute raise. At the end, the error must be in the log."""
     kinds = []
 

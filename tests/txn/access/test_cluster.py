@@ -10,7 +10,7 @@ import argosy.dbapi
 import argosy.testing
 from argosy import PermissionDenied
 from argosy.node.base.coroutine import Gather, Send
-from argosy.node.protocol.access import Denied
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import NotLeader
 from argosy.ranges.placement.protocol.access import VALID_SECONDS, Grant, SetAccessRules
 from argosy.ranges.placement.protocol.messages import GetStaleTimestamp

@@ -8,7 +8,8 @@ import argosy.runtime.wiring  # noqa: F401  (defines every message class)
 from argosy.api.mapping.rows import RowFormat
 from argosy.node.base import codec
 from argosy.node.base.permissions import DIRECTORY_OWNER, NAMELESS, NODE_CERTIFICATE
-from argosy.node.protocol.access import Denied, Sender
+from argosy.node.protocol.access import Sender
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.access import AccessControl

@@ -8,7 +8,7 @@ from argosy.txn.protocol.errors import (
     QUORUM_HINT,
     HistoryCollected,
     OutcomeUnknown,
-    PermissionDenied,
+    RequestRejected,
     Unavailable,
 )
 from argosy.txn.protocol.replies import BelowSafePoint
@@ -51,6 +51,6 @@ def resolve_unknown(router: Router, error: OutcomeUnknown, timeout: float) -> Co
     """Return the outcome of the write that raised `error`, or raise `error` again if it remains unknown."""
     try:
         return (yield from find_outcome(router, error.ticket, timeout))
-    except (Unavailable, HistoryCollected, PermissionDenied):
+    except (Unavailable, HistoryCollected, RequestRejected):
         pass
     raise error

@@ -13,7 +13,7 @@ from argosy.node.base.config import DIAL_SLOW_SECONDS, LARGE_MESSAGE_BYTES, PD_G
 from argosy.node.base.coroutine import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
 from argosy.node.base.errors import Malformed, PermissionDenied, RequestRejected
 from argosy.node.base.pauses import PauseMeter
-from argosy.node.protocol.access import Denied
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.events import (
     HEARTBEAT,
     REPLIES,

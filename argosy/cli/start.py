@@ -528,18 +528,25 @@ async def _flush_events(events: EventLog) -> None:
 
 
 async def _discover_peers(node: LocalNode, log: Any, seeds: list[str]) -> None:
-    """Dial the --join addresses in turn until a node is connected. All stored addresses may be out of date."""
+    """Dial the --join addresses in turn until the placement driver answers. All stored addresses may be outdated."""
     transport, last_address, last_error = node.event_loop.transport, "", ""
+    reached: set[str] = set()  # A further dial would replace a working connection.
+    connection_by_seed: dict[str, int] = {}
     for address in cycle(seeds):
         await trio.sleep(DISCOVERY_INTERVAL_SECONDS)
-        if node.store.outbox.connection_by_node:
+        if node.store.hooks.versions.is_informed:
             return
-        if last_address and transport.last_error != last_error:
+        # A few nodes may have found each other, and still know no address of the rest.
+        connected = node.store.outbox.connection_by_node
+        reached.update(seed for seed, conn_id in connection_by_seed.items() if conn_id in connected.values())
+        if address in reached or address in map(node.store.hooks.routes.address, connected):
+            continue
+        if last_address and not connected and transport.last_error != last_error:
             last_error = transport.last_error
             log.warning(
                 f"no node of this cluster has been reached at --join {last_address} yet",
                 why=escape_control_chars(last_error),
             )
         last_address = address
-        transport.dial(ANY_NODE, address, node.event_loop.clock.now())
+        connection_by_seed[address] = transport.dial(ANY_NODE, address, node.event_loop.clock.now())
         transport.wake()

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from argosy.node.protocol.messages import Incarnations
 from argosy.ranges.routing.range_cache import RangeCache
 
 NodeAddresses = tuple[tuple[int, str], ...]  # (node, address) pairs
@@ -16,9 +17,16 @@ class SavedAddresses:
     peers: NodeAddresses = ()
     save: Callable[[NodeAddresses, NodeAddresses], None] = lambda pd_members, peers: None
 
-    def update(self, own_node: int, range_cache: RangeCache, nodes: NodeAddresses, pd_members: NodeAddresses) -> None:
+    def update(
+        self,
+        own_node: int,
+        range_cache: RangeCache,
+        nodes: NodeAddresses,
+        pd_members: NodeAddresses,
+        incarnations: Incarnations = (),
+    ) -> None:
         """Cache and store the lists of a heartbeat's reply. An empty list means that nothing has changed."""
-        range_cache.replace_addresses(nodes)
+        range_cache.replace_addresses(nodes, incarnations)
         range_cache.update_pd_nodes(pd_members)
         pd_members = pd_members or self.pd_members
         peers = tuple([each for each in nodes if each[0] != own_node]) if nodes else self.peers

@@ -258,7 +258,7 @@ def _node_router(
     range_cache.update_addresses(addresses.peers)
     range_cache.update_pd_nodes(addresses.pd_members)
     # This comes last, because the node's own address may have changed.
-    range_cache.update_addresses([(identity.node, identity.address)])
+    range_cache.learn_addresses([(identity.node, identity.address)], ((identity.node, identity.incarnation),))
     router = Router(range_cache, rng, clock)
     router.cluster = identity.cluster
     router.raises_internal_errors = False

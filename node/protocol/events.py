@@ -10,6 +10,7 @@ from enum import IntEnum
 from typing import Any, NamedTuple
 
 from argosy.node.base.codec import FastStruct
+from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, WIRE_VERSIONS, VersionRange
 from argosy.node.raft.messages import Entry
 
@@ -62,6 +63,7 @@ class Hello:
     expected_node: int = 0
     wire_versions: VersionRange = WIRE_VERSIONS
     highest_version: int = CLUSTER_VERSIONS.highest
+    incarnations: Incarnations = ()  # those of `routes`
 
 
 # -- events ------------------------------------------------------------------------------------------------------

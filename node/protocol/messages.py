@@ -10,6 +10,9 @@ from argosy.node.base.codec import Message
 from argosy.node.protocol.requests import AdminRequest
 from argosy.node.protocol.tags import Tag
 
+# The (node, incarnation) pairs that go with a list of addresses. 0 stands for an unknown incarnation.
+Incarnations = tuple[tuple[int, int], ...]
+
 
 class Done(Message, frozen=True, tag=Tag.DONE):
     """The reply to a request that succeeded and has no result."""
@@ -31,6 +34,7 @@ class NotLeader(Message, frozen=True, tag=Tag.NOT_LEADER):
     group_id: int
     node: int
     address: str = ""
+    incarnations: Incarnations = ()
 
 
 class GroupNotFound(Message, frozen=True, tag=Tag.GROUP_NOT_FOUND):

@@ -11,6 +11,7 @@ from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.access import Authority
 from argosy.node.protocol.events import Effects, LogRecord, RecoveredLog
+from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.state_machine import Request, StateMachine, StateView
 from argosy.node.protocol.versions import VersionGate
 
@@ -184,7 +185,15 @@ class AddressBook(Protocol):
         """Return the (node, address) pairs of the placement driver's members, for handshakes."""
         ...
 
-    def update_pd_nodes(self, nodes: tuple[tuple[int, str], ...]) -> None:
+    def incarnations(self, addresses: tuple[tuple[int, str], ...]) -> Incarnations:
+        """Return the incarnations to send with these addresses."""
+        ...
+
+    def learn_addresses(self, addresses: tuple[tuple[int, str], ...], incarnations: Incarnations) -> None:
+        """Record addresses, unless later ones are known."""
+        ...
+
+    def update_pd_nodes(self, nodes: tuple[tuple[int, str], ...], incarnations: Incarnations) -> None:
         """Record the placement driver's members as a peer's handshake listed them."""
         ...
 

@@ -137,11 +137,11 @@ class VersionGate:
         self._save = save
         self.sizes_version = FIRST_VERSION
         self.oversized_part: Callable[[Dispatchable], str] = lambda message: ""
-        self._is_informed = False  # The placement driver has answered since the node started.
+        self.is_informed = False  # The placement driver has answered since the node started.
 
     def learn(self, version: int, target: int) -> bool:
         """Record the cluster version, and promise the version that it is rising to. Returns whether either is news."""
-        self._is_informed = True
+        self.is_informed = True
         version = max(self.version, version)
         # A node that was rolled back just as the rise began cannot promise. The rise then waits for it.
         promised = max(self.promised, version, target if target <= self.supported.highest else version)
@@ -164,6 +164,6 @@ class VersionGate:
         if isinstance(message, UnservableRequest):
             return message.refusal
         needs = f"{subject or type(message).__name__} needs cluster version {needed}"
-        if needed <= self.promised or not self._is_informed:
+        if needed <= self.promised or not self.is_informed:
             return Busy(f"{needs}, which the cluster has not confirmed yet; see `argosy upgrade status`")
         return Unsupported(f"{needs}, but the cluster version is {self.version}; {FINALIZE_ADVICE}")

@@ -167,13 +167,15 @@ class Store(StoreContext):
     def hello(self) -> Hello:
         """Return this node's handshake message."""
         identity = self.identity
+        pd_addresses = self.hooks.routes.pd_addresses()
         return Hello(
             PeerRole.NODE,
             identity.cluster,
             identity.node,
             identity.incarnation,
             identity.address,
-            self.hooks.routes.pd_addresses(),
+            pd_addresses,
+            incarnations=self.hooks.routes.incarnations(pd_addresses),
             highest_version=self.hooks.versions.supported.highest,
         )
 
@@ -360,9 +362,15 @@ class Store(StoreContext):
         if event.hello.role == PeerRole.NODE:
             self.outbox.gate.on_connected(event)
             self.outbox.on_connected(event.hello.node, event.conn_id)
-            self.hooks.routes.update_pd_nodes(event.hello.routes)
+            self._learn_addresses(event.hello)
         elif event.user:
             self.access.user_by_connection[event.conn_id] = Sender(event.user, event.key_id)
+
+    def _learn_addresses(self, hello: Hello) -> None:
+        routes = self.hooks.routes
+        routes.update_pd_nodes(hello.routes, hello.incarnations)
+        if routes.address(hello.node) is not None:  # An unknown node may have been removed.
+            routes.learn_addresses(((hello.node, hello.address),), ((hello.node, hello.incarnation),))
 
     def _on_disconnected(self, event: Disconnected) -> None:
         node = self.outbox.on_disconnected(event.conn_id, event.node, self.now, event.rejected)
@@ -480,7 +488,9 @@ class Store(StoreContext):
     def redirect(self, group_id: int, node: int) -> NotLeader:
         """Return the reply that names `node` as the likely leader, with its address if that is known."""
         address = self.hooks.routes.address(node) if node else None
-        return NotLeader(group_id, node, address or "")
+        if not address:
+            return NotLeader(group_id, node)
+        return NotLeader(group_id, node, address, self.hooks.routes.incarnations(((node, address),)))
 
     def start_task(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
         """Run a coroutine in the background, starting in this step, or in the next one if no step is running."""

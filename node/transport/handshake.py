@@ -38,17 +38,19 @@ def decode_hello(payload: object) -> Hello | None:
             pass
         case _:
             return None
-    valid_routes = all(
-        type(row) is tuple and len(row) == 2 and type(row[0]) is int and type(row[1]) is str for row in routes
-    )
     wire_versions = VersionRange(lowest, highest)
-    if not valid_routes or role not in (PeerRole.NODE, PeerRole.CLIENT) or not wire_versions.is_valid():
+    if not _are_pairs(routes, str) or role not in (PeerRole.NODE, PeerRole.CLIENT) or not wire_versions.is_valid():
         return None
     hello = Hello(role, cluster, node, incarnation, address, routes, expected_node, wire_versions, highest_version=0)
     match later:
-        case (int(highest_version), *_):
-            return replace(hello, highest_version=highest_version)
+        case (int(highest_version), tuple(incarnations), *_) if _are_pairs(incarnations, int):
+            return replace(hello, highest_version=highest_version, incarnations=incarnations)
     return hello
+
+
+def _are_pairs(rows: tuple[object, ...], value_type: type) -> bool:
+    """Return whether each row is a node id and a value of this type."""
+    return all(type(row) is tuple and tuple(map(type, row)) == (int, value_type) for row in rows)
 
 
 def encode_hello(hello: Hello) -> tuple[object, ...]:
@@ -63,6 +65,7 @@ def encode_hello(hello: Hello) -> tuple[object, ...]:
         hello.expected_node,
         (hello.wire_versions.lowest, hello.wire_versions.highest),
         hello.highest_version,
+        hello.incarnations,
     )
 
 

@@ -7,6 +7,7 @@ rejects a mismatch (rule M1). `Router` repairs stale entries.
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 
+from argosy.node.protocol.messages import Incarnations
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.locality import NO_LOCALITY, Locality
@@ -30,11 +31,14 @@ class RangeCache:
       older ones that it overlaps entirely.
     - `starts` is ascending, and `starts[i]` is the start of `descriptors[i]`.
     - `_groups_by_leader` is the inverse of `leaders`, which only the methods of this class may change.
+    - `_incarnations` has the start of each node at which it had its address, if that is known. It is not for a stored
+      address, or one from a release up to 0.5.0. The address of an earlier start never replaces that of a later one.
     """
 
     __slots__ = (
         "_addresses",
         "_groups_by_leader",
+        "_incarnations",
         "_pd_nodes",
         "descriptors",
         "leaders",
@@ -51,6 +55,7 @@ class RangeCache:
         self.localities: dict[int, Locality] = {}
         self.localities_digest = b""  # of the last list of localities
         self._addresses: dict[int, str] = {}
+        self._incarnations: dict[int, int] = {}
         self._pd_nodes: tuple[int, ...] = ()
 
     # -- ranges ----------------------------------------------------------------------------------------------------
@@ -148,9 +153,33 @@ class RangeCache:
         """Return the address of a node, if it is known."""
         return self._addresses.get(node)
 
-    def update_addresses(self, addresses: Iterable[tuple[int, str]]) -> None:
-        """Add or update node addresses."""
-        self._addresses.update(addresses)
+    def incarnations(self, addresses: Iterable[tuple[int, str]]) -> Incarnations:
+        """Return the incarnations to send with these cached addresses."""
+        return tuple([(node, self._incarnations.get(node, 0)) for node, _ in addresses])
+
+    def learn_addresses(self, addresses: Iterable[tuple[int, str]], incarnations: Incarnations = ()) -> None:
+        """Add the addresses that any node has passed on, unless they may be older than the cached ones.
+
+        An earlier release sends no incarnations. Its addresses replace only those that have none either.
+        """
+        incarnation_by_node = dict(incarnations)
+        for node, address in addresses:
+            incarnation = incarnation_by_node.get(node, 0)
+            if incarnations and not incarnation:
+                self._addresses.setdefault(node, address)
+            elif incarnation >= self._incarnations.get(node, 0):
+                self._addresses[node] = address
+                self._incarnations[node] = incarnation
+
+    def update_addresses(self, addresses: Iterable[tuple[int, str]], incarnations: Incarnations = ()) -> None:
+        """Add addresses from the placement driver's catalog. Without incarnations, they count as current."""
+        if incarnations:
+            self.learn_addresses(addresses, incarnations)
+            return
+        for node, address in addresses:
+            if self._addresses.get(node) != address:
+                self._addresses[node] = address
+                self._incarnations.pop(node, None)
 
     def add_unknown_addresses(self, addresses: Iterable[tuple[int, str]]) -> None:
         """Add the addresses of unknown nodes, from a source that may be older than the cache."""
@@ -161,9 +190,12 @@ class RangeCache:
         """Return all known (node, address) pairs."""
         return tuple(self._addresses.items())
 
-    def replace_addresses(self, addresses: tuple[tuple[int, str], ...]) -> None:
-        """Replace all addresses with the placement driver's list, which omits removed nodes. Ignore an empty list."""
-        self._addresses = dict(addresses) or self._addresses
+    def replace_addresses(self, addresses: tuple[tuple[int, str], ...], incarnations: Incarnations = ()) -> None:
+        """Keep only the nodes in the placement driver's list, which omits removed ones. Ignore an empty list."""
+        if addresses:
+            self.update_addresses(addresses, incarnations)
+            self._addresses = {node: self._addresses[node] for node, _ in addresses}
+            self._incarnations = dict(self.incarnations(addresses))
 
     def closest(self, nodes: Sequence[int], origin: Locality) -> list[int]:
         """Return the nodes that are closest to `origin`, or none if their localities do not tell them apart."""
@@ -188,9 +220,9 @@ class RangeCache:
         """The nodes of the placement driver's members."""
         return self._pd_nodes
 
-    def update_pd_nodes(self, nodes: Iterable[tuple[int, str]]) -> None:
+    def update_pd_nodes(self, nodes: Iterable[tuple[int, str]], incarnations: Incarnations = ()) -> None:
         """Set the placement driver's members from a handshake or a response. An empty list is ignored."""
         members = tuple(nodes)
         if members:
-            self._addresses.update(members)
+            self.learn_addresses(members, incarnations)
             self._pd_nodes = tuple(node for node, _ in members)

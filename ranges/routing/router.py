@@ -76,7 +76,7 @@ class SendResult:
     ambiguous: int = 0
     range_version: int = 0
     reason: str = ""  # for error messages: why the leader refused, such as a full disk or overload
-    failure: Denied | None = None  # the internal error that has ended the attempts of a node's router
+    failure: Message | None = None  # the internal error that has ended the attempts of a node's router
 
 
 @dataclass(frozen=True, slots=True)
@@ -244,14 +244,14 @@ class Router:
         above `newer_than_version` (rule M4). Pass `result` to continue the attempt count of an earlier call.
         """
         result = result or SendResult()
-        result.reply = None
+        result.reply = result.failure = None
         deadline, retry = self.now() + timeout, self._new_retry_state(rpc_timeout)
         while True:
             descriptor = self.range_cache.find(key)
             if descriptor is None or descriptor.range_version <= newer_than_version:
                 descriptor = yield from self.locate(key, deadline - self.now())
             remaining = deadline - self.now()
-            if remaining <= 0:
+            if remaining <= 0 or result.failure is not None:
                 return result
             if descriptor is None or descriptor.range_version <= newer_than_version:
                 yield self._backoff.sleep(retry, deadline)
@@ -269,11 +269,6 @@ class Router:
                 if type(reply) not in ROUTING_ERRORS:
                     self._record_success(descriptor.group_id, node)
                     result.reply = reply
-                    return result
-                if type(reply) in REJECTIONS:
-                    self._on_rejected(reply)
-                    result.failure = reply
-                    yield Sleep(FAILURE_PAUSE_SECONDS)
                     return result
             deadline += self._stall_seconds(deadline - remaining + wait)
             if (yield from self._handle_routing_error(result, retry, key, descriptor, node, reply)):
@@ -329,6 +324,10 @@ class Router:
             case RangeNotReady():
                 range_cache.set_leader(group_id, node)
                 yield from self.locate(key, RPC_TIMEOUT_SECONDS)
+            case Denied() | Unsupported():
+                self._on_rejected(reply)
+                result.failure = reply
+                yield Sleep(FAILURE_PAUSE_SECONDS)
             case _:  # Busy: retry at the same node after a delay
                 result.reason = reply.reason or "the leader of the range is overloaded"
                 range_cache.set_leader(group_id, node)
@@ -368,9 +367,9 @@ class Router:
 
     def _update_routes(self, reply: RoutesResponse) -> None:
         range_cache = self.range_cache
-        range_cache.update_addresses(reply.addresses)
+        range_cache.update_addresses(reply.addresses + reply.pd_nodes, reply.incarnations)
         range_cache.update_localities(reply.localities, reply.localities_digest)
-        range_cache.update_pd_nodes(reply.pd_nodes)
+        range_cache.update_pd_nodes(reply.pd_nodes, reply.incarnations)
         range_cache.update(reply.descriptors)
         for descriptor, node in zip(reply.descriptors, reply.leaders, strict=False):
             if node and descriptor.group_id not in range_cache.leaders:
@@ -482,7 +481,10 @@ class Router:
         """Cache a node's routes, and return whether they cover the key."""
         if not isinstance(reply, RoutesResponse):
             return False
-        self.range_cache.add_unknown_addresses(reply.addresses)
+        if reply.incarnations:
+            self.range_cache.learn_addresses(reply.addresses, reply.incarnations)
+        else:
+            self.range_cache.add_unknown_addresses(reply.addresses)
         self._update_routes(reply.replace(addresses=()))
         return any(each.start <= key < each.end for each in reply.descriptors)
 
@@ -599,7 +601,7 @@ class Router:
             self._record_timeout(group_id, node)
         if kind is NotLeader:
             if reply.address:
-                range_cache.update_addresses(((reply.node, reply.address),))
+                range_cache.learn_addresses(((reply.node, reply.address),), reply.incarnations)
             range_cache.set_leader(group_id, reply.node if reply.node != node else 0)
         elif reply is None or kind is GroupNotFound:
             range_cache.set_leader(group_id, 0)

@@ -138,11 +138,13 @@ def _send_stale_changes(group_id: int, voters: tuple[int, ...], non_member: int)
 
 
 def crash_all(context: FaultContext) -> str:
-    """Kill all nodes at once. They restart at different times."""
+    """Kill all nodes at once. They restart at different times, and in some runs all at new addresses."""
     up = [each for each in context.cluster.nodes if each.up]
     for node in up:
         node.crash(silent=False)
         context.after(DOWN_SECONDS, node.restart)
+    if context.cluster.changes_addresses:
+        context.cluster.move_all_nodes(context.rng)
     return f"{' '.join(map(str, up))} are killed" if up else ""
 
 

@@ -30,6 +30,7 @@ FLUSH_SECONDS = (0.005, 0.1)
 # How long rows stay in the memtable. With 0, logs are compacted soon. Otherwise they are replayed after a crash.
 MEMTABLE_FLUSH_SECONDS = (0.0, 1.0, COMMIT_DUE_SECONDS)
 DOWN_SECONDS = 1.0  # downtime after a disk error or a crash in mid-step
+JOIN_SECONDS = 2.0  # interval between dials to the --join address
 REPLICA_COMPARE_SECONDS = 2.0  # interval between comparisons of all replicas
 
 StoreFactory = Callable[["SimNode"], Any]
@@ -66,6 +67,7 @@ class SimNode(SimProcess):
         # The placement driver's members and the other nodes, as a real node stores them in its data directory.
         self.saved_routes: NodeAddresses = ()
         self.saved_peers: NodeAddresses = ()
+        self.join_nodes: Sequence[SimNode] = ()  # Its --join names the first of these that is not dead.
         self.supported_versions = cluster.supported_versions  # those of the release with which it next starts
         self.saved_versions = FIRST_VERSION, FIRST_VERSION  # the cluster version, and the promised one
         self._support_version = -1  # version of the support table at the last check
@@ -122,6 +124,16 @@ class SimNode(SimProcess):
             # The start read everything, so any corrupt data has been overwritten or is not needed.
             self.has_latent_corruption = False
             self.start(store)
+            if self.join_nodes:
+                self._dial_join_address(self.incarnation)
+
+    def _dial_join_address(self, incarnation: int) -> None:
+        """Dial the --join address until the placement driver answers, as `argosy start` does."""
+        if self.up and self.incarnation == incarnation and not self.store.hooks.versions.is_informed:
+            target = next(node for node in self.join_nodes if not node.dead)
+            if target is not self and target.node not in self.store.outbox.connection_by_node:
+                self.world.network.dial(self, 0, target.address)
+            self.world.call_later(JOIN_SECONDS, lambda: self._dial_join_address(incarnation))
 
     def _can_change_address(self) -> bool:
         """Return whether the other nodes would find this one at a new address.
@@ -346,6 +358,16 @@ class SimCluster:
             node.end_slow_reads()
             if node.start_count:
                 node.restart()
+
+    def move_all_nodes(self, rng: Random) -> None:
+        """Give all nodes, which are down, new addresses. They start again with --join and the address of one node."""
+        nodes = [node for node in self.live_nodes() if node.start_count]
+        join_order = rng.sample(nodes, len(nodes))
+        for node in nodes:
+            assert not node.up, "only a stopped node can move"
+            node.incarnation += 1  # The address is derived from it.
+            node._change_address()
+            node.join_nodes = join_order
 
     def live_nodes(self) -> list[SimNode]:
         """Return the nodes that are running or can restart."""

@@ -12,7 +12,7 @@ from argosy.node.base.codec import decode_trusted
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
-from argosy.node.protocol.messages import Done, DropReplica, Refused
+from argosy.node.protocol.messages import Done, DropReplica, Incarnations, Refused
 from argosy.node.protocol.state_machine import (
     Answer,
     ApplyResult,
@@ -535,6 +535,7 @@ class ClusterCatalog:
 
     def _get_routes(self, message: GetRoutes) -> Answer:
         routes = lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses())
+        routes = routes.replace(incarnations=self._incarnations(routes.addresses + routes.pd_nodes))
         topology = self.cluster_view.topology
         if not topology.localities or message.localities_digest == topology.localities_digest:
             return Answer(routes)
@@ -631,8 +632,12 @@ class ClusterCatalog:
                 timestamp_relay=leader_state.timestamp_relays.get(heartbeat.node, 0),
                 read_ts=leader_state.window.read_ts,
                 full_databases=leader_state.full_databases,
+                incarnations=() if is_current else self._incarnations(addresses),
             )
         )
+
+    def _incarnations(self, addresses: tuple[tuple[int, str], ...]) -> Incarnations:
+        return tuple([(node, self.nodes[node].incarnation) for node in dict(addresses)])
 
     def _pd_addresses(self) -> tuple[tuple[int, str], ...]:
         nodes = sorted({member.node for member in self._configuration.voters})

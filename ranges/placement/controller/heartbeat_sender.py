@@ -15,6 +15,7 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import ClusterTooOld
+from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import WARMING_VERSION, VersionGate
 from argosy.node.raftstore.store import Store
@@ -38,7 +39,7 @@ from argosy.ranges.placement.protocol.messages import NodeHeartbeat, NodeHeartbe
 from argosy.ranges.placement.protocol.upgrade import NodeIncompatible, NodeVersions
 from argosy.ranges.state.state_machine import RangeStateMachine
 
-UpdateAddresses = Callable[[tuple[tuple[int, str], ...], tuple[tuple[int, str], ...]], None]
+UpdateAddresses = Callable[[tuple[tuple[int, str], ...], tuple[tuple[int, str], ...], Incarnations], None]
 
 
 class ReplicaStats(NamedTuple):
@@ -75,8 +76,9 @@ class LocalReplica:
 class LocalReplicas:
     """The heartbeat sender's interface to the store.
 
-    `update_addresses` is called with the addresses of all nodes (empty if unchanged) and those of the placement
-    driver's members. `silent_seconds` is kept up to date with the suspect nodes in each response.
+    `update_addresses` is called with the addresses of all nodes (empty if unchanged), those of the placement
+    driver's members, and their incarnations.
+    `silent_seconds` is kept up to date with the suspect nodes in each response.
     """
 
     def __init__(self, store: Store, update_addresses: UpdateAddresses, silent_seconds: dict[int, float]) -> None:
@@ -154,7 +156,7 @@ class LocalReplicas:
 
         The suspect nodes are kept, and the wall clock is watched, in case this node later leads the placement driver.
         """
-        self._update_addresses(reply.addresses, reply.pd_nodes)
+        self._update_addresses(reply.addresses, reply.pd_nodes, reply.incarnations)
         self._silent_seconds.clear()
         self._silent_seconds.update((node, silent_seconds / 1000) for node, silent_seconds in reply.suspect_nodes)
         replica = self._store.replicas.by_group.get(PD_GROUP_ID)

@@ -5,10 +5,12 @@ from heapq import nsmallest
 from typing import cast
 
 from argosy.node.base.codec import Message
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.coroutine import Coro, Gather, Send, Spawn
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
+from argosy.ranges.base.keys import MAX_KEY
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat, NodeHeartbeatResponse, RoutesResponse
 from argosy.ranges.placement.protocol.outage import (
     GetKnownTimestamp,
@@ -17,9 +19,11 @@ from argosy.ranges.placement.protocol.outage import (
     KnownTimestamp,
     NodeReport,
 )
-from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, Router
+from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, RPC_TIMEOUT_SECONDS, Router
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState, pay_owing_leaders
+
+ADDRESS_SOURCES = 3  # the nodes that are asked after each unanswered heartbeat
 
 
 class OutageService:
@@ -33,6 +37,7 @@ class OutageService:
         self._store = store
         self._router = router
         self._max_staleness = max_staleness
+        self._last_asked = 0
         self._read_ts = 0
         self._covers_until = 0.0
         self.owing_leaders: dict[int, RangeLeaderState] = {}
@@ -50,7 +55,23 @@ class OutageService:
             self._covers_until = sent_at
             if reply.read_ts:  # An earlier release sends none.
                 pay_owing_leaders(self.owing_leaders, reply.read_ts, sent_at)
+        elif reply is None:
+            yield Spawn(self._fetch_addresses())
         return reply
+
+    def _fetch_addresses(self) -> Coro[None]:
+        """Ask the next few connected nodes for their addresses, without which the placement driver may never form."""
+        peers = sorted(self._store().outbox.connection_by_node, key=lambda node: (node <= self._last_asked, node))
+        queries = []
+        for node in peers[:ADDRESS_SOURCES]:
+            queries.append(Send(node, PD_GROUP_ID, 0, GetNodeRoutes(MAX_KEY), RPC_TIMEOUT_SECONDS))
+            self._last_asked = node
+        range_cache = self._router.range_cache
+        for reply in (yield from Gather(tuple(queries))):
+            if type(reply) is RoutesResponse and reply.incarnations:
+                # A node that is not known here may have been removed.
+                known = [(node, address) for node, address in reply.addresses if range_cache.address(node) is not None]
+                range_cache.learn_addresses(known, reply.incarnations)
 
     def _routes(self, request: Request) -> Coro[RoutesResponse]:
         yield from ()
@@ -58,7 +79,10 @@ class OutageService:
         following = [each for each in self._ranges() if each.end > key]
         ranges = nsmallest(LOOKUP_PREFETCH_RANGES, following, key=lambda each: each.start)
         descriptors = tuple(each.descriptor for each in ranges)
-        return RoutesResponse(descriptors, self._router.range_cache.addresses(), tuple(self._leaders(ranges).values()))
+        range_cache = self._router.range_cache
+        addresses = range_cache.addresses()
+        leaders = tuple(self._leaders(ranges).values())
+        return RoutesResponse(descriptors, addresses, leaders, incarnations=range_cache.incarnations(addresses))
 
     def _timestamp(self, _: Request) -> Coro[KnownTimestamp | Refused]:
         yield from ()

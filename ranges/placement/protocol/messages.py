@@ -4,7 +4,7 @@ from typing import ClassVar, NamedTuple
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
-from argosy.node.protocol.messages import DropReplica
+from argosy.node.protocol.messages import DropReplica, Incarnations
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import (
@@ -111,6 +111,7 @@ class RoutesResponse(Message, frozen=True, tag=Tag.ROUTES_RESPONSE):
     pd_nodes: tuple[tuple[int, str], ...] = ()
     localities: tuple[tuple[int, Locality], ...] = ()
     localities_digest: bytes = b""
+    incarnations: Incarnations = ()  # those of `addresses` and `pd_nodes`
 
 
 # -- nodes ---------------------------------------------------------------------------------------------------------
@@ -272,6 +273,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     timestamp_relay: int = 0
     read_ts: int = 0
     full_databases: tuple[FullDatabase, ...] | None = None  # None until this leader has measured them
+    incarnations: Incarnations = ()  # those of `addresses`
 
 
 # -- catalog commands ------------------------------------------------------------------------------------------------

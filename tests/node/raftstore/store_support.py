@@ -90,7 +90,13 @@ class FakeRoutes:
     def __init__(self) -> None:
         self.learned: list[Any] = []
 
-    def update_pd_nodes(self, nodes: Any) -> None:
+    def incarnations(self, addresses: Any) -> tuple[()]:
+        return ()
+
+    def learn_addresses(self, addresses: Any, incarnations: Any) -> None:
+        pass
+
+    def update_pd_nodes(self, nodes: Any, incarnations: Any) -> None:
         self.learned.append(nodes)
 
 

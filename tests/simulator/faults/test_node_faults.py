@@ -1,6 +1,7 @@
 """Tests that each node or disk fault has its described effect, and that the cluster survives it."""
 
 from collections.abc import Callable
+from random import Random
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from argosy.node.protocol.messages import Done
 from argosy.node.raft.messages import ChangeMembership
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.testing.checkers.history import Violation
+from argosy.testing.controls import ReadyCluster
 from argosy.testing.faults import disk
 from argosy.testing.faults import node as node_faults
 from argosy.testing.runner.simulation import Simulation
@@ -84,6 +86,31 @@ def test_nodes_that_restart_at_new_addresses_are_found(harness: ClusterHarness) 
     assert nodes[0].address == old_address, "a node keeps its address while another node is down"
     nodes[1].restart()
     assert_available(harness)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_twelve_nodes_that_all_move_find_each_other_through_one(seed: int) -> None:
+    ready = ReadyCluster(12, seed)
+    ready.advance(20.0)
+    nodes, rng = ready.cluster.nodes, Random(seed)
+    for node in nodes:
+        node.crash()
+    ready.cluster.move_all_nodes(rng)
+    for node in rng.sample(nodes, len(nodes)):
+        node.restart()
+        ready.advance(0.1)
+    current = {(node.node, node.address) for node in nodes}
+    known = {node: set() for node in nodes}
+
+    def all_are_known() -> bool:
+        for node in nodes:
+            addresses = current.intersection(node.store.hooks.routes.addresses())
+            assert addresses >= known[node], f"{node.name} has gone back to a stale address"
+            known[node] = addresses
+        return all(each == current for each in known.values())
+
+    assert ready.advance(20.0, all_are_known)
+    ready.run(ready.core.put(b"key", b"value"))
 
 
 def test_node_with_a_stale_peer_address_keeps_its_own_address(harness: ClusterHarness) -> None:

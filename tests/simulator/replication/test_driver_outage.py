@@ -1,5 +1,7 @@
 """Tests what continues and what stops while the placement driver has no quorum (docs/cluster.md)."""
 
+from random import Random
+
 import pytest
 
 import argosy
@@ -177,3 +179,16 @@ def test_nodes_report_the_outage():
         node.crash()
     outage.world.run(10)
     assert outage.execute(fetch_outage_status(outage.database.router, 10.0)).to_json()["leaderless"] == 1
+
+
+def test_nodes_pass_new_addresses_on_without_the_placement_driver():
+    outage = OutageCluster(1)
+    (contact,) = set(outage.others) - set(outage.voters(1))
+    for node in outage.cluster.nodes:
+        node.crash()
+    outage.cluster.move_all_nodes(Random(1))
+    for node in outage.others:
+        node.join_nodes = [contact]
+        node.restart()
+    outage.world.run(15)
+    assert outage.attempt(lambda database: database.get(KEYS[0])) == b"old"

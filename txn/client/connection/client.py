@@ -365,8 +365,8 @@ class Client:
         if hello.cluster != self.cluster:
             effects.disconnects.append(conn_id)
             return
-        self.range_cache.update_pd_nodes(hello.routes)
-        self.range_cache.update_addresses(((hello.node, hello.address),))
+        self.range_cache.update_pd_nodes(hello.routes, hello.incarnations)
+        self.range_cache.learn_addresses(((hello.node, hello.address),), ((hello.node, hello.incarnation),))
         self._pd_refresh_at = min(self._pd_refresh_at, self.coroutines.now + PD_REFRESH_SECONDS)
         self._connection_by_node[hello.node] = conn_id
         self._disconnected.discard(hello.node)

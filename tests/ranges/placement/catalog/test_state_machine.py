@@ -230,7 +230,8 @@ def test_route_lookup_returns_ranges_nodes_and_leaders() -> None:
     harness.call(PutDescriptors((left, right), (3, 2)))
     harness.heartbeat(3, RangeReport(right, 2, 5, 1000, 7))
     routes = RoutesResponse((left,), ((1, "host1:1"), (2, "host2:2")), (0,), ((1, "host1:1"),))
-    assert harness.call(GetRoutes(b"\x10a", 1)) == routes
+    incarnations = tuple((node, harness.catalog.nodes[node].incarnation) for node in (1, 2))
+    assert harness.call(GetRoutes(b"\x10a", 1)) == routes.replace(incarnations=incarnations)
     assert harness.call(GetRoutes(b"\x10a", 9)).leaders == (0, 3)
     assert harness.call(GetRoutes(b"\x10m", 9)).descriptors == (right,)
 

@@ -82,17 +82,28 @@ def internal_errors() -> Counter[str]:
     """Return the errors that this process has contained. A test that does not use this fixture must cause none."""
     from argosy.node.base.containment import contained_errors
 
+    contained_errors.clear()
     return contained_errors
 
 
-@pytest.fixture(autouse=True)
-def _no_internal_errors(request: pytest.FixtureRequest) -> Iterator[None]:
-    from argosy.node.base.containment import contained_errors
+@pytest.fixture(scope="session", autouse=True)
+def _error_file(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    from argosy.node.base.containment import ERROR_FILE_VARIABLE
 
+    path = tmp_path_factory.getbasetemp() / "internal-errors"
+    os.environ[ERROR_FILE_VARIABLE] = str(path)
+    return path
+
+
+@pytest.fixture(autouse=True)
+def _no_internal_errors(request: pytest.FixtureRequest, _error_file: Path) -> Iterator[None]:
+    """Fail a test in which any process has contained an error."""
     yield
-    origins = list(contained_errors)
-    contained_errors.clear()
-    assert not origins or "internal_errors" in request.fixturenames, f"internal errors were contained at {origins}"
+    if not _error_file.exists():
+        return
+    origins = set(_error_file.read_text().splitlines())
+    _error_file.unlink()
+    assert "internal_errors" in request.fixturenames, f"internal errors were contained at {origins}"
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from typing import Final
 import trio
 
 from argosy.gateway.base.log import Log, first_error
-from argosy.node.base.containment import contained_errors, origin_of
+from argosy.node.base.containment import count_error, origin_of
 
 RETRY_SECONDS: Final = 1.0
 
@@ -15,7 +15,7 @@ RETRY_SECONDS: Final = 1.0
 def log_internal_error(log: Log, place: str, error: BaseException) -> None:
     """Count an error, and log where it was raised. Its message may quote a statement or a value, and is left out."""
     error = first_error(error)
-    contained_errors[origin_of(error)] += 1
+    count_error(origin_of(error))
     log.error(f"internal error in {place}", why=type(error).__name__, where=origin_of(error))
 
 

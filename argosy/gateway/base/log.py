@@ -10,7 +10,7 @@ from typing import Any, TypeAlias
 import structlog
 from structlog.typing import FilteringBoundLogger
 
-from argosy.node.base.containment import contained_errors, origin_of
+from argosy.node.base.containment import count_error, origin_of
 from argosy.node.base.terminal import escape_control_chars
 
 Log: TypeAlias = FilteringBoundLogger
@@ -47,7 +47,7 @@ class _ForwardingHandler(logging.Handler):
         error = record.exc_info and record.exc_info[1]
         facts = {"why": escape_control_chars(repr(error)), "where": origin_of(first_error(error))} if error else {}
         if error and record.levelno >= logging.ERROR:  # The servers of HTTP and gRPC report a failed handler so.
-            contained_errors[facts["where"]] += 1
+            count_error(facts["where"])
         write(escape_control_chars(record.getMessage()), **facts)
 
 

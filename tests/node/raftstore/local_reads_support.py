@@ -73,7 +73,7 @@ class SingleNode:
             1,
             encode_replica_state(1, RecordingMachine.configuration, b"m", INITIAL_ENTRY_ID),
         )
-        routes = SimpleNamespace(address=lambda node: None, pd_addresses=lambda: (), update_pd_nodes=lambda nodes: None)
+        routes = SimpleNamespace(address=lambda node: None, pd_addresses=lambda: (), update_pd_nodes=lambda *_: None)
         hooks = StoreHooks(
             lambda group_id, machine_state, view: self.machine, {}, _get_timestamps, lambda count: 12 << 16, routes
         )  # type: ignore[arg-type]

@@ -52,7 +52,8 @@ def test_request_for_unknown_service_is_refused():
     assert store.replies == {1: Refused("node 2 has no handler for FakeMessage requests")}
 
 
-def test_service_exception_propagates_without_a_reply():
+def test_exception_of_a_service_that_calls_raft_propagates_without_a_reply(monkeypatch):
+    monkeypatch.setattr(FakeServiceRequest, "on_error", "stop")
     store = DispatcherStore()
     store.submit(request(1, message=FakeServiceRequest()))
     with pytest.raises(ZeroDivisionError):

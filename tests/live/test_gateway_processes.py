@@ -91,3 +91,26 @@ def test_failing_gateway_is_reported_and_replaced_while_the_other_serves():
         node.processes[0].terminate()
         assert node.processes[0].wait(START_SECONDS_MAX) == 0
         assert not is_alive(sql) and not is_alive(other)
+
+
+PLANTED_BUGS = """
+import sys
+if "start" in sys.orig_argv:
+    from argosy.txn.requests.get import GetRequest
+    GetRequest.read = None
+elif "argosy.gateway" in str(sys.orig_argv):
+    from argosy.gateway.http import health
+    health.json_response = None
+"""
+
+
+def test_internal_errors_of_a_node_and_its_gateway_share_one_metric(tmp_path, monkeypatch, internal_errors):
+    (tmp_path / "sitecustomize.py").write_text(PLANTED_BUGS)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    with Node() as node:
+        node.start(1)
+        result = CliRunner().invoke(main, ["get", "key", f"--connect={node.address()}"])
+        assert result.exit_code and "internal error in GetRequest on node 1" in result.stderr
+        assert fetch(HTTPConnection("127.0.0.1", node.ports[1], timeout=START_SECONDS_MAX), "/health/live")[0] == 500
+        wait_for("both errors in the metric", lambda: node.total("internal_errors_total") == 2)
+        assert "internal error contained in GetRequest" in node.log() and node.select() == 7

@@ -51,7 +51,9 @@ from argosy.sql.optimizer.estimates.rows import Estimator
 from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.optimizer.search.operators import alternatives
 from argosy.sql.optimizer.search.paths import Search
+from argosy.sql.optimizer.subquery_guards import guard_subqueries
 from argosy.sql.optimizer.verification.fields import verify_statement
+from argosy.sql.optimizer.verification.writing_calls import verify_writing_calls
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Planned
 from argosy.sql.planner import plan
@@ -93,8 +95,7 @@ def prepare(
     position = parameter.position if parameter and not context.uses_session else None
     knowledge = Knowledge(statistics or {}, values(position) if values else None, position)
     search = Search(Estimator(knowledge), context.new_parameter, alternatives)
-    root, init_plans = optimize(query_plan.root, context.init_plans, search)
-    verify_statement(root, query_plan.columns, init_plans)
+    root, init_plans = _optimized(query_plan, context, search)
     targets = _written_tables(root, init_plans)
     if runs_code := context.calls_routines or any(each.triggers for each in targets):
         context.environment(session=True)
@@ -118,6 +119,18 @@ def prepare(
         calls_stable_reader=context.calls_stable_reader,
         measures=tuple(knowledge.measures.values()) if search.has_chosen else (),
     )
+
+
+def _optimized(
+    written: StatementPlan, context: PlanContext, search: Search
+) -> tuple[plan.Root, tuple[plan.InitPlan, ...]]:
+    root, init_plans = optimize(written.root, context.init_plans, search)
+    if context.has_subquery_in_branch:
+        root, init_plans = guard_subqueries(root, init_plans, context.environment_parameter)
+    verify_statement(root, written.columns, init_plans)
+    if context.uses_session:  # Only such a statement has calls that write.
+        verify_writing_calls((written.root, *context.init_plans), (root, *init_plans))
+    return root, init_plans
 
 
 def _written_tables(root: plan.Root, init_plans: Sequence[plan.InitPlan]) -> tuple[Table, ...]:
@@ -323,7 +336,7 @@ def _build_node(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
 def _build_over_source(node: plan.Unary, source: OperatorFactory, instrument: Instrumenter) -> OperatorFactory:
     match node:
         case plan.ProjectSet():
-            return build_project_set(node, source)
+            return build_project_set(node, input_for(node, source))
         case plan.Filter():
             return build_gate(build_map(input_for(node, source), compile_map(node)), node.condition)
         case plan.Project():

@@ -1,12 +1,12 @@
 """Subquery evaluation: once per statement if uncorrelated, otherwise once per combination of outer values.
 
-A correlated subquery that calls a volatile function runs for every outer row.
+A correlated subquery that calls a volatile function runs for every row of the nearest query whose columns it uses.
 
 A subquery runs before the expression that contains it. Its error is therefore stored as the result and raised only when
 the result is used, because a CASE may never use it. Only a `LazySubquery` runs at its first use.
 """
 
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from itertools import takewhile
 
 from argosy.node.base.coroutine import Coro
@@ -18,11 +18,13 @@ from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.recovery import ErrorTest, Recovery, avoidable_errors, is_about_values
+from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
 from argosy.sql.expression.compiler import BatchFunction, InSet, compile_projection
 from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import effects, plan
 
+_UNNEEDED = object()
 COPIED_VALUES_MAX = 1 << 16  # A plain set is faster to search, but it is built without a pause and has no reservation.
 
 
@@ -126,12 +128,14 @@ class ApplyOperator:
         cache_key: Callable[[Row], Hashable] | None,
         width: int,
         defers: ErrorTest,
+        guard: BatchFunction | None,
     ) -> None:
         self._execution = execution
         self._source = source
         self._kind, self._positions = node.kind, node.positions
         self._is_lazy = node.is_lazy
         self._defers = defers
+        self._guard = guard
         self._keys = keys
         self._query = query
         self._cache_key = cache_key
@@ -148,12 +152,14 @@ class ApplyOperator:
         if rows is None:
             self.exhausted = True
             return None
-        if self._cache_key is None or self._memory.is_full:
+        if self._cache_key is None or (self._memory.is_full and self._positions):
             self._results = {}
             self._memory.release()
         arguments = self._keys(rows[: self._batch_rows], self._execution.params)
         self._batch_rows = min(4 * self._batch_rows, BATCH_ROWS)
         keys = list(map(self._cache_key, arguments)) if self._cache_key else [(each,) for each in range(len(arguments))]
+        if self._guard is not None:
+            keys = yield from self._skip_unneeded(self._guard, rows[: len(keys)], keys)
         missing = {key: values for key, values in zip(keys, arguments, strict=True) if key not in self._results}
         queue = iter(missing.items())
         runs = min(self._width, len(missing))
@@ -163,6 +169,16 @@ class ApplyOperator:
         self._pending = rows[len(output) :]
         self.exhausted = self._source.exhausted and not self._pending
         return output
+
+    def _skip_unneeded(self, guard: BatchFunction, rows: Rows, keys: Sequence[Hashable]) -> Coro[list[Hashable]]:
+        """Give the rows that the guard excludes a key whose result is that of a subquery without rows."""
+        execution = self._execution
+        if _UNNEEDED not in self._results:
+            self._results[_UNNEEDED] = yield from collect_result(self._kind, InMemoryScan(iter(())), execution)
+        with Recovery(None):
+            tests = yield from execution.workspace.map_rows(guard, rows, execution.params)
+            return [key if is_needed else _UNNEEDED for key, (is_needed,) in zip(keys, tests, strict=True)]
+        return list(keys)  # The expression itself reports the error, if it reaches that condition.
 
     def _evaluate(self, queue: Iterator[tuple[Hashable, Row]], runs: int) -> Coro[None]:
         """Run the subquery for outer values from a queue that `runs` callers share, until the cache is full."""
@@ -196,7 +212,10 @@ def _estimate_result_bytes(key: Row, result: Value) -> int:
 def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactory) -> OperatorFactory:
     """Return the operator factory for an Apply node."""
     keys = compile_projection(node.arguments, node.source.fields)
-    cache_key = None if effects.has_effect(node.query) else value_identity
+    cache_key = None if node.arguments and effects.has_effect(node.query) else value_identity
     width = simultaneous_runs(node.query)
     defers = deferred_errors(node)
-    return lambda execution: ApplyOperator(execution, source(execution), node, keys, query, cache_key, width, defers)
+    guard = None if node.guard is None else compile_projection((node.guard,), node.source.fields)
+    return lambda execution: ApplyOperator(
+        execution, source(execution), node, keys, query, cache_key, width, defers, guard
+    )

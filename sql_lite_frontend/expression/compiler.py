@@ -21,8 +21,8 @@ from argosy.sql.expression.nodes import (
     Field,
     Operation,
     Parameter,
-    WritingSubqueryRun,
     is_larger,
+    walk,
 )
 from argosy.sql.expression.parts import as_part, in_parts, is_wide
 from argosy.sql.expression.value_lists import InSet as InSet
@@ -92,7 +92,7 @@ class CodeGenerator:
     def __init__(self, field_refs: Mapping[Field, ast.expr]) -> None:
         self._field_refs = field_refs
         self._count = 0
-        self._subquery_runs = 0
+        self._effect_count = 0
         self._let_names: dict[Expression, str] = {}  # by slot
         self._prologue: list[ast.stmt] = []  # statements that run once, before the rows
         self.namespace: dict[str, object] = {"__builtins__": {}}
@@ -121,9 +121,9 @@ class CodeGenerator:
             case Constant(value):
                 return ast.Constant(value) if type(value) in LITERAL_TYPES else load(self.add_global(value))
         if expr.function is not None:
+            self._effect_count += expr.has_effect
             if expr.strict:
                 return self._strict(expr)
-            self._subquery_runs += type(expr) is WritingSubqueryRun
             return call(self.add_global(expr.function), *map(self.value, expr.arguments))
         if (lookup := self._set_lookup(expr)) is not None:
             return lookup
@@ -198,7 +198,7 @@ class CodeGenerator:
         """Return code that reads each expression, and one test that none of them is NULL."""
         tests: list[ast.expr] = []
         reads: list[ast.expr] = []
-        earlier_runs = self._subquery_runs
+        earlier_count = self._effect_count
         for each in exprs:
             if each.nullable:
                 read, test = self._null_checked(each)
@@ -206,7 +206,9 @@ class CodeGenerator:
             else:
                 read = self.value(each)
             reads.append(read)
-        if tests and self._subquery_runs > earlier_runs:  # A NULL operand must not spare the effect of another.
+        if (
+            tests and len(exprs) > 1 and self._effect_count > earlier_count
+        ):  # A NULL operand must not spare the effect of another.
             return reads, self._without_short_circuit(exprs, reads, tests)
         return reads, _and(tests) if tests else ast.Constant(True)
 
@@ -233,10 +235,18 @@ class CodeGenerator:
         """Return code for CASE. It is a flat `or` chain, because Python cannot compile deeply nested conditionals."""
         name = self.new_temp()
         branches = [
-            _and([self.is_true(condition), ast.Compare(self._assign(name, value), [ast.Is()], [load(name)])])
+            _and([self._when(condition), ast.Compare(self._assign(name, value), [ast.Is()], [load(name)])])
             for condition, value in zip(expr.arguments[:-1:2], expr.arguments[1::2], strict=True)
         ]
         return ast.IfExp(_or(branches), load(name), self.value(expr.arguments[-1]))
+
+    def _when(self, condition: Expression) -> ast.expr:
+        """Return the test of a branch. `is_true` stops an AND at a NULL, which must not spare the effects after it."""
+        if isinstance(condition, Operation) and condition.name in ("and", "or", "not") and condition.nullable:
+            operations = (each for each in walk(condition) if isinstance(each, Operation) and each.function)
+            if any(each.has_effect for each in operations):
+                return self.value(condition)
+        return self.is_true(condition)
 
     def _coalesce(self, parts: tuple[Expression, ...]) -> ast.expr:
         *leading, last = parts

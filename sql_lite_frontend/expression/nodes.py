@@ -113,6 +113,11 @@ class Operation:
     declared: DataType | None = field(default=None, compare=False)
     variant: Hashable = field(default=None, repr=False)
 
+    @property
+    def has_effect(self) -> bool:
+        """Whether the operation itself is volatile or may write (see sql_lite_frontend/planner/effects.py)."""
+        return self.volatile or type(self) is WritingSubqueryRun
+
     def __str__(self) -> str:
         inner = [str(each) for each in self.arguments]
         if len(inner) == 2 and not self.name[0].isalpha():

@@ -14,10 +14,12 @@
     inverted.py               finds the conditions that a GIN index can serve
     estimates/                estimates rows and costs
     search/                   chooses indexes, the order and the methods of joins, and the places of sorts
+    late_subqueries.py        moves subqueries above the joins, filters and limits that do not need them
     limits.py                 passes limits down
     materialization.py        caches scans inside correlated subqueries
     system_keys.py            passes the values of keys to the scans of system tables
-    verification/             checks the fields, types and orders of every plan
+    subquery_guards.py        skips the subqueries of branches that are not taken
+    verification/             checks the fields, types, orders and effects of every plan
 
 docs/internals/optimizer.md explains the design.
 """

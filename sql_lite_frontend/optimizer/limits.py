@@ -41,6 +41,8 @@ def _with_hint(node: plan.Node, count: Expression, is_exact: bool) -> plan.Node:
             return node
         case plan.GroupBy() | plan.Distinct() | plan.Window():
             return replace(node, source=_for_runs(node.source, count))
+        case plan.Project() if is_exact and any(map(effects.is_volatile, node.expressions)):
+            return replace(node, source=plan.Limit(_with_hint(node.source, count, is_exact), count, None))
         case plan.Project() | plan.Apply():
             return replace(node, source=_with_hint(node.source, count, is_exact))
         case plan.Lock():

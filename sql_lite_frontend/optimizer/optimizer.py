@@ -8,6 +8,7 @@ from argosy.sql.optimizer.column_pruning import prune_columns
 from argosy.sql.optimizer.constant_propagation import propagate_constants
 from argosy.sql.optimizer.disjunctions import factor_disjunctions
 from argosy.sql.optimizer.filter_pushdown import fold_constants, push_filters
+from argosy.sql.optimizer.late_subqueries import postpone_subqueries
 from argosy.sql.optimizer.limits import push_limits
 from argosy.sql.optimizer.materialization import materialize_scans
 from argosy.sql.optimizer.outer_joins import simplify_outer_joins
@@ -31,6 +32,7 @@ def rules(search: Search) -> tuple[Rule, ...]:
         prune_columns,  # Before the search, which must know whether an index has all columns.
         merge_projections,
         partial(choose_methods, search=search),
+        postpone_subqueries,
         push_limits,
         partial(materialize_scans, search=search),  # After all rules that expect a scan in its original place.
         prune_columns,  # Again, because the chosen methods may need fewer columns.
@@ -65,7 +67,19 @@ def optimize(
         query = reduce(apply_rule, rules(search), each.query)
         optimized.append(replace(each, query=query))
         search.estimator.add_subquery(optimized[-1])
-    return reduce(apply_rule, rules(search), root), tuple(optimized)
+    root = reduce(apply_rule, rules(search), root)
+    return root, _still_used(root, optimized) if optimized else ()
+
+
+def _still_used(root: plan.Root, init_plans: Sequence[plan.InitPlan]) -> tuple[plan.InitPlan, ...]:
+    """Drop the subqueries without effects whose uses have been pruned. Each can use only earlier ones."""
+    used = plan.parameters_in(root)
+    kept = []
+    for each in reversed(init_plans):
+        if each.position in used or each.kind == "rows" or effects.has_effect(each.query):
+            kept.append(each)
+            used |= plan.parameters_in(each.query)
+    return tuple(reversed(kept))
 
 
 def apply_rule(root: plan.Root, rule: Rule) -> plan.Root:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 
 from argosy.sql.base.errors import SqlError
@@ -90,6 +90,7 @@ class PlanContext:
     calls_stable_reader: bool = False
     hidden_table: str = ""
     is_in_branch: bool = False
+    has_subquery_in_branch: bool = False
     has_lazy_subquery: bool = False
     _subquery_count: int = 0
     _trial_count: int = 0
@@ -114,12 +115,14 @@ class PlanContext:
         if self._trial_count > TRIALS_MAX:
             message = f"statement has more than {TRIALS_MAX} aggregates that may belong to an outer query"
             raise SqlError("54001", message, location)
-        saved = [(each, set(each.correlated), set(each.inherited)) for each in self.outer_scopes]
+        saved = [(each, set(each.correlated), set(each.inherited), set(each.shared)) for each in self.outer_scopes]
         init_plan_count, subquery_count = len(self.init_plans), self._subquery_count
         yield
         del self.init_plans[init_plan_count:], self.outer_scopes[len(saved) :]
         self._subquery_count = subquery_count
-        for scope, correlated, inherited in saved:
+        for scope, correlated, inherited, shared in saved:
+            for definition in scope.shared.keys() - shared:
+                del scope.shared[definition]
             scope.inherited.intersection_update(inherited)
             for column in scope.correlated.keys() - correlated:
                 del scope.correlated[column]
@@ -168,7 +171,7 @@ class OuterScope:
 
     `correlated` maps the columns that it uses from the directly enclosing query to their parameters. `inherited` holds
     the parameter positions of the columns that it uses from queries further out. `bind` binds an expression in the
-    clause that contains the subquery.
+    clause that contains the subquery. `shared` has its volatile WITH queries that use outer columns.
     """
 
     def __init__(
@@ -179,7 +182,18 @@ class OuterScope:
         self._bind = bind
         self.correlated: dict[Field, Parameter] = {}
         self.inherited: set[int] = set()
+        self.shared: dict[ast.WithQuery, plan.InitPlan] = {}
         context.outer_scopes.append(self)
+
+    def with_shared_queries(self, root: plan.Node) -> plan.Node:
+        """Return the plan of the subquery, in each run of which all uses of a `shared` query have the same rows."""
+        for each in reversed(self.shared.values()):
+            assert isinstance(each.query, plan.Node), "a shared query is not a write"
+            holder = Field(each.name, Type.NULL, False)
+            rows = plan.Apply(plan.Values((), ((),)), each.kind, each.query, (), (), holder, is_lazy=True)
+            joined = plan.Lateral(rows, root, (holder,), (each.position,), outer=False)
+            root = plan.Project(joined, root.fields, tuple(map(replace, root.fields)))
+        return root
 
     def aggregate(self, node: ast.Call) -> Expression:
         """Bind an aggregate in the enclosing query, and return its value inside the subquery. Raises 42803."""
@@ -232,6 +246,7 @@ class FurtherScope(OuterScope):
     def __init__(self, inner: OuterScope, further: OuterScope) -> None:
         self._inner, self._further = inner, further
         self.correlated, self.inherited = inner.correlated, inner.inherited
+        self.shared = further.shared
 
     def resolve(self, column: ast.Column) -> Expression | None:
         """Resolve a column further out, which makes the subquery a correlated one."""

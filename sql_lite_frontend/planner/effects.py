@@ -4,6 +4,8 @@ Each function takes an expression, a plan, or a tuple of those. Views are inline
 it is declared, and a built-in one has each property unless a list here clears it.
 """
 
+from collections.abc import Iterator
+
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import (
@@ -44,6 +46,11 @@ def is_volatile(part: object) -> bool:
 def may_write(part: object) -> bool:
     """Return whether an evaluation can change rows, sequences, locks or settings, and so must happen only on demand."""
     return any(map(_writes, plan.contents(part)))
+
+
+def writing_calls(part: object) -> Iterator[Operation]:
+    """Yield the operations that may write each time that they are evaluated."""
+    return (each for each in plan.operations_in(part) if each.volatile and _writes(each))
 
 
 def has_effect(part: object) -> bool:

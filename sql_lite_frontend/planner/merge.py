@@ -5,9 +5,9 @@ from dataclasses import replace
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.expression.nodes import Constant, Expression, Operation, split_conjuncts
 from argosy.sql.parser import ast
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.check_constraints import plan_checks, refuse_all_rows
 from argosy.sql.planner.columns import old_column_positions, output_fields, plan_row_update
@@ -75,6 +75,9 @@ class MergePlanner:
         condition = (
             Constant(True, Type.BOOLEAN) if clause.condition is None else binder.bind_condition(clause.condition)
         )
+        if effects.has_effect(condition):  # As in WHERE, and unlike in CASE, a NULL spares the later conjuncts.
+            tests = (Operation("is_true", (each,), Type.BOOLEAN, False) for each in split_conjuncts(condition))
+            condition = Operation("and", tuple(tests), Type.BOOLEAN, False)
         if clause.action is None:
             return condition, NO_CHANGE
         write, row = self._plan_action(clause.action, binder)

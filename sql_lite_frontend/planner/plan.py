@@ -369,6 +369,7 @@ class Apply:
     positions: tuple[int, ...]
     result_field: Field
     is_lazy: bool = False  # whether it waits for a `SubqueryRun`
+    guard: Expression | None = None  # Only the source rows for which it is true need the result.
 
     @property
     def fields(self) -> tuple[Field, ...]:
@@ -828,6 +829,8 @@ def row_expressions(node: Unary | Correlated) -> Iterable[Expression | None]:
             return node.keys
         case Window():
             return _window_inputs(node)
+        case Apply():
+            return (*node.arguments, node.guard)
     return node.arguments
 
 
@@ -853,8 +856,8 @@ def contains(node: Root, kind: type[Node]) -> bool:
     return any(isinstance(each, kind) for each in walk(node))
 
 
-def contents(part: object) -> Iterator[object]:
-    """Yield the nodes of a plan, or of any part of one, and its expressions other than fields at all depths."""
+def contents(part: object, within_expressions: bool = True) -> Iterator[object]:
+    """Yield the nodes of a plan, or of any part of one, and its expressions other than fields."""
     stack = [part]
     while stack:
         each = stack.pop()
@@ -862,7 +865,7 @@ def contents(part: object) -> Iterator[object]:
             stack += each
         elif isinstance(each, Operation):
             yield each
-            stack += each.arguments
+            stack += each.arguments if within_expressions else ()
         elif isinstance(each, Parameter | Constant):
             yield each
         elif not isinstance(each, _OPAQUE) and is_dataclass(each):

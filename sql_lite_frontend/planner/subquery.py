@@ -5,8 +5,8 @@ extra parameter. A correlated subquery becomes an `Apply` node below the clause 
 that it uses becomes an extra parameter of its plan. Spans, point reads and limits can therefore treat both like any
 other parameter.
 
-A subquery with an effect must not run in a branch of CASE, COALESCE, AND, OR or MERGE that is not taken. There it is
-lazy: its parameter or field holds the pending run, which a `SubqueryRun` starts when the expression reaches it.
+A subquery that may write is lazy: its parameter or field holds the pending run, which a `SubqueryRun` starts when the
+expression reaches it. docs/internals/effects.md has the exceptions.
 """
 
 from collections.abc import Sequence
@@ -60,6 +60,7 @@ class ClauseBinder:
         self._scope = scope
         self._hook = hook
         self._is_output = is_output  # whether the clause computes values for rows that are already chosen
+        self._is_in_condition = False
         self.binder = Binder(scope, context.param_types, context.param_positions, self._intercept, context.environment)
         self.binder.around_choice = self._around_choice
         self.bind = self.binder.bind
@@ -71,7 +72,9 @@ class ClauseBinder:
     def bind_condition(self, node: ast.Expression) -> Expression:
         """Bind the condition of a clause. Its conjuncts are no branches, because the optimizer chooses their order."""
         self._conjuncts.add(id(node))
+        self._is_in_condition = True
         condition = self.binder.bind_condition(node)
+        self._is_in_condition = False
         if not self._context.calls_routines:
             return condition
         return conjoin(*map(self._evaluated_once, split_conjuncts(condition))) or condition
@@ -179,7 +182,11 @@ class ClauseBinder:
 
     def _plan_subquery(self, node: ast.Subquery, width: int) -> tuple[plan.Node, OuterScope]:
         outer_scope = OuterScope(self._context, self._scope, self.bind)
-        root = self._context.plan_query(self._context, node.query, outer_scope).root
+        with nullcontext() if self._is_in_condition else self._context.branch():  # No row may need this subquery.
+            root = self._context.plan_query(self._context, node.query, outer_scope).root
+        if node.kind == "exists" and self._context.may_write(root):
+            root = _without_select_list(node.query, root)
+        root = outer_scope.with_shared_queries(root)
         if node.kind != "exists" and len(root.fields) != width:
             expected = "one column" if width == 1 else f"{width} columns"
             raise SqlError("42601", f"subquery must return {expected}, not {len(root.fields)}", node.location)
@@ -253,29 +260,47 @@ class ClauseBinder:
             holder = context.new_parameter(value, name)
             context.init_plans.append(plan.InitPlan(name, kind, root, holder.position, is_lazy))
         if not is_lazy:
+            context.has_subquery_in_branch |= context.is_in_branch
             return holder
         context.has_lazy_subquery = True
-        run = WritingSubqueryRun if effects.may_write(root) else SubqueryRun
-        arguments = (context.environment(session=True), holder)
-        function = partial(call_session, "subquery")
-        return run("run", arguments, holder.type, holder.nullable, function, strict=False, declared=holder.declared)
+        writes = effects.may_write(root)
+        return (WritingSubqueryRun if writes else SubqueryRun)(
+            "run",
+            (context.environment(session=True), holder),
+            holder.type,
+            holder.nullable,
+            partial(call_session, "subquery"),
+            volatile=writes and bool(outer_scope.correlated),
+            strict=False,
+            declared=holder.declared,
+        )
 
     def _must_be_reached(self, root: plan.Node, is_correlated: bool) -> bool:
         """Return whether a run of a subquery could be both needless and harmful."""
         context = self._context
-        if not context.is_in_branch:  # There may be no row, but a correlated subquery does not run without one.
-            return self._is_output and not is_correlated and context.may_write(root)
-        if context.may_write(root):
+        if not context.may_write(root):
+            # A stored function may call itself in a subquery, and rely on CASE to end the recursion.
+            return context.is_in_branch and context.calls_routines and effects.runs_statements(root)
+        if context.is_in_branch or (self._is_output and not is_correlated):
             return True
-        # A stored function may call itself in a subquery, and rely on CASE to end the recursion.
-        may_recurse = context.calls_routines and not is_correlated
-        return may_recurse and context.environment().position in plan.parameters_in(root)
+        # A lazy run needs a stack, which mere locks are not worth, and keeps a condition from going to the ranges.
+        return context.uses_session and (is_correlated or not self._is_in_condition)
 
 
 def _chained(source: plan.Node, applies: Sequence[plan.Apply]) -> plan.Node:
     for each in applies:
         source = replace(each, source=source)
     return source
+
+
+def _without_select_list(query: ast.Query, root: plan.Node) -> plan.Node:
+    """Return the rows that EXISTS tests. As in PostgreSQL, it does not evaluate the outputs of a plain SELECT."""
+    if not isinstance(query, ast.Select) or query.having or query.locks or not isinstance(root, plan.Project):
+        return root
+    source = root.source
+    while isinstance(source, plan.Apply):
+        source = source.source
+    return root if isinstance(source, plan.GroupBy | plan.Window | plan.ProjectSet) else source
 
 
 def _is_aggregate(node: ast.Expression) -> TypeGuard[ast.Call]:

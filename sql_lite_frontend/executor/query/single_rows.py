@@ -31,11 +31,16 @@ class SingleRows:
         return rows
 
 
-def input_for(node: plan.Filter | plan.Project | plan.Correlated, source: OperatorFactory) -> OperatorFactory:
+def input_for(
+    node: plan.Filter | plan.Project | plan.ProjectSet | plan.Correlated, source: OperatorFactory
+) -> OperatorFactory:
     """Return `source`, or its single rows if the node has advisory locks, a `TableCall` or a volatile subquery."""
     if isinstance(node, plan.Correlated):
         return (lambda execution: SingleRows(source(execution))) if effects.has_effect(node.query) else source
-    expressions = (node.condition,) if isinstance(node, plan.Filter) else node.expressions
+    if isinstance(node, plan.ProjectSet):
+        expressions = (*node.arguments, *[each.stored for each in node.calls if each.stored])
+    else:
+        expressions = (node.condition,) if isinstance(node, plan.Filter) else node.expressions
     parts = (part for each in expressions if effects.is_volatile(each) for part in nodes.walk(each))
     if any(
         isinstance(each, nodes.Operation) and each.volatile and "advisory" in each.name for each in parts

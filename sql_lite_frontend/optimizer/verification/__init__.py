@@ -2,5 +2,6 @@
 
 fields.py   the fields, types and widths of all nodes, and the entry point
 orders.py   the orders on which nodes rely
+writing_calls.py  the number and the places of the calls that may write
 errors.py   the error for an invalid plan
 """

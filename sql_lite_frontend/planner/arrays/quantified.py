@@ -11,6 +11,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
 from argosy.sql.functions.arrays.elements import equals_any, quantify
+from argosy.sql.planner import effects
 from argosy.sql.planner.arrays.operands import computed_once, element_of, map_elements, to_function
 from argosy.sql.planner.binding.argosy_operations import COMPARISONS
 from argosy.sql.planner.binding.registry import Arguments, form
@@ -56,7 +57,7 @@ def _listed_elements(array: Expression) -> Arguments:
 
 def _membership(value: Expression, array: Expression, site: Site) -> Expression:
     """Bind `= ANY`, which the optimizer turns into spans if `value` is a key column."""
-    if listed := _listed_elements(array):
+    if (listed := _listed_elements(array)) and not effects.may_write(array):  # IN stops at the first match.
         return bind_postgres_call("in", (value, *listed), site)
     element = element_of(array)
     value, converted = map(equality_key, comparable(value, element, site))

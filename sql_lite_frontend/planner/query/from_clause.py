@@ -124,7 +124,9 @@ class FromPlanner:
         if isinstance(item, ast.TableFunction):
             return rules_of(item.call.dialect).plan_table_function(self._context, item, outer_scope)
         if item.lateral:  # For the WITH queries that it reads, it is one level further in, like any other subquery.
-            outer_scope = OuterScope(self._context, QueryScope(outer_scope))
+            own_scope = OuterScope(self._context, QueryScope(outer_scope))
+            query = self._query(replace(item, lateral=False), own_scope)
+            return replace(query, root=own_scope.with_shared_queries(query.root))
         if item.is_cte and outer_scope is not None:
             outer_scope = None if item.levels_up is None else outer_scope.beyond(item.levels_up)
         if item.definition is not None:

@@ -136,7 +136,9 @@ def _format_node(node: plan.Root) -> str:
             return f"limit {'all' if node.limit is None else node.limit}{offset}"
         case plan.Apply():
             arguments = _comma_list(node.arguments) or "value from further outside"
-            return f"{node.result_field}: {node.kind}, for each {arguments}"
+            return f"{node.result_field}: {node.kind}, for each {arguments}" + (
+                f" if {node.guard}" if node.guard else ""
+            )
         case plan.Materialize():
             pairs = [f"{key} = {value}" for key, value in zip(node.keys, node.values, strict=True)]
             return f"keep rows{f' by {_comma_list(pairs)}' if pairs else ''}"

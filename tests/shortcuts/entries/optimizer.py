@@ -86,6 +86,11 @@ SHORTCUTS = (
         "SELECT l_tax FROM lineitem",
     ),
     _rule(
+        "late_subqueries:postpone_subqueries",
+        "A subquery has the same result above a join, a filter or a limit.",
+        "SELECT (SELECT count(*) FROM lineitem WHERE l_orderkey = o_orderkey) FROM orders ORDER BY -o_orderkey LIMIT 1",
+    ),
+    _rule(
         "projection_merge:merge_projections",
         "A renamed field has the values of its original.",
         "SELECT count(*) FROM region JOIN (SELECT o_orderkey AS k FROM orders) o ON k = r_regionkey",

@@ -172,6 +172,13 @@ SHORTCUTS = (
         declining("sql.executor.scan:compile_gate"),
     ),
     Shortcut(
+        "subquery-guards",
+        "Nothing uses the result of a subquery in a branch that is not taken.",
+        "SELECT sum(CASE o_custkey WHEN 1 THEN (SELECT count(*) FROM lineitem WHERE l_orderkey = o_orderkey) END)"
+        " FROM orders",
+        declining("sql.optimizer.subquery_guards:_guard"),
+    ),
+    Shortcut(
         "flattened-lateral",
         "A correlated filter selects the same pairs as a join's condition.",
         "SELECT count(*) FROM orders, LATERAL (SELECT FROM nation WHERE n_nationkey = o_orderkey) n",

@@ -65,3 +65,34 @@ def test_older_cached_results_are_evicted(run, evaluations, monkeypatch):
     monkeypatch.setattr(run.engine.workspace, "memory_limit", memory_limit)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
     assert len(evaluations) == 80
+
+
+NEXT_A = "(SELECT min(v.a) FROM t AS v WHERE v.a > t.a)"
+
+
+@pytest.mark.parametrize(
+    ("query", "result", "runs"),
+    [
+        (f"SELECT sum(CASE WHEN a < 2 THEN {NEXT_A} END) FROM t", 3, 2),
+        (f"SELECT sum(CASE WHEN nullif(a, 5) > 0 THEN 0 ELSE {NEXT_A} END) FROM t", 7, 2),
+        (f"SELECT sum(coalesce(nullif(a, 5), {NEXT_A})) FROM t", 781, 1),
+        (f"SELECT count(*) FROM t WHERE a > 1 OR {NEXT_A} = 1", 39, 2),
+        (f"SELECT count(nullif(a, 5) < 0 AND {NEXT_A} = 0) FROM t", 40, 1),
+        (f"SELECT sum(CASE WHEN a + random() < 1 THEN 0 WHEN 2 / a = 2 THEN {NEXT_A} END) FROM t WHERE a < 2", 2, 2),
+        (f"SELECT {NEXT_A} FROM t ORDER BY -b, a LIMIT 1 OFFSET 1", 8, 1),
+        (f"SELECT n FROM (SELECT a * 2 AS d, {NEXT_A} AS n FROM t) AS s WHERE d = 8", 5, 1),
+        (f"SELECT sum(n) FROM (SELECT a + 1 AS d, {NEXT_A} AS n FROM t) AS s JOIN t AS w ON w.b = s.d", 60, 3),
+        ("SELECT count(*) FROM (SELECT (SELECT max(b) FROM t) FROM t) AS s", 40, 0),
+    ],
+)
+def test_subquery_runs_only_for_the_rows_and_branches_that_need_it(run, evaluations, query, result, runs):
+    assert run(query) == [(result,)]
+    assert len(evaluations) == runs
+
+
+def test_a_parameter_keeps_an_uncorrelated_subquery_from_reading(run, evaluations):
+    query = "SELECT CASE WHEN ? = 1 THEN (SELECT sum(b) FROM t) ELSE 0 END"
+    for value, result in ((1, 60), (2, 0)):
+        assert run(query, (value,)) == [(result,)]
+        (summary,) = run(f"EXPLAIN ANALYZE {query}", (value,))[-1]
+        assert (" 0 keys read" in summary) is (result == 0)

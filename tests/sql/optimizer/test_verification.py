@@ -127,3 +127,16 @@ def test_work_is_linear_in_the_depth_and_in_the_width():
 
     assert work(80, 10) < 8.5 * work(10, 10)
     assert work(10, 80) < 8.5 * work(10, 10)
+
+
+@pytest.mark.parametrize(
+    ("change", "problem"),
+    [
+        (lambda node: node.source, "appears 0 times instead of 1"),
+        (lambda node: replace(node, source=node), "appears 2 times instead of 1"),
+        (lambda node: replace(node.source, condition=node.condition), "Scan would call set_config"),
+    ],
+)
+def test_a_call_that_writes_is_neither_dropped_nor_copied_nor_moved(table, monkeypatch, change, problem):
+    damage(monkeypatch, plan.Filter, change)
+    assert problem in refusal(table, "SELECT k FROM t WHERE set_config('application_name', b, true) = 'a'")

@@ -15,6 +15,7 @@ schemas.py      schemas, search paths and temporary tables
 comparison.py   the answers of both servers, and the documented differences between them
 dumps.py        a round trip through pg_dump, with a command line of its own
 histories/      write histories that combine all features, with a command line of its own
-locks/          the same for concurrent connections, with a command line of its own
+effects/        calls that write or fail, in every position of a statement, with a command line of its own
+locks/          histories of concurrent connections, with a command line of its own
 restarts/       the generated statements with and without forced restarts, with a command line of its own
 """

@@ -104,6 +104,8 @@ test-postgres: $(WITH)-test
 		$(if $(DURATION),--seconds $(DURATION))
 	$(BIN)/python -m tests.postgres_differential.histories $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))
+	$(BIN)/python -m tests.postgres_differential.effects $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
+		$(if $(DURATION),--seconds $(DURATION))
 	$(BIN)/python -m tests.postgres_differential.locks $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))
 

@@ -64,6 +64,7 @@ def _request_cluster(data: Path, timeout: float) -> StoredIdentity:
         raise click.ClickException(f"cannot write to {data}: {error.strerror}; run this as the node's user") from error
     finally:
         reason = request.withdraw()
+    stored_identity(data)  # This raises a lasting error, such as the format of a cluster that a later release created.
     advice = f"check that `argosy start --data {data} --join ...` is running"
     if reason:
         advice = f"{escape_control_chars(reason)}. Every node in --join must be running, and belong to no cluster"

@@ -4,6 +4,8 @@ import os
 import shutil
 import subprocess
 import sys
+from itertools import chain, repeat
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
@@ -95,3 +97,13 @@ def test_init_without_a_node_creates_nothing(nodes):
     result = nodes.init(0, "--timeout=0.1")
     assert result.exit_code == 1 and "--join ...` is running" in result.output
     assert not list(nodes.directory.iterdir())
+
+
+def test_init_reports_a_directory_that_has_become_unreadable(tmp_path, monkeypatch):
+    """A node of a later release raises the format when it creates the cluster."""
+    answers = chain([None], repeat(argosy.DirectoryError("the directory has format version 99")))
+    monkeypatch.setattr("argosy.cli.init.stored_identity", Mock(side_effect=answers))
+    result = CliRunner().invoke(main, ["init", f"--data={tmp_path}", "--timeout=0.1"])
+    assert result.exit_code == 1
+    assert "format version 99" in result.output
+    assert "no cluster was created" not in result.output

@@ -17,12 +17,13 @@ import click
 
 from argosy.testing.checkers.history import Violation
 from tests.chaos import history
-from tests.chaos.cluster import ZONES, Cluster, RunFailed
+from tests.chaos.cluster import ZONES, Cluster
 from tests.chaos.disks import create_disks
 from tests.chaos.faults import DISK_FAULTS, FAULTS, NETWORK_FAULTS, ZONE_FAULTS, Injection
 from tests.chaos.network import Network
 from tests.chaos.outage import Outage, longest_outage
 from tests.chaos.system import Unsupported
+from tests.production.monitor import RunFailed
 
 BASELINE = "no fault"
 BASELINE_SECONDS = 3.0
@@ -130,6 +131,7 @@ def run(cluster: Cluster, kinds: list[str], outages: dict[str, list[Outage]], op
     for slot in list(cluster.clients):
         cluster.kill_client(slot)
     cluster.read_everything()
+    cluster.wait_for_scrapes()
 
 
 def report(kinds: list[str], outages: dict[str, list[Outage]]) -> None:
@@ -183,7 +185,8 @@ def main(faults: list[str], output: Path | None, **options: int) -> None:
     write to some range, or no transaction over some pair of ranges. Clients with an even number read from the nearest
     replica. Network faults and power cuts need root on Linux, and are skipped elsewhere.
 
-    The exit status is 1 after a violation, if a process ended by itself, or if the cluster did not recover.
+    The exit status is 1 after a violation, an internal error or a failed scrape, if a process ended by itself, or if
+    the cluster did not recover.
     """
     for number in STOP_SIGNALS:
         signal.signal(number, signal.default_int_handler)

@@ -72,7 +72,7 @@ class Caller:
         self._begin = 0.0
         self._effects: dict = {}
 
-    async def repeat(self, operation: Callable[["Caller"], Awaitable[None]]) -> None:
+    async def repeat(self, operation: Callable[["Caller"], Awaitable[None]], pause_seconds: float) -> None:
         while True:
             self._sequence += 1
             self._begin, self._effects = time.monotonic(), {}
@@ -84,7 +84,7 @@ class Caller:
                 self._record("unknown")
             else:
                 self._record("ok")
-            await trio.sleep(PAUSE_SECONDS * self._random.uniform(0.5, 1.5))
+            await trio.sleep(pause_seconds * self._random.uniform(0.5, 1.5))
 
     def _record(self, outcome: str) -> None:
         now = time.monotonic()
@@ -158,17 +158,26 @@ def probes(range_count: int, slot: int) -> dict[str, Callable[[Caller], Awaitabl
     return found
 
 
-async def main(addresses: str, path: str, range_count: int, slot: int, process: int, seed: int) -> None:
+async def main(
+    addresses: str,
+    tls_dir: str,
+    path: str,
+    range_count: int,
+    slot: int,
+    process: int,
+    seed: int,
+    pause_seconds: float = PAUSE_SECONDS,
+) -> None:
     ranges = range(1, range_count + 1)
     operations = list(probes(range_count, slot).items())
     for contended in (Caller.use_shared_register, Caller.use_shared_lists):
         operations += [("", partial(contended, ranges=ranges))] * CONTENDED_CALLERS
     with open(path, "ab", buffering=0) as history:  # noqa: ASYNC230  (a record must be written before its request)
         reads = "leader" if slot % 2 else "nearest"
-        async with argosy.connect(addresses, reads=reads) as db, trio.open_nursery() as nursery:
+        async with argosy.connect(addresses, tls_dir=tls_dir, reads=reads) as db, trio.open_nursery() as nursery:
             for number, (probe, operation) in enumerate(operations, process * CALLERS_MAX):
-                nursery.start_soon(Caller(db, history, number, probe, seed).repeat, operation)
+                nursery.start_soon(Caller(db, history, number, probe, seed).repeat, operation, pause_seconds)
 
 
 if __name__ == "__main__":
-    trio.run(main, *sys.argv[1:3], *map(int, sys.argv[3:]))
+    trio.run(main, *sys.argv[1:4], *map(int, sys.argv[4:]))

@@ -1,5 +1,6 @@
 """The node and client processes of a run, and the history that the clients have written so far."""
 
+import signal
 import subprocess
 import sys
 import time
@@ -9,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import argosy
-from argosy.bench.harness.processes import free_ports
 from argosy.cli.support.admin_client import list_ranges
 from argosy.node.base.child_process import child_environment
 from argosy.node.base.config import PD_GROUP_ID
@@ -20,21 +20,19 @@ from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus,
 from argosy.ranges.placement.protocol.config import SCHEDULE_INTERVAL_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetLeaderPreferences, SetSettings
 from argosy.runtime import remote
-from tests.chaos import client, system
+from tests.chaos import client
 from tests.chaos.disks import Disk
 from tests.chaos.history import HistoryReader, Record
-from tests.chaos.network import CLIENTS, PORT, Network, host_address
+from tests.chaos.network import CLIENTS, Network, host_address
 from tests.chaos.outage import Probe, stalled
+from tests.production.checklist import ADMIN, APPLICATION, Checklist
+from tests.production.monitor import Monitor, RunFailed, require_running
+from tests.production.processes import start_service
 
 WAIT_SECONDS = 90.0  # for any condition that a cluster without faults must reach
 POLL_SECONDS = 0.1
-LOG_LINES = 15
 RULES = ClusterSettings(split_bytes=0, merge_bytes=0)  # The ranges stay as the run creates them.
 ZONES = "aabbcc"  # the zone of each node in a run with zones
-
-
-class RunFailed(Exception):
-    """A process ended by itself, or the cluster did not recover."""
 
 
 class ClientProcess:
@@ -46,7 +44,7 @@ class ClientProcess:
 
 
 class Cluster:
-    """Nodes 1 to n and ranges r1 to rn. Before each fault, node k leads range rk.
+    """Nodes 1 to n, which follow the checklist, and ranges r1 to rn. Before each fault, node k leads range rk.
 
     Six nodes are in `ZONES` and keep three replicas. Otherwise every node has a replica of every range.
     """
@@ -66,33 +64,43 @@ class Cluster:
         self._seed = seed
         self._clients_started = 0
         self._running: dict[subprocess.Popen, Path] = {}  # each process that must not end, with its log
-        if network is None:
-            self._addresses = [f"127.0.0.1:{port}" for port in free_ports(size)]
-        else:
-            self._addresses = [f"{host_address(node)}:{PORT}" for node in self.nodes]
+        self._checklist = Checklist(folder, [host_address(node) if network else "127.0.0.1" for node in self.nodes])
+        self._monitor = Monitor(self._checklist)
+        self._addresses = [each.listen for each in self._checklist.addresses.values()]
 
     # -- processes ---------------------------------------------------------------------------------------------------
 
     def _spawn(self, host: int, name: str, *arguments: object) -> subprocess.Popen:
         path = self.logs / f"{name}.log"
-        with path.open("ab") as log, self.network.inside(host) if self.network else nullcontext():
-            process = subprocess.Popen(
-                [sys.executable, "-m", *map(str, arguments)],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                env=child_environment(),
-                start_new_session=True,
-                preexec_fn=system.die_with_parent,
-            )
+        command = [sys.executable, "-m", *map(str, arguments)]
+        with self.network.inside(host) if self.network else nullcontext():
+            process = start_service(command, child_environment(), path, self._folder)
             self._running[process] = path
         return process
 
-    def start_node(self, node: int, *options: str) -> None:
+    def start_node(self, node: int) -> None:
         data = (self.disks[node].path if self.disks else self._folder) / f"node{node}"
-        listen = ("--listen", self._addresses[node - 1], *(["--insecure"] if self.network else []))
-        options += ("--label", f"zone={self.zones[node]}") if self.zones else ()
-        self.processes[node] = self._spawn(node, f"node{node}", "argosy", "start", "--data", data, *listen, *options)
+        options = self._checklist.node_options(node, join=self._addresses if self.processes else ())
+        if self.zones:
+            options.append(f"--label=zone={self.zones[node]}")
+        self.processes[node] = self._spawn(node, f"node{node}", "argosy", "start", "--data", data, *options)
+        self._watch(node)
+
+    def _watch(self, node: int) -> None:
+        self._monitor.watch(node, self.processes[node], self._running[self.processes[node]])
+
+    def pause_node(self, node: int) -> None:
+        self._monitor.release(node)
+        self.processes[node].send_signal(signal.SIGSTOP)
+
+    def resume_node(self, node: int) -> None:
+        self.processes[node].send_signal(signal.SIGCONT)
+        self._watch(node)
+
+    def kill_nodes(self, *nodes: int) -> None:
+        for node in self._monitor.scrapers.keys() & nodes:
+            self._monitor.release(node)
+        self._kill(*(self.processes[node] for node in nodes))
 
     def start_client(self, slot: int) -> None:
         self._clients_started += 1
@@ -101,10 +109,11 @@ class Cluster:
         history.touch()
         first = (slot - 1) % len(self.nodes)  # Clients differ in the node that they reach first.
         addresses = ",".join(self._addresses[first:] + self._addresses[:first])
-        arguments = (addresses, history, len(self.nodes), slot, self._clients_started, self._seed)
+        tls_dir = self._checklist.tls_dir(APPLICATION)
+        arguments = (addresses, tls_dir, history, len(self.nodes), slot, self._clients_started, self._seed)
         self.clients[slot] = ClientProcess(slot, self._spawn(CLIENTS, name, client.__name__, *arguments), history)
 
-    def kill(self, *processes: subprocess.Popen) -> None:
+    def _kill(self, *processes: subprocess.Popen) -> None:
         for process in processes:
             process.kill()
         for process in processes:
@@ -113,24 +122,24 @@ class Cluster:
 
     def kill_client(self, slot: int) -> None:
         victim, now = self.clients.pop(slot), time.monotonic()
-        self.kill(victim.process)
+        self._kill(victim.process)
         self._read_history(victim)
         for probe in victim.probes.values():
             probe.stopped = now
 
     def close(self) -> None:
-        self.kill(*self._running)
+        self._monitor.close()
+        self._kill(*self._running)
 
     # -- waiting -----------------------------------------------------------------------------------------------------
 
     def poll(self) -> None:
-        """Read new history records. Raises `RunFailed` if a process has ended by itself."""
+        """Read new history records. Raises `RunFailed` if a process has ended, or the monitor has found a problem."""
         for each in self.clients.values():
             self._read_history(each)
         for process, log in self._running.items():
-            if process.poll() is not None:
-                tail = "\n".join(log.read_text(errors="replace").splitlines()[-LOG_LINES:])
-                raise RunFailed(f"{log.stem} exited with status {process.returncode}:\n{tail}")
+            require_running(process, log)
+        self._monitor.check()
 
     def _read_history(self, source: ClientProcess) -> None:
         for record in source.reader.read():
@@ -173,6 +182,10 @@ class Cluster:
 
         self._wait(obstacle)
 
+    def wait_for_scrapes(self) -> None:
+        since = time.monotonic()
+        self._wait(lambda: "" if self._monitor.has_scraped_all(since) else "a node or a gateway answers no scrape")
+
     def wait_until_healthy(self) -> None:
         def obstacle() -> str:
             status = self._ask(GetClusterStatus())
@@ -184,24 +197,27 @@ class Cluster:
             )
             return "" if ready and not status.suspect_nodes else f"the cluster is not healthy: {status}"
 
+        self.wait_for_scrapes()
         self._wait(obstacle)
 
     # -- administration ----------------------------------------------------------------------------------------------
 
     def _ask(self, message: Any) -> Any:
-        with remote.admin_client(",".join(self._addresses[node - 1] for node in self.processes)) as control:
+        addresses = ",".join(self._addresses[node - 1] for node in self.processes)
+        with remote.admin_client(addresses, self._checklist.tls_dir(ADMIN)) as control:
             return control(message)
 
     def form(self) -> None:
         """Start the nodes one by one, so that node ids match their numbers here, and create the ranges."""
         for node in self.nodes:
-            self.start_node(node, *(["--join", self._addresses[0]] if node > 1 else []))
+            self.start_node(node)
             self._wait(
                 lambda node=node: "" if self._ask(GetClusterStatus()).nodes == node else f"node {node} is missing"
             )
             if node == 1:
                 self._ask(SetSettings(RULES.replace(replicas=3 if self.zones else len(self.nodes))))
         self.wait_until_healthy()
+        self._checklist.secure()
         self._wait(self._split)
 
     def _ranges(self) -> dict[int, Any]:
@@ -248,7 +264,7 @@ class Cluster:
         """Add a final read of every key to the history, so that the checkers notice a lost write."""
 
         def obstacle() -> str:
-            with argosy.connect(",".join(self._addresses)) as db:
+            with argosy.connect(",".join(self._addresses), tls_dir=self._checklist.tls_dir(APPLICATION)) as db:
                 begin = time.monotonic()
                 with db.transaction() as tx:
                     rows = {key.decode(): value for key, value in tx.scan()}

@@ -1,6 +1,5 @@
 """The kinds of faults. Each one injects itself, lasts for a given time, and is repaired before it returns."""
 
-import signal
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
@@ -44,16 +43,16 @@ class Injection:
 
 def kill(at: Injection) -> None:
     at.announce(f"node {at.victim} gets SIGKILL")
-    at.cluster.kill(at.cluster.processes[at.victim])
+    at.cluster.kill_nodes(at.victim)
     at.cluster.run_for(at.seconds)
     at.cluster.start_node(at.victim)
 
 
 def pause(at: Injection) -> None:
     at.announce(f"node {at.victim} gets SIGSTOP")
-    at.cluster.processes[at.victim].send_signal(signal.SIGSTOP)
+    at.cluster.pause_node(at.victim)
     at.cluster.run_for(at.seconds)
-    at.cluster.processes[at.victim].send_signal(signal.SIGCONT)
+    at.cluster.resume_node(at.victim)
 
 
 def kill_client(at: Injection) -> None:
@@ -126,10 +125,10 @@ def _cut_power(cluster: Cluster, nodes: list[int], seconds: float) -> None:
     if cluster.network:
         cluster.network.drop([(node, host) for node in nodes for host in (CLIENTS, *cluster.nodes)])
     for node in nodes:
-        cluster.processes[node].send_signal(signal.SIGSTOP)
+        cluster.pause_node(node)
     for node in nodes:
         cluster.disks[node].cut_power()
-    cluster.kill(*(cluster.processes[node] for node in nodes))
+    cluster.kill_nodes(*nodes)
     cluster.run_for(seconds)
     for node in nodes:
         cluster.disks[node].restore_power()
@@ -141,7 +140,7 @@ def _cut_power(cluster: Cluster, nodes: list[int], seconds: float) -> None:
 
 def kill_zone(at: Injection) -> None:
     at.announce(f"nodes {at.zone_nodes} get SIGKILL")
-    at.cluster.kill(*(at.cluster.processes[node] for node in at.zone_nodes))
+    at.cluster.kill_nodes(*at.zone_nodes)
     _require_service(at)
     for node in at.zone_nodes:
         at.cluster.start_node(node)

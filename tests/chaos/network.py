@@ -13,7 +13,6 @@ from pathlib import Path
 from tests.chaos import system
 
 CLIENTS = 0  # the host number of the clients; nodes are numbered from 1
-PORT = 4480
 
 Link = tuple[int, int]  # the source host and the destination host of packets
 

@@ -3,13 +3,11 @@
 import ctypes
 import os
 import shutil
-import signal
 import subprocess
 import sys
 
 CLONE_NEWNS = 0x0002_0000
 CLONE_NEWNET = 0x4000_0000
-PR_SET_PDEATHSIG = 1
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -44,12 +42,6 @@ def unshare(flags: int) -> None:
 def enter_network(namespace: int) -> None:
     """Move this thread into the network namespace that the descriptor refers to."""
     _check(_libc.setns(namespace, CLONE_NEWNET), "setns")
-
-
-def die_with_parent() -> None:
-    """Have the kernel kill this process when its parent ends, even if the parent had no chance to clean up."""
-    if sys.platform == "linux":
-        _libc.prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
 
 
 def _check(result: int, name: str) -> None:

@@ -108,7 +108,7 @@ class Owner:
             sql.execute(f"CREATE TABLE {table.name} ({COLUMNS})")
             sql.execute(insert)
             sql.commit()
-            with argosy.connect(self._cluster.address()) as db:
+            with argosy.connect(self._cluster.address(), tls_dir=self._cluster.tls_dir) as db:
                 next_id = int.from_bytes(db.runner.run(db._core.with_keyspace(SQL_SPACE).get(NEXT_ID_KEY)))
             for index in table.indexes:
                 next_id += self._rng.randint(1, 6)

@@ -1,17 +1,15 @@
 """Nodes with a short retention, the commands of their operator, and the transactions of their clients."""
 
 import re
-import subprocess
-import sys
 import time
+from dataclasses import replace
 
 import psycopg
 
 import argosy
-from argosy.bench.harness.cluster import wait_for
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE
-from tests.live.postgres.cluster import DefaultsCluster
+from tests.production.cluster import THIS_TREE, ProductionCluster
 from tests.shortcuts.selection import Selection, take_failures
 
 RETENTION_SECONDS = 2
@@ -20,43 +18,37 @@ RETRIED_STATES = ("40001", "40P01", "72000")
 WAIT_SECONDS_MAX = 300
 
 
-class SystemCluster(DefaultsCluster):
-    def _spawn(self, slot, extra_args):
-        return super()._spawn(slot, [*extra_args, f"--retention-seconds={RETENTION_SECONDS}", "--log-json"])
+class SystemCluster(ProductionCluster):
+    wait_seconds_max = WAIT_SECONDS_MAX
 
-    def audit_caches(self):
-        """Audit the caches of the nodes that start from now on. `check_logs` reports the failures."""
-        self._environment = Selection(audit=True).environment(self.directory / "audit")
+    def __init__(self, size, has_schedule):
+        # Garbage collection stays behind the last scheduled backup, so the schedule is as short as the retention.
+        backup_seconds = RETENTION_SECONDS if has_schedule else None
+        super().__init__(size, retention_seconds=RETENTION_SECONDS, backup_seconds=backup_seconds)
 
-    def command(self, *arguments):
-        """Run a command of the command line on this cluster."""
-        run_command(*arguments, f"--connect={self.address()}")
+    def start_with_audit(self):
+        """Start nodes that audit their caches. `check_logs` reports the failures."""
+        self.start(replace(THIS_TREE, environment=Selection(audit=True).environment(self.directory / "audit")))
 
     def wait_for_collection(self):
         """Wait until the safe point has passed the present, which takes at least one retention period."""
-        with argosy.connect(self.address()) as db:
+        with argosy.connect(self.address(), tls_dir=self.tls_dir) as db:
             present = db.put("clock", "")
 
         def has_passed():
             status = self.request(GetClusterStatus())
             return status is not None and status.safe_point > present
 
-        wait_for("the safe point to advance", has_passed, WAIT_SECONDS_MAX, pause=0.2)
+        self.wait("the safe point to advance", has_passed)
 
     def check_logs(self):
         """Fail if a node has exited or logged an error, such as a refused deletion."""
-        assert self.live_addresses() == self.addresses, "a node has exited"
+        self.wait_for_scrapes()
         failures = take_failures(self.directory / "audit")
         assert not failures, failures
-        for log in self.directory.glob("*.log"):
+        for log in self.logs.glob("*.log"):
             errors = re.findall(r'^.*(?:"level": "error"|Traceback).*', log.read_text(), re.MULTILINE)
             assert not errors, f"{log.name}: {errors[0]}"
-
-
-def run_command(*arguments):
-    command = [sys.executable, "-m", "argosy", *map(str, arguments)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_SECONDS_MAX)
-    assert done.returncode == 0, f"argosy {arguments} failed: {done.stdout}{done.stderr}"
 
 
 def commit(sql, level, body):

@@ -11,7 +11,7 @@ from random import Random
 from tests.live.postgres.server import running_server
 from tests.system import accounts
 from tests.system.cases import CASES, Owner
-from tests.system.cluster import SystemCluster, commit, run_command
+from tests.system.cluster import SystemCluster, commit
 from tests.system.ledger import Ledger
 
 OWNERS = 3
@@ -49,7 +49,7 @@ class SystemRun:
         shutil.rmtree(self._directory)
 
     def _connect(self, rng):
-        return self._cluster.connect(rng.choice(list(self._cluster.ports)))
+        return self._cluster.connect(rng.choice(self._cluster.slots))
 
     def _new_rng(self):
         return Random(self._rng.random())
@@ -99,10 +99,10 @@ class SystemRun:
         self.ledger.read(sql, self._new_rng())
 
     def _compare_backup(self):
-        run_command("restore", self._backups, "--data", self._directory / "data")
+        self._cluster.execute("restore", self._backups, "--data", self._directory / "data")
         with running_server(self._directory) as restored, restored.connect() as sql:
             self._compare(sql)
-            run_command("check", "--sql", f"--connect={restored.address}")
+            self._cluster.execute("check", "--sql", f"--connect={restored.address}")
 
     def _drop_most_tables(self):
         self._tables.sort()
@@ -112,16 +112,17 @@ class SystemRun:
                 sql.execute(f"DROP TABLE {self._tables.pop().name}")
 
 
-def run_system(seed, seconds, nodes, cases=CASES, audit=False):
+def run_system(seed, seconds, nodes, cases=CASES, audit=False, has_schedule=True):
     """Run each case once, and then further rounds until `seconds` have passed. Raises the first failure."""
     rng = Random(seed)
     began_at = time.monotonic()
     pending = []
     done = 0
-    with SystemCluster() as cluster:
+    with SystemCluster(nodes, has_schedule) as cluster:
         if audit:
-            cluster.audit_caches()
-        cluster.start(nodes)
+            cluster.start_with_audit()
+        else:
+            cluster.start()
         run = SystemRun(cluster, seed)
         while done < len(cases) or time.monotonic() - began_at < seconds:
             pending = pending or rng.sample(cases, len(cases))

@@ -8,4 +8,5 @@ from tests.system.run import run_system
 
 @pytest.mark.long
 def test_acknowledged_writes_survive_collection_and_a_restore():
-    run_system(seed=1, seconds=0, nodes=1, cases=[case for case in CASES if case.size == ABOVE_ONE_PAGE])
+    cases = [case for case in CASES if case.size == ABOVE_ONE_PAGE]
+    run_system(seed=1, seconds=0, nodes=1, cases=cases, has_schedule=False)

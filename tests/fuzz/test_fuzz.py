@@ -10,7 +10,7 @@ from random import Random
 import pytest
 from click.testing import CliRunner
 
-from tests.fuzz import runner
+from tests.fuzz import requests, runner
 from tests.fuzz.__main__ import main
 from tests.fuzz.targets import TARGETS
 
@@ -26,6 +26,13 @@ def test_target_passes_with_fixed_seeds(name: str) -> None:
     multiprocessing.set_forkserver_preload(["tests.fuzz.targets"])  # The import takes longer than most runs.
     result = runner.run(TARGETS[name], seed=0, cases=cases, start_method="forkserver")
     assert result == runner.Result(cases, ""), f"python -m tests.fuzz --target {name} --seed {result.passed} --cases 1"
+
+
+@pytest.mark.long
+def test_random_requests_are_evaluated_and_harm_no_node() -> None:
+    replies = requests.run(seed=0, cases=1_000)
+    assert replies["NoneType"] < replies.total() / 2, "most requests get no reply"
+    assert len(replies) >= 30, f"most requests are refused before they are evaluated: {replies}"
 
 
 def crashes(rng: Random, scratch: Path) -> None:

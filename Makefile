@@ -10,7 +10,7 @@ WITH := $(VENV)/.with
 PYTEST := -m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p hypothesispytest -p argosy.plugin
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo docs test test-all test-extended test-store test-sql test-gateways test-long test-system stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-restarts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
+.PHONY: help demo docs test test-all test-extended test-store test-sql test-gateways test-long test-system test-upgrade stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-restarts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
 .DEFAULT_GOAL := help
 
 help:
@@ -24,8 +24,9 @@ help:
 	@echo "make docs           Build the manual as a searchable site in build/site. Broken links fail the build."
 	@echo "make stress         Check answers, time and memory at a million rows and 100 connections (about an hour)."
 	@echo "make test-system    Check loads, schema changes and restores on real nodes against a model. Options: SEED=, DURATION=300."
+	@echo "make test-upgrade   Upgrade real clusters from the last release under load, with rollbacks. Options: FROM=commit, ORDER=."
 	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
-	@echo "make fuzz           Feed damaged input to the decoders for 2 minutes. SEED= repeats a run."
+	@echo "make fuzz           Feed damaged input to the decoders, and random requests to real nodes (3 minutes). SEED= repeats a run."
 	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
 	@echo "make chaos FAULTS=etcd  Check histories through the etcd gateways under kills. Options: SEED=, KILLS=20."
 	@echo "make mutants        Check that the simulator finds injected bugs (about 45 minutes; PART=raft for less)."
@@ -39,7 +40,7 @@ help:
 	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (18 minutes). Options: SEED=, COUNT=, DURATION=."
 	@echo "make test-restarts  Restart random SQL statements at each of their waits, and compare the results (6 minutes). Option: SEED=."
 	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
-	@echo "make release-check  Run all long checks, or resume them, and print one table (2.5 hours). Options: ONLY=soak, FULL=1."
+	@echo "make release-check  Run all long checks, or resume them, and print one table (about 3 hours). Options: ONLY=soak, FULL=1."
 	@echo "make release-figures  Take all measurements of the manual, or resume them (about 3 hours)."
 	@echo "make lock           Update the locked versions after a change to pyproject.toml. UPGRADE=1 takes the newest."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
@@ -128,12 +129,17 @@ test-apps: $(WITH)-test
 test-system: $(WITH)-test
 	$(BIN)/python -m tests.system $(if $(SEED),--seed $(SEED)) $(if $(DURATION),--seconds $(DURATION))
 
+# This needs psql and the git history. The first run installs the earlier release into $(VENV)/releases.
+test-upgrade: $(WITH)-test
+	$(BIN)/python -m tests.upgrade $(if $(FROM),--from '$(FROM)') $(if $(ORDER),--order '$(ORDER)')
+
 MINUTES ?= 10
 soak: $(WITH)-test
 	$(BIN)/python -m tests.simulator.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
 
 fuzz: $(WITH)-test
 	$(BIN)/python -m tests.fuzz $(if $(SEED),--seed $(SEED))
+	$(BIN)/python -m tests.fuzz.requests $(if $(SEED),--seed $(SEED))
 
 chaos: $(WITH)-test
 ifeq ($(FAULTS),etcd)

@@ -9,8 +9,8 @@ DEBIAN_PYTHON = "/usr/bin/python3"
 # conda-forge's build is portable, and so lacks some system calls.
 CREATE_CONDA = 'micromamba create --yes --prefix "$OUTPUT/conda" --channel conda-forge python=3.14'
 CONDA_PYTHON = '"$OUTPUT/conda/bin/python"'
-LAST_RELEASE = "6ada34d7"
-CHECK_MINUTES_MAX = 150
+LAST_RELEASE = "a899dc0d"
+CHECK_MINUTES_MAX = 165
 BUILDS = {"plain": "ARGOSY_BENCH_PLAIN=1 python -m argosy.bench", "compiled": "python -m argosy.bench"}
 # Tests and faults are skipped without these.
 PROGRAMS = ("chromium", "etcd", "etcdctl", "h2load", "ip", "nft", "npm", "pgbench", "promtool", "psql", "sysbench")
@@ -63,7 +63,7 @@ def checks(is_full: bool = False) -> list[Step]:
         Step("test-debian", f'make test PYTHON={DEBIAN_PYTHON} VENV="$OUTPUT/venv"', planned_minutes=4),
         Step("test-conda", f'{CREATE_CONDA} && make test PYTHON={CONDA_PYTHON} VENV="$OUTPUT/venv"', planned_minutes=4),
         make("test-sqlalchemy", 1),
-        make("fuzz", 2),
+        make("fuzz", 3),
         make("test-postgres", 8),
         make("chaos", 7),
         Step("chaos-etcd", "make chaos FAULTS=etcd", planned_minutes=2),
@@ -73,6 +73,8 @@ def checks(is_full: bool = False) -> list[Step]:
         make("test-compiled", 10),
         Step("test-apps", "make test-apps", omission="^SKIPPED .*", planned_minutes=10),
         make("test-system", 7),
+        Step("system-unscheduled", "python -m tests.system --no-schedule --seconds 0", planned_minutes=6),
+        make("test-upgrade", 6),
         # At four times the small size, a quadratic cost exceeds the threefold allowance over a linear one.
         sized("stress", "python -m tests.stress", "--rows 400000", 8),
         # The load is a large transaction, and its distinct values outgrow the memory of an operator at that budget.

@@ -1,9 +1,10 @@
-"""Call stacks on which a compiled expression can wait for a stored function.
+"""Call stacks on which a compiled expression can wait for the cluster.
 
-A coroutine can wait only in its own generators, and an expression is a plain function. A statement that calls stored
-functions therefore runs on a stack of its own, which is suspended as a whole. Only one of the two sides runs at a time.
+A coroutine can wait only in its own generators, and an expression is a plain function. A statement whose
+expressions may wait therefore runs on a stack of its own, which is suspended as a whole. Only one side runs at a time.
 """
 
+import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from queue import SimpleQueue
@@ -88,6 +89,8 @@ class ThreadStack(Stack):
         return self._next()
 
     def _resume(self, outcome: Outcome) -> Outcome:
+        if sys.is_finalizing():  # The thread can no longer run.
+            return outcome._replace(is_last=True)
         self._inward.put(outcome)
         return self._next()
 

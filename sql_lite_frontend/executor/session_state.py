@@ -3,7 +3,7 @@
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Protocol
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
@@ -11,6 +11,7 @@ from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, TRANSACTION_SETTINGS, Settings, checked_value
+from argosy.sql.base.stacks import Stack
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.undo import Effect, Effects, UndoLog
@@ -60,14 +61,8 @@ class Savepoint(NamedTuple):
 class ConnectionCalls(Protocol):
     """The SQL functions that only a PostgreSQL connection can execute."""
 
-    def call(
-        self, name: str, arguments: tuple[Any, ...], state: "TransactionState", wait: Callable[..., NoReturn]
-    ) -> Any:
-        """Return the result of a function, or NotImplemented. `wait` restarts the statement after a request."""
-
-    def sleep(self) -> Coro[None]:
-        """Sleep for the time that the calls so far have asked for."""
-        ...
+    def call(self, name: str, arguments: tuple[Any, ...], state: "TransactionState", stack: Stack) -> Any:
+        """Return the result of a function, or NotImplemented. It may wait on `stack`."""
 
 
 class OpenResults(Protocol):

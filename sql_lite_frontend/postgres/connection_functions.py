@@ -1,18 +1,13 @@
-"""The SQL functions that use a connection's settings, take its advisory locks, signal other sessions, or sleep.
+"""The SQL functions that use a connection's settings, take its advisory locks, signal other sessions, or sleep."""
 
-A function cannot wait, so it asks for its statement to start again after a request
-(sql_lite_frontend/executor/generation/session_functions.py).
-"""
-
-from collections.abc import Callable
 from datetime import timedelta
-from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, NoReturn
+from typing import TYPE_CHECKING, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.settings import seconds_of
+from argosy.sql.base.stacks import Stack
 from argosy.sql.executor.session_state import Participant
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
@@ -38,8 +33,7 @@ class PostgresCalls(Participant):
 
     1. `_results` holds the outcomes of its operations on locks and of its signals, by function and arguments. These
        cannot be undone, so a later attempt replays them. It reads other rows, and may no longer ask for all of them.
-    2. A sleep only adds to `_owed`, which is slept before the next operation on a lock or at the end of the statement.
-       `_slept` is the part that earlier attempts have done.
+    2. `_owed` is the sum of this attempt's sleeps. An attempt does not repeat the time that was `_slept` before.
     """
 
     def __init__(self, session: "PostgresState") -> None:
@@ -59,7 +53,7 @@ class PostgresCalls(Participant):
         self._replayed = {}
         self._owed = self._slept = 0.0
 
-    def sleep(self) -> Coro[None]:
+    def _sleep(self) -> Coro[None]:
         """Sleep for the time that is owed."""
         if (seconds := min(self._owed, SLEEP_SECONDS_MAX) - self._slept) > 0:
             self.is_sleeping = True
@@ -69,7 +63,7 @@ class PostgresCalls(Participant):
                 self.is_sleeping = False
             self._slept += seconds
 
-    def call(self, name: str, arguments: Row, state: TransactionState, wait: Callable[..., NoReturn]) -> Value:
+    def call(self, name: str, arguments: Row, state: TransactionState, stack: Stack) -> Value:
         """Return the result of a function, or NotImplemented if it is not one of these."""
         self._session.enlist(self)
         match name, arguments:
@@ -82,12 +76,14 @@ class PostgresCalls(Participant):
             case "pg_sleep" | "pg_sleep_for", (time,):
                 state.undo.save(Effect.CALLS, self, "_owed")
                 self._owed += max(0.0, time.total_seconds() if isinstance(time, timedelta) else time)
+                stack.wait(self._sleep())
                 return VOID
         if "advisory" not in name and name not in SIGNALS:
             return NotImplemented
-        results, position = self._results.get((name, arguments), ()), self._replayed.get((name, arguments), 0)
+        results = self._results.setdefault((name, arguments), [])
+        position = self._replayed.get((name, arguments), 0)
         if position == len(results):
-            wait(partial(self._perform, name, arguments, state))
+            stack.wait(self._perform(name, arguments, state))
         state.undo.put(Effect.CALLS, self._replayed, (name, arguments), position + 1)
         value, notices = results[position]
         for notice in notices:
@@ -99,13 +95,12 @@ class PostgresCalls(Participant):
 
     def _perform(self, name: str, arguments: Key, state: TransactionState) -> Coro[None]:
         """Send a signal or use a lock, and keep the outcome for `call`."""
-        yield from self.sleep()
         if "xact" not in name:
             state.undo.note_irreversible()
         notices = self._session.notices
         count = len(notices)
         value = yield from (self._signal if name in SIGNALS else self._use_lock)(name, arguments, state)
-        self._results.setdefault((name, arguments), []).append(_Outcome(value, notices[count:]))
+        self._results[name, arguments].append(_Outcome(value, notices[count:]))
         del notices[count:]
         yield from self._session.locks.clean_up()
 

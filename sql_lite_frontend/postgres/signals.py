@@ -13,7 +13,7 @@ from argosy.txn.activity.client import describe_silence, find_gateways
 from argosy.txn.activity.messages import ResetStatements
 from argosy.txn.protocol.errors import Unavailable
 
-SIGNALS_MAX: Final = 500  # per statement, which starts again after each
+SIGNALS_MAX: Final = 500  # per statement
 
 
 def _cancel(state: TransactionState, process_id: int) -> Coro[bool]:

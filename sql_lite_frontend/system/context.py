@@ -94,12 +94,13 @@ class ShownLock(NamedTuple):
 class SystemContext(ABC):
     """The catalog and the session as one statement sees them.
 
-    The executor implements the methods that read the database. They may interrupt the statement and start it again
-    (sql_lite_frontend/executor/generation/session_functions.py), so their callers must have no side effects.
+    The executor implements the methods that read the database. They may wait, so no `cached_property` calls them:
+    in Python 3.11, that holds one lock for all instances.
     """
 
     def __init__(self, backend: Backend, path: SearchPath) -> None:
         self.backend, self.path = backend, path
+        self._roles: ShownRoles | None = None
         self.statement_tables: dict[Hashable, TableParts] = {}  # those that it has read, by OID and lifetime
 
     @abstractmethod
@@ -158,7 +159,7 @@ class SystemContext(ABC):
     def now(self) -> float:
         """Return the time of the transaction in seconds since the Unix epoch."""
 
-    @cached_property
+    @property
     def objects(self) -> CatalogObjects:
         """The relations and constraints."""
         return self.cache().objects
@@ -168,7 +169,7 @@ class SystemContext(ABC):
         """The OID of the session's database."""
         return DATABASE_OID + self.backend.database_id
 
-    @cached_property
+    @property
     def databases(self) -> dict[str, int]:
         """The OIDs of all databases by name. A session in the default database sees it under the name that it used."""
         default = DEFAULT_NAMES[0] if self.backend.database_id else self.backend.database
@@ -217,7 +218,8 @@ class SystemContext(ABC):
         """Whether the session gets definitions in a form that PostgreSQL can load. pg_dump empties the search path."""
         return not self.setting("search_path").strip('" ')
 
-    @cached_property
+    @property
     def roles(self) -> ShownRoles:
         """The roles, owners and grants."""
-        return ShownRoles(self.backend, self.access())
+        self._roles = self._roles or ShownRoles(self.backend, self.access())
+        return self._roles

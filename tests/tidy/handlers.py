@@ -24,7 +24,7 @@ EXEMPT = {
         session/routines/dependencies:_broken
     """,
     "It raises the error later, or undoes the whole statement.": """
-        executor/generation/session_functions:_run_attempts executor/query/interleaving:_until_read
+        executor/query/interleaving:_until_read
         session/planned:_run_presumed session/statement_runs:run_statement session/transactions/attempts:run
         session/transactions/machine:commit
     """,

@@ -115,7 +115,7 @@ class _StatementGreenlet(greenlet):
 
 
 class GreenletStack(Stack):
-    """The stack of a statement that calls stored functions."""
+    """The stack of a statement whose expressions may wait."""
 
     def _start(self, function: Callable[[], Outcome]) -> Outcome:
         self._greenlet = _StatementGreenlet(partial(copy_context().run, function))  # It needs `try_pause` too.

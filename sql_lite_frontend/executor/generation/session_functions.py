@@ -1,15 +1,12 @@
 """The functions that use a sequence or the session, such as `nextval` and `set_config`.
 
-A compiled expression cannot wait. A function that needs a request raises `_Wait` instead. The statement is then undone,
-the request is made, and the statement starts again. It replays the values that it has drawn, so none is skipped, and it
-draws more each time, so it starts again only a few times. A statement that calls stored functions or has a lazy
-subquery has a stack on which it can wait instead (sql_lite_frontend/base/stacks.py).
+A statement that calls them runs on a stack, on which they wait for their requests (sql_lite_frontend/base/stacks.py).
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, NoReturn, TypeVar, cast
+from typing import TYPE_CHECKING, TypeVar, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SEPARATOR, SqlError
@@ -21,8 +18,8 @@ from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.privileges import is_limited, limited_access
 from argosy.sql.executor.session_state import LAST_COUNTER
 from argosy.sql.executor.stored_code import require_commit
-from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
-from argosy.sql.executor.undo import ON_RESTART, Effect
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.undo import Effect
 from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.stored.defaults import object_name
@@ -35,36 +32,16 @@ if TYPE_CHECKING:
     from argosy.sql.executor.system.context import StatementContext
 
 T = TypeVar("T")
-RESTARTS_MAX = 1_000
-EXACT_CYCLE_VALUES = 256  # A statement that draws more from a sequence with CYCLE may leave a gap.
 SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
-# The calls so far stay in effect if a request fails. The reads always stay, because the snapshot does.
-_AFTER_REQUEST = frozenset((Effect.DRAWN_VALUES, Effect.CALLS))
-_BEFORE_REQUEST = ON_RESTART - _AFTER_REQUEST - {Effect.READS}
-
-
-class _Wait(Exception):
-    """The signal that the statement must start again after `request`."""
-
-    def __init__(self, request: Callable[[], Coro[object]]) -> None:
-        self.request = request
-
-
-def _wait(request: Callable[[], Coro[object]]) -> NoReturn:
-    raise _Wait(request)
 
 
 @dataclass(slots=True)
 class _Drawn:
-    """The values that a statement has drawn from one sequence, of which this attempt has used the first `used`.
-
-    `last_range` holds the consecutive values at their end.
-    """
+    """A sequence of which a statement has `used` some values, and has drawn others `ahead`."""
 
     sequence: Sequence
-    values: list[int] = field(default_factory=list)
     used: int = 0
-    last_range: range = range(0)
+    ahead: range = range(0)
 
 
 class SessionCalls:
@@ -75,89 +52,44 @@ class SessionCalls:
             message = f'query would be affected by row-level security policy for table "{prepared.hidden_table}"'
             raise SqlError("42501", message)  # pg_dump relies on this, so that a dump never lacks rows.
         self._calls_routines = prepared is not None and prepared.calls_routines
-        self._needs_stack = prepared is not None and (prepared.calls_routines or prepared.has_lazy_subquery)
         self._targets = () if prepared is None else prepared.targets
         self._calls = state.session.calls
         self._schema = schema
         self._state = state
+        self._stack = state.stack or state.workspace.new_stack()
         self._path = PUBLIC_PATH
         self._names: dict[str, str] = {}  # the stored names of the sequences, by the texts that name them
         self._descriptors: dict[tuple[object, str], object] = {}
         self._drawn: dict[str, _Drawn] = {}
-        self._moves: list[tuple[Sequence, int, bool]] = []  # this attempt's calls of setval
-        self._moves_done = 0
         self._permitted: set[tuple[str, str]] = set()  # the sequences and privileges that were checked
 
-    def run(self, attempt: Callable[[], Coro[T]]) -> Coro[T]:
-        """Run a statement, starting it again whenever a function has to wait. Raises 54000 if that never ends."""
+    def run(self, body: Callable[[], Coro[T]]) -> Coro[T]:
+        """Run a statement on its stack, which is that of the outer statement if there is one."""
         state = self._state
         self._path = yield from state.search_path(self._schema)
-        outer, stack, work = state.session_functions, state.stack, self._run_attempts(attempt)
         if self._calls_routines:
             require_commit(state)
-        if self._needs_stack and stack is None:
-            state.stack = state.workspace.new_stack()
-            work = state.stack.run(work)
-        state.session_functions = self._call if state.stack is None else self._call_waiting
+        outer_functions, outer_stack = state.session_functions, state.stack
+        state.session_functions, state.stack = self._call, self._stack
         try:
-            return (yield from work)
+            return (yield from body() if outer_stack else self._stack.run(body()))
         finally:
-            state.session_functions, state.stack = outer, stack
+            state.session_functions, state.stack = outer_functions, outer_stack
             for each in self._drawn.values():
                 self._put_back(each)
 
-    def _run_attempts(self, attempt: Callable[[], Coro[T]]) -> Coro[T]:
-        undo = self._state.undo
-        for _ in range(RESTARTS_MAX):
-            self._moves = []
-            for each in self._drawn.values():
-                each.used = 0
-            position = undo.open(Checkpoint().attach(self._state))
-            try:
-                try:
-                    result = yield from attempt()
-                    break
-                except _Wait as wait:
-                    undo.return_to(position, _BEFORE_REQUEST)
-                    request = wait.request()
-                except SqlError as error:
-                    if len(self._moves) <= self._moves_done:
-                        raise
-                    request = self._fail(error)
-                yield from request
-                undo.return_to(position, _AFTER_REQUEST)
-            finally:
-                undo.release(position)
-        else:
-            raise SqlError("54000", "the statement uses too many sequences", hint="split it into several statements")
-        if self._calls is not None:
-            yield from self._calls.sleep()
-        yield from self._apply_moves()
-        return result
-
-    def _fail(self, error: SqlError) -> Coro[None]:
-        """Raise the error of a statement, which does not undo its calls of `setval`."""
-        yield from self._apply_moves()
-        raise error
-
     def _put_back(self, drawn: _Drawn) -> None:
         """Return the values that were drawn ahead and not used."""
-        unused = min(len(drawn.values) - drawn.used, len(drawn.last_range))
-        if unused:
-            self._state.session.counters.put_back(sequence_counter(drawn.sequence), drawn.last_range[-unused:])
-        del drawn.values[drawn.used :]
-        drawn.last_range = range(0)
+        if drawn.ahead:
+            self._state.session.counters.put_back(sequence_counter(drawn.sequence), drawn.ahead)
+            drawn.ahead = range(0)
 
     def _find(self, read: Callable[[Schema, KvTransaction, str], Coro[T]], cache: Mapping[str, T], name: str) -> T:
         """Return a descriptor from a cache of the schema, or wait for `read`, whose result that cache may refuse."""
         if self._schema.caching and name in cache:
             return cache[name]
-
-        def load() -> Coro[None]:
-            self._descriptors[read, name] = yield from read(self._schema, self._state.transaction, name)
-
         if (read, name) not in self._descriptors:
-            raise _Wait(load)
+            self._descriptors[read, name] = self._stack.wait(read(self._schema, self._state.transaction, name))
         return cast(T, self._descriptors[read, name])
 
     def _sequence(self, text: str, privileges: str) -> _Drawn:
@@ -168,8 +100,8 @@ class SessionCalls:
                 raise SqlError("42P01", f"sequence {name[:80]} does not exist")
             self._drawn[name] = _Drawn(sequence)
         if (name, privileges) not in self._permitted and is_limited(self._state):
-            if (access := self._schema.access) is None:
-                raise _Wait(partial(limited_access, self._schema, self._state))
+            access = self._schema.access or self._stack.wait(limited_access(self._schema, self._state))
+            assert access is not None, "the user is limited"
             columns = (column for table in self._targets for column in table.columns if column.sequence == name)
             is_identity = any(each.identity not in ("", "serial") for each in columns)
             if not (is_identity and privileges == USAGE + UPDATE):  # The default of such a column needs no privilege.
@@ -185,57 +117,24 @@ class SessionCalls:
                 return name
         return names[-1] if names else SEPARATOR + written
 
-    def _draw(self, drawn: _Drawn) -> Coro[None]:
-        yield from self._apply_moves()
-        count = 1 if len(drawn.values) < SINGLE_DRAWS else 3 * len(drawn.values)
-        counter, goal = sequence_counter(drawn.sequence), len(drawn.values) + count
-        # Drawing ahead stops at the end of the sequence. Values from beyond a wrap-around could not be put back.
-        may_wrap = counter.cycle and len(drawn.values) >= EXACT_CYCLE_VALUES
-        while len(drawn.values) == drawn.used or (
-            len(drawn.values) < goal and (may_wrap or counter.has_after(drawn.values[-1]))
-        ):
-            values = yield from self._state.take_values(counter, goal - len(drawn.values))
-            drawn.values += values
-            continues = drawn.last_range and drawn.last_range[-1] + values.step == values.start
-            drawn.last_range = range(drawn.last_range.start, values.stop, values.step) if continues else values
-
-    def _apply_moves(self) -> Coro[None]:
-        for sequence, value, used in self._moves[self._moves_done :]:
-            counter = sequence_counter(sequence)
-            move = partial(self._state.session.counters.set, counter, value, used)
-            yield from after_restart(self._state.transaction, counter, move)
-            self._moves_done += 1
-
     @cached_property
     def system(self) -> "StatementContext":
         """The context of PostgreSQL's system tables and functions."""
         from argosy.sql.executor.system.context import StatementContext
 
-        return StatementContext(self._schema, self._state, _wait, self._path)
+        return StatementContext(self._schema, self._state, self._stack, self._path)
 
-    def _call_waiting(self, name: str, *arguments: Value) -> Value:
-        """Make a call on a stack that can wait, so that the statement need not start again."""
-        state, stack = self._state, self._state.stack
-        assert stack is not None, "the statement runs on a stack"
+    def _call(self, name: str, *arguments: Value) -> Value:
+        state, stack, calls = self._state, self._stack, self._calls
         if name == "subquery":
             return stack.wait(arguments[0].result())
         if name == "routine":
-            if self._moves:
-                stack.wait(self._apply_moves())
             assert state.session.code is not None, "a session can run functions"
             function, values = arguments
             return stack.wait(state.session.code.call(function, values, self._schema, state))
-        while True:
-            try:
-                return self._call(name, *arguments)
-            except _Wait as wait:
-                stack.wait(wait.request())
-
-    def _call(self, name: str, *arguments: Value) -> Value:
         if arguments == ("pg_trigger_depth",) and name == "system_function":
-            return self._state.trigger_depth
-        calls = self._calls
-        if calls is not None and (result := calls.call(name, arguments, self._state, _wait)) is not NotImplemented:
+            return state.trigger_depth
+        if calls is not None and (result := calls.call(name, arguments, state, stack)) is not NotImplemented:
             return result
         if name not in _FUNCTIONS:
             raise SqlError("0A000", f"{name} is supported only on a PostgreSQL connection")
@@ -246,10 +145,12 @@ class SessionCalls:
     def nextval(self, name: str) -> int:
         """Return the next value of a sequence."""
         drawn = self._sequence(name, USAGE + UPDATE)
-        if drawn.used == len(drawn.values):
-            raise _Wait(partial(self._draw, drawn))
+        if not drawn.ahead:
+            count = 1 if drawn.used < SINGLE_DRAWS else 3 * drawn.used
+            drawn.ahead = self._stack.wait(self._state.take_values(sequence_counter(drawn.sequence), count))
+        value = drawn.ahead[0]
+        drawn.ahead = drawn.ahead[1:]
         drawn.used += 1
-        value = drawn.values[drawn.used - 1]
         self._state.session.note_drawn(drawn.sequence.counter_id, value)
         return value
 
@@ -261,9 +162,10 @@ class SessionCalls:
         if not sequence.minimum <= value <= sequence.maximum:
             limits = f"{sequence.minimum} to {sequence.maximum}"
             raise SqlError("22003", f"{value} is out of range for sequence {sequence.name} ({limits})")
-        self._moves.append((sequence, value, used))
-        if len(self._moves) > self._moves_done:
-            self._put_back(drawn)
+        self._put_back(drawn)
+        counter = sequence_counter(sequence)
+        move = partial(self._state.session.counters.set, counter, value, used)
+        self._stack.wait(after_restart(self._state.transaction, counter, move))
         if used:
             self._state.undo.put(Effect.DRAWN_VALUES, self._state.session.drawn, sequence.counter_id, value)
         return value
@@ -317,15 +219,12 @@ class SessionCalls:
         return self._state.setting(name.lower())
 
 
-def with_calls(
-    attempt: Callable[[], Coro[T]], prepared: PreparedPlan, schema: Schema, state: TransactionState
-) -> Coro[T]:
+def with_calls(body: Callable[[], Coro[T]], prepared: PreparedPlan, schema: Schema, state: TransactionState) -> Coro[T]:
     """Run a statement, with the functions of the session if its plan uses any."""
-    return SessionCalls(schema, state, prepared).run(attempt) if prepared.uses_session else attempt()
+    return SessionCalls(schema, state, prepared).run(body) if prepared.uses_session else body()
 
 
 _FUNCTIONS: dict[str, Callable[..., Value]] = {
-    "system_rows": lambda _, find, *keys: find(*keys),  # As a call of the session, it can wait.
     "searched_schemas": lambda calls: calls.system.searched_oids(),
     "system_table": lambda calls, *name: calls.system.table(*name),
     "system_xmin": lambda calls: calls.system.xmin(),

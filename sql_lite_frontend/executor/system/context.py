@@ -1,14 +1,15 @@
 """The reads from the database that system tables and functions need. They run in the statement's transaction."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import NoReturn, TypeVar
+from typing import TypeVar
 from zlib import crc32
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.stacks import Stack
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.qualified import SearchPath
 from argosy.sql.base.system.relations import system_relations
@@ -39,19 +40,18 @@ from argosy.txn.activity.messages import SessionInfo, StatementList
 from argosy.txn.protocol.errors import ClusterTooOld, PermissionDenied
 
 SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
-SINGLE_READS = 2  # After this many objects, a statement reads all of their kind, so that it does not restart for each.
+SINGLE_READS = 2  # After the statistics of this many tables, a statement reads those of all in one request.
 D = TypeVar("D", bound=Descriptor)
-Wait = Callable[[Callable[[], Coro[object]]], NoReturn]
 
 
 class StatementContext(SystemContext):
-    """The context of one statement. `wait` ends its attempt, runs a request and starts the statement again."""
+    """The context of one statement, which waits on its `stack`."""
 
-    def __init__(self, schema: Schema, state: TransactionState, wait: Wait, path: SearchPath) -> None:
+    def __init__(self, schema: Schema, state: TransactionState, stack: Stack, path: SearchPath) -> None:
         super().__init__(state.session.backend or Backend(), path)
         self._schema = schema
         self._state = state
-        self._wait = wait
+        self._wait = stack.wait
         self._catalog = schema.system_catalog
         self._sizes: dict[int, Size] = {}
         self._statistics: dict[int, TableStatistics | None] = {}
@@ -63,7 +63,6 @@ class StatementContext(SystemContext):
         self._locks: list[ShownLock] | None = None
         self._sessions: dict[int, SessionInfo] | None = None
         self._statements: StatementList | None = None
-        self._restarts = 0
 
     def table(self, schema: str, name: str, counts_rows: bool) -> Callable[..., Rows] | None:
         """Return `find_rows` for a system table, or None if that table never has rows."""
@@ -82,7 +81,8 @@ class StatementContext(SystemContext):
         """Return the cache of the statement's catalog version."""
         cache = self._catalog
         if not isinstance(cache, CatalogCache):
-            self._wait(self._load_catalog)
+            keep = partial(setattr, self._schema, "system_catalog")
+            cache = self._catalog = self._wait(self._schema.fill(self._state.transaction, self._read_catalog(), keep))
         return cache.for_dumps() if self.is_dump else cache
 
     def size(self, relation: Relation) -> Size:
@@ -90,7 +90,7 @@ class StatementContext(SystemContext):
         if not self._may_read(relation.table or relation):
             return Size(0, 0)
         if relation.oid not in self._sizes:
-            self._wait(partial(self._read_sizes, self._wanted(relation.table or relation)))
+            self._wait(self._read_sizes(relation.table or relation))
         return self._sizes[relation.oid]
 
     def statistics(self, table: Relation) -> TableStatistics | None:
@@ -98,7 +98,8 @@ class StatementContext(SystemContext):
         if not self._may_read(table):
             return None
         if table.oid not in self._statistics:
-            self._wait(partial(self._read_statistics, self._wanted(table)))
+            wanted = [table] if len(self._statistics) < SINGLE_READS else self.objects.tables
+            self._wait(self._read_statistics(list(filter(self._may_read, wanted))))
         return self._statistics[table.oid]
 
     def last_value(self, sequence: Relation) -> int | None:
@@ -106,17 +107,19 @@ class StatementContext(SystemContext):
         if not self._may_read(sequence):
             return None
         if sequence.oid not in self._last_values:
-            self._wait(partial(self._read_last_values, self._wanted(sequence)))
+            self._last_values[sequence.oid] = self._wait(self._read_last_value(sequence))
         return self._last_values[sequence.oid]
 
     def created_databases(self) -> dict[str, int]:
         """Return the ids of the databases other than the default one, by name."""
-        return self._wait(self._read_databases) if self._databases is None else self._databases
+        if self._databases is None:
+            self._databases = self._wait(self._read_databases())
+        return self._databases
 
     def database_size(self, database_id: int) -> int | None:
         """Return the size of one of the `databases`, or None if the user may not measure it."""
         if database_id not in self._database_sizes:
-            self._wait(partial(self._measure_database, database_id, self.roles.access))
+            self._wait(self._measure_database(database_id, self.roles.access))
         return self._database_sizes[database_id]
 
     def character_type(self, database: str) -> str:
@@ -135,15 +138,21 @@ class StatementContext(SystemContext):
 
     def locks(self) -> list[ShownLock]:
         """Return the locks that are held or awaited in the cluster."""
-        return self._wait(self._read_locks) if self._locks is None else self._locks
+        if self._locks is None:
+            self._locks = self._wait(list_locks(self._state.session.locker.database))
+        return self._locks
 
     def sessions(self) -> dict[int, SessionInfo]:
         """Return the sessions of the cluster that the user may see, by process id."""
-        return self._wait(self._read_sessions) if self._sessions is None else self._sessions
+        if self._sessions is None:
+            self._sessions = self._wait(self._read_sessions())
+        return self._sessions
 
     def statements(self) -> StatementList:
         """Return the statistics of the cluster's statements."""
-        return self._wait(self._read_statements) if self._statements is None else self._statements
+        if self._statements is None:
+            self._statements = self._wait(self._read_statements())
+        return self._statements
 
     def setting(self, name: str) -> str:
         """Return the value of a setting."""
@@ -153,22 +162,12 @@ class StatementContext(SystemContext):
         """Return the time of the transaction in seconds since the Unix epoch."""
         return self._state.environment().transaction_time
 
-    def _wanted(self, relation: Relation) -> list[Relation]:
-        self._restarts += 1
-        if self._restarts <= SINGLE_READS:
-            return [relation]
-        return list(filter(self._may_read, self.objects.sequences if relation.kind == "S" else self.objects.tables))
-
     def _may_read(self, relation: Relation) -> bool:
         access = self.roles.access
         if not access.is_limited:
             return True
         record = self.roles.of_relation(relation)
         return access.allows(record, SELECT + USAGE) and not access.hides_rows(record)
-
-    def _load_catalog(self) -> Coro[None]:
-        keep = partial(setattr, self._schema, "system_catalog")
-        self._catalog = yield from self._schema.fill(self._state.transaction, self._read_catalog(), keep)
 
     def _read_catalog(self) -> Coro[CatalogCache]:
         found = Sections(
@@ -186,14 +185,14 @@ class StatementContext(SystemContext):
     def _read_section(self, kind: sections.Kind[D]) -> Coro[sections.Section[D]]:
         return self._state.catalog.indexed_section(self._state.transaction, kind, system_terms)
 
-    def _read_databases(self) -> Coro[None]:
+    def _read_databases(self) -> Coro[dict[str, int]]:
         databases = yield from created_databases(self._state.transaction)
         self._with_c_ctype = yield from databases_with_c_ctype(self._state.transaction, databases)
         ids = [0, *databases.values()]
         keys = [RecordStore(self._state.transaction, each).key(DATABASE) for each in ids]
         stored = yield from self._state.transaction.in_keyspace(SQL_SPACE).get_many(keys)
         self._database_records = dict(zip(ids, stored, strict=True))
-        self._databases = databases
+        return databases
 
     def _measure_database(self, database_id: int, access: Access) -> Coro[None]:
         snapshot = self._state.transaction.database.with_keyspace(SQL_SPACE).begin()
@@ -205,28 +204,25 @@ class StatementContext(SystemContext):
         snapshot.rollback()
         self._database_sizes[database_id] = size
 
-    def _read_locks(self) -> Coro[None]:
-        self._locks = yield from list_locks(self._state.session.locker.database)
-
-    def _read_sessions(self) -> Coro[None]:
+    def _read_sessions(self) -> Coro[dict[int, SessionInfo]]:
         session = self._state.session
         try:
             gateways = yield from find_gateways(session.locker.database.router)
         except ClusterTooOld as error:  # Tools read pg_stat_activity as a matter of course, so that must not fail.
             session.warn(f"no other session is shown, because {error}")
-            self._sessions = {}
-            return
+            return {}
         sessions, silent = yield from gateways.sessions()
         if silent:
             session.warn(f"{describe_silence(silent)}, so sessions may be missing")
-        self._sessions = {each.process_id: each for each in sessions}
+        return {each.process_id: each for each in sessions}
 
-    def _read_statements(self) -> Coro[None]:
+    def _read_statements(self) -> Coro[StatementList]:
         session = self._state.session
         gateways = yield from find_gateways(session.locker.database.router)
-        self._statements, silent = yield from gateways.statements()
+        statements, silent = yield from gateways.statements()
         if silent:
             session.warn(f"{describe_silence(silent)}, so statistics may be missing")
+        return statements
 
     def _read_statistics(self, tables: list[Relation]) -> Coro[None]:
         found = yield from read_statistics([each.source for each in tables], self._state.transaction)
@@ -234,16 +230,13 @@ class StatementContext(SystemContext):
             self._statistics[table.oid] = statistics
             yield from self._state.workspace.pace(ROWS_PER_DESCRIPTOR)
 
-    def _read_sizes(self, tables: Iterable[Relation]) -> Coro[None]:
-        for relation in tables:
-            table = relation.source
-            rows = yield from estimate_rows(table, self._state.transaction)
-            self._sizes[relation.oid] = yield from self._sample(table.prefix, rows)
-            for each in relation.indexes:  # The primary index has no entries besides the rows.
-                prefix = table.index_prefix(each.source)
-                self._sizes[each.oid] = (
-                    Size(0, 0) if each.source.is_primary else (yield from self._sample(prefix, rows))
-                )
+    def _read_sizes(self, relation: Relation) -> Coro[None]:
+        table = relation.source
+        rows = yield from estimate_rows(table, self._state.transaction)
+        self._sizes[relation.oid] = yield from self._sample(table.prefix, rows)
+        for each in relation.indexes:  # The primary index has no entries besides the rows.
+            prefix = table.index_prefix(each.source)
+            self._sizes[each.oid] = Size(0, 0) if each.source.is_primary else (yield from self._sample(prefix, rows))
 
     def _sample(self, prefix: bytes, estimated_rows: int) -> Coro[Size]:
         page = yield from self._state.transaction.peek_page(prefix, prefix_end(prefix), SIZE_SAMPLE_ROWS, False)
@@ -251,19 +244,18 @@ class StatementContext(SystemContext):
         rows = count if page.resume_key is None else max(count, estimated_rows)
         return Size(rows, sum(len(key) + len(value) for key, value in page.rows) * rows // max(count, 1))
 
-    def _read_last_values(self, sequences: Iterable[Relation]) -> Coro[None]:
-        for each in sequences:
-            counter = sequence_counter(each.source)
-            if self._state.transaction.state.read_only:  # The sequence of a past snapshot may be gone by now.
-                position = counter.decode((yield from self._state.transaction.get(counter.key)))
-            else:
-                position = yield from self._state.session.counters.position(counter)
-            # An engine gives its unused values back by marking the first of them as the next one.
-            previous = position.value - counter.increment
-            was_drawn = position.value != counter.first and counter.minimum <= previous <= counter.maximum
-            last = position.value if position.used else previous if was_drawn else None
-            # An AUTOINCREMENT key follows the highest key in the table. In PostgreSQL it follows only the sequence.
-            if self.is_dump and each.owner is not None and each.owner[1].column.autoincrement:
-                highest = yield from last_key(each.owner[0].source, self._state.transaction)
-                last = highest if highest > (last or 0) else last
-            self._last_values[each.oid] = last
+    def _read_last_value(self, sequence: Relation) -> Coro[int | None]:
+        counter = sequence_counter(sequence.source)
+        if self._state.transaction.state.read_only:  # The sequence of a past snapshot may be gone by now.
+            position = counter.decode((yield from self._state.transaction.get(counter.key)))
+        else:
+            position = yield from self._state.session.counters.position(counter)
+        # An engine gives its unused values back by marking the first of them as the next one.
+        previous = position.value - counter.increment
+        was_drawn = position.value != counter.first and counter.minimum <= previous <= counter.maximum
+        last = position.value if position.used else previous if was_drawn else None
+        # An AUTOINCREMENT key follows the highest key in the table. In PostgreSQL it follows only the sequence.
+        if self.is_dump and sequence.owner is not None and sequence.owner[1].column.autoincrement:
+            highest = yield from last_key(sequence.owner[0].source, self._state.transaction)
+            last = highest if highest > (last or 0) else last
+        return last

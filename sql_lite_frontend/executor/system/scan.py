@@ -48,7 +48,7 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
         if table is None:
             return
         equal = tuple(value(execution.params) for value in values)
-        rows = environment(execution.params).session("system_rows", table, keys, equal, among)
+        rows = table(keys, equal, among)
         if has_xmin:
             xmin = environment(execution.params).session("system_xmin")
             rows = [(*row, xmin) for row in rows]

@@ -162,7 +162,7 @@ def _compile(
         init_plans=(),
         extra_params=context.extra_params,
         uses_session=context.uses_session,
-        calls_routines=context.uses_session,  # An action cannot start again by itself, so `nextval` must wait in place.
+        calls_routines=context.calls_routines,
         calls_table_function=context.calls_table_function,
         runs_code=context.uses_session or bool(child.triggers),
         tables=(child,),

@@ -3,6 +3,7 @@
 import pytest
 
 from argosy.node.base.coroutine import Gather, Wait
+from argosy.sql.session import planned
 from argosy.txn.client.commit.committer import TxnCommitter
 from tests.sql.support.postgres_client import simple_query
 
@@ -55,7 +56,7 @@ def test_nothing_is_written_after_a_lock_was_lost(pg):
     assert pg("SELECT pg_advisory_unlock_all(); INSERT INTO t VALUES (1); TABLE t") == [(1,)]
 
 
-def test_sleeps_add_up_and_leave_the_event_loop_free(pg):
+def test_each_call_sleeps_and_leaves_the_event_loop_free(pg):
     def skip_waits(coroutine, waits):
         value = None
         try:
@@ -68,7 +69,7 @@ def test_sleeps_add_up_and_leave_the_event_loop_free(pg):
     waits = []
     query = simple_query(pg.session, "SELECT pg_sleep(g) FROM generate_series(-1, 3) g")
     (answer,) = pg.wait(skip_waits(query, waits))
-    assert (waits, answer.types, len(answer.rows)) == ([6.0], ["void"], 5)
+    assert (waits, answer.types, len(answer.rows)) == ([1.0, 2.0, 3.0], ["void"], 5)
 
 
 def test_retried_statement_locks_the_keys_of_the_rows_that_it_then_reads(pg, monkeypatch):
@@ -152,3 +153,22 @@ def test_statement_outside_any_transaction_reports_a_lost_lock(pg):
     lose_lock(pg)
     assert pg.error("CREATE DATABASE shop").state == "55P03"
     pg("SELECT pg_advisory_unlock_all()")
+
+
+def test_functions_wait_in_place_so_that_their_statement_runs_once(pg, monkeypatch):
+    pg("CREATE SEQUENCE s")
+    runs, run = [], planned._run
+    monkeypatch.setattr(planned, "_run", lambda *arguments: runs.append(1) or run(*arguments))
+    calls = "nextval('s'), setval('s', 10 * g), pg_try_advisory_lock(g), 's'::regclass::text"
+    assert pg(f"SELECT {calls} FROM generate_series(1, 2) g") == [(1, 10, True, "s"), (11, 20, True, "s")]
+    assert len(runs) == 1
+
+
+def test_two_sessions_can_wait_for_the_catalog_at_once(pg):
+    pg("CREATE TABLE t (n integer)")
+    query = "SELECT has_table_privilege('t', 'select'), has_database_privilege('argosy', 'connect')"
+
+    def both():
+        return (yield from Gather(tuple(simple_query(pg.connect().session, query) for _ in range(2))))
+
+    assert [answer.rows for (answer,) in pg.wait(both())] == [[(True, True)]] * 2

@@ -24,6 +24,8 @@ statistics/      the upkeep of the statistics of tables
 system/          PostgreSQL's system tables and functions
 session_state.py  the state of a session, and the features that take part in its transactions
 transaction_state.py  the state of one attempt of a transaction
+lifetimes.py     the state of a whole transaction, and that of one statement
 recovery.py      the handler for the errors of evaluations, which returns to a position of the undo log
+restart.py       the signal that starts a statement again, and its reasons
 undo.py          the undo log, to whose positions every restart and rollback returns
 """

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import is_temporary
+from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.catalog_dependency import dependency_of
 from argosy.sql.storage.index_entries import is_key_too_long
@@ -62,14 +63,6 @@ DESCRIPTOR_PREFIXES: Final = (
 )
 
 
-class StaleSnapshot(Exception):
-    """The signal that a statement must start again on a newer snapshot, after it has locked `table` if that is set."""
-
-    def __init__(self, table: Table | None = None, mode: Mode = modes.PREFIX_EXCLUSIVE) -> None:
-        self.table = table
-        self.mode = mode
-
-
 class FirstRow(NamedTuple):
     """The use that a statement makes of the row that it reads first, by primary key."""
 
@@ -115,7 +108,7 @@ def lock_keys(
 ) -> Coro[Acquired]:
     """Lock rows or index entries that a write depends on. Without room for the locks, only the commit checks them.
 
-    The result has range keys. Raises like `HeldLocks.acquire`, and StaleSnapshot if the table has changed, or if keys
+    The result has range keys. Raises like `HeldLocks.acquire`, and Restart if the table has changed, or if keys
     that `were_read` by the statement may have.
     """
     state = transaction.state
@@ -130,7 +123,7 @@ def lock_keys(
     if is_after_snapshot and state.is_read_committed and not held.is_committing:
         yield from _require_unchanged(transaction, table, held.latest_ts)
     if were_read and acquired.is_stale:
-        raise StaleSnapshot
+        raise Restart(StaleSnapshot())
     return acquired
 
 
@@ -151,7 +144,7 @@ def prepare_large_restart(transaction: KvTransaction, table: Table) -> Coro[None
 
 
 def protect_large_write(transaction: KvTransaction, table: Table, only_adds_keys: bool) -> None:
-    """Raise StaleSnapshot if a large serializable write must first raise barriers (rule N16).
+    """Raise Restart if a large serializable write must first raise barriers (rule N16).
 
     A write that `only_adds_keys` depends on no other rows of its table, unless the transaction has scanned that.
     """
@@ -161,15 +154,15 @@ def protect_large_write(transaction: KvTransaction, table: Table, only_adds_keys
     storage = transaction.range_key(table_prefix(table.storage_id))
     reads_rows = not only_adds_keys or state.has_scanned(storage)
     if reads_rows and not wants_barrier(transaction, transaction.range_key(table.prefix)):
-        raise StaleSnapshot(table, modes.PREFIX_BARRIER)
+        raise Restart(StaleSnapshot(table, modes.PREFIX_BARRIER))
 
 
 def _protect_retry(transaction: KvTransaction, table: Table, contested: Collection[bytes]) -> None:
-    """Raise StaleSnapshot if a write may be part of the retry of a large transaction, and lacks its barriers."""
+    """Raise Restart if a write may be part of the retry of a large transaction, and lacks its barriers."""
     if transaction.state.is_read_committed or not is_lockable(transaction, table) or is_temporary(table.name):
         return
     if not all(wants_barrier(transaction, prefix) for prefix in contested):
-        raise StaleSnapshot(table, modes.PREFIX_BARRIER)
+        raise Restart(StaleSnapshot(table, modes.PREFIX_BARRIER))
 
 
 def _raise_barriers(transaction: KvTransaction, table: Table) -> Coro[Acquired]:
@@ -182,7 +175,7 @@ def _raise_barriers(transaction: KvTransaction, table: Table) -> Coro[Acquired]:
 
 
 def claim_empty_table(transaction: KvTransaction, table: Table) -> Coro[bool]:
-    """Return whether a load may replace the table's storage, which aborts its other writers. Raises StaleSnapshot.
+    """Return whether a load may replace the table's storage, which aborts its other writers. Raises Restart.
 
     With firm locks, the table must have no such writer. To wait for one could be a deadlock of two loads.
     """
@@ -194,27 +187,27 @@ def claim_empty_table(transaction: KvTransaction, table: Table) -> Coro[bool]:
     if acquired is None:
         return False
     if acquired.keys:
-        raise StaleSnapshot(table)
+        raise Restart(StaleSnapshot(table))
     return True
 
 
 def _require_unchanged(transaction: KvTransaction, table: Table, locked_ts: int) -> Coro[None]:
-    """Raise StaleSnapshot if a change of the table has slipped in between the snapshot and a lock."""
+    """Raise Restart if a change of the table has slipped in between the snapshot and a lock."""
     if (yield from dependency_of(transaction).has_changed(transaction, table_key(table.name), locked_ts)):
-        raise StaleSnapshot
+        raise Restart(StaleSnapshot())
 
 
 def announce_write(
     state: "TransactionState", table: Table, contested: Collection[bytes], is_early: bool = False
 ) -> Coro[None]:
-    """Make the transaction a writer of the table (rule N11). Every write calls this first. Raises StaleSnapshot.
+    """Make the transaction a writer of the table (rule N11). Every write calls this first. Raises Restart.
 
     `contested` holds the keys that the write may delete from a unique index which is still being built.
     A call that `is_early` takes the lock at every level: code or a client may run before the first row is written.
     """
     handle = state.catalog.open(table)
     if handle.outdated and not handle.may_write(table):
-        raise StaleSnapshot
+        raise Restart(StaleSnapshot())
     if state.session.locker.contested:
         _protect_retry(state.transaction, table, state.session.locker.contested)
     needs_lock = state.announces_writes or (is_early and state.session.locker.is_firm)
@@ -240,7 +233,7 @@ def lock_for_user(
     if acquired.lacks_room:
         require_room(transaction, acquired)
     if acquired.is_stale:
-        raise StaleSnapshot
+        raise Restart(StaleSnapshot())
 
 
 def lock_and_read(
@@ -271,7 +264,7 @@ def lock_storage(transaction: KvTransaction, table: Table, mode: Modes, wait: bo
 
 
 def lock_table(transaction: KvTransaction, table: Table, mode: Mode, wait: bool, may_write: bool = True) -> Coro[None]:
-    """Lock a table for its user. Raises StaleSnapshot if the lock is new, because the snapshot must follow it.
+    """Lock a table for its user. Raises Restart if the lock is new, because the snapshot must follow it.
 
     A mode that conflicts with itself also locks one key, whose mark keeps two holders from both committing.
     """
@@ -281,11 +274,11 @@ def lock_table(transaction: KvTransaction, table: Table, mode: Mode, wait: bool,
     if may_write and modes.conflicts(mode) & mode:
         yield from lock_for_user(transaction, table, (table_lock_key(table.storage_id),), modes.UPDATE, wait)
     if acquired.keys:
-        raise StaleSnapshot
+        raise Restart(StaleSnapshot())
 
 
 def lock_written_descriptors(transaction: KvTransaction) -> Coro[None]:
-    """Lock the descriptors that were written since the newest savepoint. Raises StaleSnapshot if one has changed.
+    """Lock the descriptors that were written since the newest savepoint. Raises Restart if one has changed.
 
     Two schema changes then follow each other if they create the same name, or rewrite a view over both of their tables.
     """
@@ -294,7 +287,7 @@ def lock_written_descriptors(transaction: KvTransaction) -> Coro[None]:
     assert savepoint is not None, "a schema change runs inside a savepoint"
     keys = sorted(key for key in savepoint.changed_keys() if key.startswith(prefixes))
     if keys and (yield from locks_of(transaction).acquire(keys, modes.UPDATE)).is_stale:
-        raise StaleSnapshot
+        raise Restart(StaleSnapshot())
 
 
 @contextmanager

@@ -5,7 +5,7 @@ from typing import NamedTuple, Protocol
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.rows import Row, Value
-from argosy.sql.executor.session_state import OpenResults
+from argosy.sql.executor.restart import OpenCursors, Restart
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.planner.routines.functions import Function
 from argosy.sql.storage.catalog import Schema, Table
@@ -24,31 +24,11 @@ class Firing(NamedTuple):
     observes_rows: bool
 
 
-class NeedsCommit(Exception):
-    """The signal that a statement outside BEGIN must start again, in a transaction that can do what its code does."""
-
-    def __init__(self, creates_storage: bool) -> None:
-        self.creates_storage = creates_storage
-
-
-def require_commit(state: TransactionState, creates_storage: bool = False) -> None:
-    """Raise NeedsCommit unless the attempt will commit, and if need be will publish new storage."""
-    if not state.commits or (creates_storage and state.autocommit and not state.transaction.loading):
-        raise NeedsCommit(creates_storage)
-
-
-class NeedsDetach(Exception):
-    """The signal that a statement must start again once earlier `results` no longer read from the transaction."""
-
-    def __init__(self, results: OpenResults) -> None:
-        self.results = results
-
-
 def require_detached(state: TransactionState) -> None:
-    """Raise NeedsDetach if an open cursor could see what the functions of the client's statement write."""
+    """Raise Restart if an open cursor could see what the functions of the client's statement write."""
     results = state.session.results
-    if results is not None and not (state.autocommit or state.depth) and results.has_attached():
-        raise NeedsDetach(results)
+    if results is not None and not (state.scope.autocommit or state.statement.depth) and results.has_attached():
+        raise Restart(OpenCursors(results))
 
 
 class CodeRunner(Protocol):

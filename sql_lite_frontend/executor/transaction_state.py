@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from sys import maxsize
-from typing import Any, Protocol, TypeVar
+from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
@@ -12,10 +12,10 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
 from argosy.sql.base.rows import Rows
-from argosy.sql.base.stacks import Stack
 from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, is_temporary
 from argosy.sql.executor.generation.restarts import after_restart
-from argosy.sql.executor.locks import StaleSnapshot
+from argosy.sql.executor.lifetimes import StatementState, TransactionScope
+from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.executor.session_state import Modes, Savepoint, SessionState
 from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.spill.workspace import Workspace
@@ -24,7 +24,7 @@ from argosy.sql.executor.undo import ON_ROLLBACK, Effect, Effects, Position
 from argosy.sql.executor.writes.numbers import CommandNumbers
 from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.parser import ast
-from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.counters import Counter
 from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
@@ -35,14 +35,6 @@ from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
-
-
-class RunningCommand(Protocol):
-    """The part of a `Command` that the statements inside it need."""
-
-    schema: Schema
-    tables: tuple[Table, ...]
-    reader: SqlTransaction
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,48 +96,38 @@ class Checkpoint(Position):
 class TransactionState:
     """One attempt of a SQL transaction.
 
-    1. `autocommit` is true if it consists of one statement outside BEGIN.
+    1. `scope` and `session` outlast the attempt, and `statement` matters only while one runs.
     2. Every change that outlasts its statement registers in `undo`, the log of the session.
     3. `deferred_checks` holds the constraint checks that wait for the commit.
-    4. Under READ COMMITTED, `rechecks` holds the checks that have passed and that the commit repeats, and `kept_reads`
-       the prefixes under which the reads of the present statement are dependencies (docs/internals/locks.md).
-    5. `commands` holds the running statements that write or call stored code, outermost first.
-    6. A query outside BEGIN has an attempt that never `commits`.
+    4. Under READ COMMITTED, `rechecks` holds the checks that have passed and that the commit repeats.
     """
 
     def __init__(
         self,
         transaction: KvTransaction,
-        autocommit: bool,
+        scope: TransactionScope,
         sources: Sources,
         session: SessionState,
         workspace: Workspace,
         statistics: StatisticsCache,
         catalog: CatalogDependency,
     ) -> None:
-        self.catalog = transaction.state.revalidation = catalog
-        self.is_read_committed = self.has_begun = False
-        self.rechecks: list[object] = []
-        self.kept_reads: tuple[bytes, ...] = ()
         self.workspace = workspace
         self.statistics = statistics
-        self.transaction = SqlTransaction(transaction)
-        self.autocommit = autocommit
-        self.session = session
         self._sources = sources
-        self._start_time = None if autocommit else sources.clock()
-        self.pending = NO_WORK
+        self.session = session
         self.undo = session.undo
-        self.epoch = session.undo.epoch
-        self.saved_settings_bytes = 0  # the older values that savepoints keep
+        self.scope = scope
+        self.statement = StatementState()
+        self.transaction = SqlTransaction(transaction)
+        self.catalog = transaction.state.revalidation = catalog
+        self.is_read_committed = self.has_begun = False
+        self._start_time = None if scope.autocommit else sources.clock()
+        self.pending = NO_WORK
         self.deferred_checks: list[Any] = []
-        self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
-        self.commands: list[RunningCommand] = []
-        self.rewritten_tables: tuple[int, ...] = ()  # the ids of the tables that stored functions are converting
+        self.rechecks: list[object] = []
+        self.saved_settings_bytes = 0  # the older values that savepoints keep
         self.numbers = CommandNumbers()
-        self.depth = self.trigger_depth = 0  # the numbers of running functions, and of the triggers among them
-        self.stack: Stack | None = None  # the one on which the statement runs, if it calls functions
-        self.commits = not autocommit
         self.announces_writes = False  # whether schema changes must wait for it although it locks no rows
         self.outbox: NotificationOutbox | None = None
         self._reserved_ts = 0
@@ -177,12 +159,12 @@ class TransactionState:
         return table if name == table.name and not self.session.settings.path_inputs else table.resolved(name)
 
     def presume_schema(self, schema: Schema, until_ts: int) -> None:
-        """Use a `pinned_schema`. The statement's first read raises StaleSnapshot if the pin does not cover it."""
+        """Use a `pinned_schema`. The statement's first read raises Restart if the pin does not cover it."""
         attempt = self.transaction.state
 
         def confirm() -> None:
             if attempt.start_ts > until_ts:
-                raise StaleSnapshot
+                raise Restart(StaleSnapshot())
             self.catalog.confirm(schema, attempt)
 
         attempt.on_snapshot = confirm
@@ -193,8 +175,8 @@ class TransactionState:
         if locker.is_firm and not self.has_begun:
             isolation = self.session.settings.isolation
             self.is_read_committed = attempt.is_read_committed = isolation.startswith("read")
-            self.announces_writes = isolation == "repeatable read" and not self.autocommit
-        self.has_begun, self.kept_reads, attempt.locker = True, (), locker
+            self.announces_writes = isolation == "repeatable read" and not self.scope.autocommit
+        self.has_begun, self.statement.kept_reads, attempt.locker = True, (), locker
         attempt.activity.process_id = locker.process_id
         locker.patience = PATIENCE_SECONDS
         locker.timeout = self.session.settings.lock_seconds
@@ -252,7 +234,8 @@ class TransactionState:
         """Return the clock and the randomness for a statement that starts now."""
         environment = self._sources.environment(self._start_time, self.session.settings.zone)
         self._start_time = environment.transaction_time
-        return environment if self.session_functions is None else replace(environment, session=self.session_functions)
+        functions = self.statement.session_functions
+        return environment if functions is None else replace(environment, session=functions)
 
     def notify(self, channel: str, payload: str) -> None:
         """Send a notification at the commit. Raises 22023, 25006 or 54000."""
@@ -309,7 +292,9 @@ class TransactionState:
     def set_modes(self, modes: Modes) -> None:
         """Replace the session's `modes` until the transaction ends."""
         session = self.session
-        if self.epoch == self.undo.epoch:  # An interrupted statement may unwind only after its transaction has ended.
+        if (
+            self.scope.epoch == self.undo.epoch
+        ):  # An interrupted statement may unwind only after its transaction has ended.
             self.undo.add(Effect.MODES, Modes, partial(session.use_modes, session.modes))
             session.use_modes(modes)
 

@@ -197,7 +197,7 @@ class PostgresSession:
         if isinstance(self._transactions.phase, InError):
             self._commands.check_allowed(portal.prepared.parsed.statement)
         if isinstance(phase := self._transactions.phase, Open):
-            phase.transaction.state.transaction.state.activity.note()
+            phase.transaction.attempt.state.activity.note()
 
     def copy_data(self, portal: Portal, data: bytes) -> Coro[None]:
         """Take a piece of the data of a COPY FROM."""

@@ -36,7 +36,7 @@ def schema_context(state: TransactionState, engine: EngineResources) -> SchemaCo
         loading = UnpublishedStorage(state.transaction.published, engine.load_limits, engine.ended_leases)
         state.transaction.loading = loading
         loading.locks_tables = state.is_read_committed
-    state.kept_reads = ALL_KEYS
+    state.statement.kept_reads = ALL_KEYS
     return SchemaContext(state, loading, engine.rng)
 
 
@@ -47,10 +47,12 @@ class StorageAttempts:
     that of CREATE INDEX lets writers go on.
     """
 
-    def __init__(self, engine: EngineResources, statement: object = None) -> None:
+    def __init__(
+        self, engine: EngineResources, statement: object = None, latest: UnpublishedStorage | None = None
+    ) -> None:
         self._engine = engine
         self._may_lock = not isinstance(statement, CreateIndex)
-        self._latest: UnpublishedStorage | None = None
+        self._latest = latest
         self._has_more_time = True
 
     def run(self, body: Body[T], state: TransactionState) -> Coro[T]:

@@ -3,12 +3,11 @@
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.executor.locks import StaleSnapshot, lock_storage
-from argosy.sql.executor.stored_code import NeedsDetach
+from argosy.sql.executor.locks import lock_storage
+from argosy.sql.executor.restart import OpenCursors, Restart, StaleSnapshot
 from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
 from argosy.sql.executor.undo import ON_RESTART, ON_ROLLBACK
 from argosy.sql.session.loading import Body
-from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.catalog_dependency import TableChanged
 from argosy.txn.client.revalidation import next_snapshot
 
@@ -34,19 +33,17 @@ def run_statement(body: Body[T], state: TransactionState) -> Coro[T]:
         position = undo.open(Checkpoint().attach(state))
         try:
             result = yield from body(state)
-            if state.is_read_committed and state.kept_reads:
+            if state.is_read_committed and state.statement.kept_reads:
                 state.catalog.keep_tables(table_count)
-                next_snapshot(transaction, state.kept_reads)
+                next_snapshot(transaction, state.statement.kept_reads)
             elif state.is_read_committed:
                 state.catalog.close_tables(table_count, even_kept=False)
             return result
         except BaseException as error:
-            if isinstance(error, NeedsDetach):
-                preparation = error.results.detach_portals()
-            elif isinstance(error, StaleSnapshot):
-                preparation = _catch_up(state, error.table, error.mode, locked_storage, first_lock)
+            if isinstance(error, Restart):
+                preparation = _remove_reason(error.reason, state, locked_storage, first_lock)
             elif isinstance(error, TableChanged) and error.position >= table_count:
-                preparation = transaction.refresh()
+                preparation = transaction.refresh()  # The conflict concerns no earlier statement.
             else:
                 undo.return_to(position, ON_ROLLBACK)
                 state.give_up_locks(first_lock)
@@ -57,10 +54,13 @@ def run_statement(body: Body[T], state: TransactionState) -> Coro[T]:
         yield from preparation
 
 
-def _catch_up(
-    state: TransactionState, table: Table | None, mode: int, locked_storage: dict[int, int], first_lock: int
+def _remove_reason(
+    reason: StaleSnapshot | OpenCursors, state: TransactionState, locked_storage: dict[int, int], first_lock: int
 ) -> Coro[None]:
-    """Lock a table, if there is one, for all later runs of a statement. Then move the snapshot to the present."""
+    """Prepare the next run of a statement. The lock on a table serves all later runs."""
+    if isinstance(reason, OpenCursors):
+        return (yield from reason.results.detach_portals())
+    table, mode = reason
     if table is not None:
         if locked_storage.get(table.id, table.storage_id) != table.storage_id:
             state.give_up_locks(first_lock)  # A lock on replaced storage would hold up its purge.

@@ -115,7 +115,7 @@ def _execute_schema_change(
         yield from lock_changed_tables(context)
         yield from lock_written_descriptors(context.transaction)
         if isinstance(parsed.statement, CreateTableAs):  # Its query is the user's own.
-            state.kept_reads = (SQL_SPACE + table_prefix(CATALOG_TABLE_ID),)
+            state.statement.kept_reads = (SQL_SPACE + table_prefix(CATALOG_TABLE_ID),)
     if state.session.locker.is_firm:
         yield from lock_restarted_counters(context.transaction)
     return Result((), count)

@@ -40,7 +40,8 @@ from argosy.node.protocol.versions import TABLE_FEATURES_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import sibling_name
-from argosy.sql.executor.locks import StaleSnapshot, is_lockable, lock_storage
+from argosy.sql.executor.locks import is_lockable, lock_storage
+from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
@@ -94,7 +95,7 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
     """Execute CREATE INDEX, and schedule the backfill if it needs one. Raises 42P01, 42P07, 23505 and others."""
     transaction, table = context.transaction, (yield from context.table(statement.table))
     index = yield from _describe(context, table, statement)
-    autocommit = context.state.autocommit
+    autocommit = context.state.scope.autocommit
     existing = (
         (yield from context.schema.index(transaction, sibling_name(table.name, index.name))) if index.name else None
     )
@@ -150,12 +151,12 @@ def _wait_for_writers(context: SchemaContext, table: Table) -> Coro[None]:
     transaction = context.transaction
     if not (context.state.session.locker.is_firm and is_lockable(transaction, table)):
         return
-    if not context.state.autocommit:
+    if not context.state.scope.autocommit:
         if (yield from lock_storage(transaction, table, PREFIX_EXCLUSIVE)).keys:
-            raise StaleSnapshot
+            raise Restart(StaleSnapshot())
     elif (yield from lock_between_writers(transaction, table)):
         context.loading.follows_scan = True  # The next run holds the lock, so it must only publish the index.
-        raise StaleSnapshot
+        raise Restart(StaleSnapshot())
 
 
 def _is_large(context: SchemaContext, table: Table) -> Coro[bool]:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.executor.locks import StaleSnapshot
+from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.storage.catalog_dependency import dependency_of
 from argosy.sql.storage.counters import Counter, Guard
 from argosy.sql.storage.key_encoding import COUNTERS_PREFIX, sequence_key
@@ -29,14 +29,14 @@ def lock_restarted_counters(transaction: KvTransaction) -> Coro[None]:
 
 
 def after_restart(transaction: KvTransaction, counter: Counter, change: Callable[[Guard | None], Coro[T]]) -> Coro[T]:
-    """Change a counter once no restart of its sequence is open. Raises StaleSnapshot if the sequence has changed."""
+    """Change a counter once no restart of its sequence is open. Raises Restart if the sequence has changed."""
     locker = transaction.state.locker
     if locker is None or not locker.is_firm or not counter.sequence:
         return (yield from change(None))
 
     def guard(ts: int, is_retry: bool) -> Coro[None]:
         if (yield from dependency_of(transaction).has_changed(transaction, sequence_key(counter.sequence), ts)):
-            raise StaleSnapshot
+            raise Restart(StaleSnapshot())
         if is_retry:  # A lock may have refused the previous attempt.
             yield from _pass_lock(transaction, counter, wait=False)
 

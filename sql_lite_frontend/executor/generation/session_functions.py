@@ -17,7 +17,6 @@ from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
 from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.privileges import is_limited, limited_access
 from argosy.sql.executor.session_state import LAST_COUNTER
-from argosy.sql.executor.stored_code import require_commit
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
 from argosy.sql.functions.session import SESSION_FUNCTIONS
@@ -56,7 +55,7 @@ class SessionCalls:
         self._calls = state.session.calls
         self._schema = schema
         self._state = state
-        self._stack = state.stack or state.workspace.new_stack()
+        self._stack = state.statement.stack or state.workspace.new_stack()
         self._path = PUBLIC_PATH
         self._names: dict[str, str] = {}  # the stored names of the sequences, by the texts that name them
         self._descriptors: dict[tuple[object, str], object] = {}
@@ -68,13 +67,14 @@ class SessionCalls:
         state = self._state
         self._path = yield from state.search_path(self._schema)
         if self._calls_routines:
-            require_commit(state)
-        outer_functions, outer_stack = state.session_functions, state.stack
-        state.session_functions, state.stack = self._call, self._stack
+            state.scope.commits = True
+        statement = state.statement
+        outer_functions, outer_stack = statement.session_functions, statement.stack
+        statement.session_functions, statement.stack = self._call, self._stack
         try:
             return (yield from body() if outer_stack else self._stack.run(body()))
         finally:
-            state.session_functions, state.stack = outer_functions, outer_stack
+            statement.session_functions, statement.stack = outer_functions, outer_stack
             for each in self._drawn.values():
                 self._put_back(each)
 
@@ -133,7 +133,7 @@ class SessionCalls:
             function, values = arguments
             return stack.wait(state.session.code.call(function, values, self._schema, state))
         if arguments == ("pg_trigger_depth",) and name == "system_function":
-            return state.trigger_depth
+            return state.statement.trigger_depth
         if calls is not None and (result := calls.call(name, arguments, state, stack)) is not NotImplemented:
             return result
         if name not in _FUNCTIONS:

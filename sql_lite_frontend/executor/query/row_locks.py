@@ -8,6 +8,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor import locks
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
+from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import tuple_getter
@@ -42,7 +43,7 @@ class LockRows:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """Return the next locked rows. Raises StaleSnapshot if one has changed since the statement's snapshot."""
+        """Return the next locked rows. Raises Restart if one has changed since the statement's snapshot."""
         rows = None if self._wanted == 0 else self._rest or (yield from self._source.next())
         if rows is None:
             self.exhausted = True
@@ -64,14 +65,14 @@ class LockRows:
 
     def _lock_many(self, rows: Rows) -> Coro[Rows]:
         """Lock like `_lock_all`. After a changed row, lock all that follow, so that each cannot cause a restart."""
-        with suppress(locks.StaleSnapshot):
+        with suppress(Restart):
             return (yield from self._lock_all(rows))
         while (more := (yield from self._source.next())) is not None:
-            with suppress(locks.StaleSnapshot):
+            with suppress(Restart):
                 yield from self._lock_all(more)
         for target in self._targets:
             yield from locks.prepare_large_restart(self._transaction, target.table)
-        raise locks.StaleSnapshot
+        raise Restart(StaleSnapshot())
 
     def _lock_all(self, rows: Rows) -> Coro[Rows]:
         """Lock the rows of all tables. With SKIP LOCKED there is one row, which is dropped unless all are free."""
@@ -98,7 +99,7 @@ class LockRows:
         acquired = yield from locks_of(transaction).acquire_free(filter(None, keys), target.mode, scope, limit)
         locks.require_room(transaction, acquired)
         if acquired.is_stale:
-            raise locks.StaleSnapshot
+            raise Restart(StaleSnapshot())
         if acquired.keys:
             locks.keep_open(transaction, target.table)
         locked = {None, *acquired.keys}

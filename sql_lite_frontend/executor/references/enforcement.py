@@ -106,7 +106,7 @@ def _run_group(checks: list[Check], state: TransactionState, is_part: bool) -> C
     for (link, from_parent), distinct in merged.items():
         lock = locks_writes(transaction, link.child)
         if state.is_read_committed and not lock:  # A load of unpublished storage may have too many parents to lock.
-            state.kept_reads = ALL_KEYS
+            state.statement.kept_reads = ALL_KEYS
         if orphaned := (yield from link.without_parent(list(distinct), transaction, lock, known)):
             yield from refuse_children(link, orphaned, state, from_parent and bool(link.parent), is_part)
 

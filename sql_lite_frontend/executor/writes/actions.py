@@ -123,11 +123,11 @@ def run_action(
         schema = yield from state.current_schema()
     action = yield from schema.compiled(state.transaction, _compile, link, is_delete, state.session.backend is not None)
     run = partial(action.run, finder, removed, queue, schema, state)
-    state.trigger_depth += 1  # In PostgreSQL, an action is a trigger itself.
+    state.statement.trigger_depth += 1  # In PostgreSQL, an action is a trigger itself.
     try:
         yield from with_calls(run, action.prepared, schema, state)
     finally:
-        state.trigger_depth -= 1
+        state.statement.trigger_depth -= 1
 
 
 def _compile(

@@ -48,7 +48,7 @@ class Command:
         state.numbers.latest += 1
         self.number = state.numbers.latest
         self.reader = self._inherited or transaction.as_of(savepoint)
-        state.commands.append(self)
+        state.statement.commands.append(self)
         if self.prepared.runs_code or len(self.prepared.targets) > 1:
             for table in {each.id: each for each in self.prepared.targets}.values():
                 self.trackers[table.id] = self.track(table)
@@ -56,7 +56,7 @@ class Command:
 
     def __exit__(self, error_type: object, error: BaseException | None, traceback: object) -> None:
         state = self.state
-        innermost = state.commands.pop()
+        innermost = state.statement.commands.pop()
         assert innermost is self, "commands must end in the reverse order of their start"
         if state.numbers.trackers:
             self.stop_tracking()

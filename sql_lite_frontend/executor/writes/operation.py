@@ -62,7 +62,7 @@ class RowOperation:
     def open(self) -> Coro[None]:
         """Find the table's foreign keys and triggers, and fire the BEFORE statement triggers."""
         state, table = self._state, self.table
-        if table.id in state.rewritten_tables:
+        if table.id in state.statement.rewritten_tables:
             raise SqlError("55006", f'cannot write to table "{table.name}" while ALTER TABLE converts its rows')
         if len(version := self.command.schema.version or b"") > VERSION_BYTES:
             yield from wait_at_fence(state.transaction.database, version, table.name)
@@ -142,7 +142,7 @@ class RowOperation:
         self.command.queue.add(self._events)
 
     def lock(self, keys: Collection[bytes], mode: Mode) -> Coro[None]:
-        """Lock rows at READ COMMITTED. Raises StaleSnapshot if another transaction has changed one of them."""
+        """Lock rows at READ COMMITTED. Raises Restart if another transaction has changed one of them."""
         if keys and locks_writes(self._state.transaction, self.table):
             yield from lock_current(self._state.transaction, self.table, sorted(keys), mode)
 

@@ -9,7 +9,6 @@ from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import WORK_PER_STEP
 from argosy.sql.executor.locks import (
-    StaleSnapshot,
     announce_write,
     is_lockable,
     lock_keys,
@@ -20,6 +19,7 @@ from argosy.sql.executor.locks import (
 )
 from argosy.sql.executor.privileges import without_hidden_key
 from argosy.sql.executor.references.uniqueness import unique_violation
+from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.executor.spill.key_map import KeyMap
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Table
@@ -109,7 +109,7 @@ class RowStore:
         return not any(map(methodcaller("startswith", self._table.prefix), self._puts.keys() - self._new_keys.keys()))
 
     def flush(self, may_stay_stale: bool = False) -> Coro[None]:
-        """Pass the batch on, and begin the next one. Raises 23505 or StaleSnapshot."""
+        """Pass the batch on, and begin the next one. Raises 23505 or Restart."""
         yield from self.pass_on(may_stay_stale)
         self.known_absent = set()
         self.conditional_deletes = {}
@@ -134,7 +134,7 @@ class RowStore:
                 return
             if self._is_large:
                 yield from prepare_large_restart(transaction, self._table)
-            raise StaleSnapshot
+            raise Restart(StaleSnapshot())
         if self.conditional_deletes:
             yield from self._resolve_conditional_deletes()
         self._has_removed = self._has_removed or not self._deletes.keys() <= self._puts.keys()

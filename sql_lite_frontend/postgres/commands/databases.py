@@ -95,7 +95,7 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
         change_size_limit(state.transaction, ids[name], parse_size(value or "0"))
         return
     value = None if value is None else standard_value(setting, value, backend.user, has_levels=True)
-    state.kept_reads, kept = ALL_KEYS, () if backend.is_admin else ADMIN_ONLY
+    state.statement.kept_reads, kept = ALL_KEYS, () if backend.is_admin else ADMIN_ONLY
     yield from change_database_setting(state.transaction, ids[name], setting, value, kept)
 
 

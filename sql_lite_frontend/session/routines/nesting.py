@@ -14,7 +14,6 @@ from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.locks import reading_at
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, SpillFile, Spool
-from argosy.sql.executor.stored_code import require_commit
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
@@ -54,7 +53,7 @@ def new_spool(state: TransactionState) -> Spool:
 def _on_own_snapshot(body: Callable[[TransactionState], Coro[T]], state: TransactionState) -> Coro[T]:
     """Run `body` like a statement, and then give the outer statement its snapshot back."""
     transaction = state.transaction
-    attempt, kept_reads, outer_ts = transaction.state, state.kept_reads, transaction.start_ts
+    attempt, kept_reads, outer_ts = transaction.state, state.statement.kept_reads, transaction.start_ts
     if attempt.is_read_committed:
         next_snapshot(transaction, kept_reads)
     try:
@@ -62,7 +61,7 @@ def _on_own_snapshot(body: Callable[[TransactionState], Coro[T]], state: Transac
     except LockTimeout as error:  # A handler can catch this one.
         raise sql_error(error) from error
     finally:
-        state.kept_reads = kept_reads
+        state.statement.kept_reads = kept_reads
         if attempt.is_read_committed and not attempt.finished:
             next_snapshot(transaction)
             attempt.move_snapshot(outer_ts)
@@ -86,15 +85,14 @@ def execute_inside(
         raise SqlError(
             "0A000", f"{' '.join(parsed.text.split()[:1]).upper()} is not supported in a function or a DO block"
         )
-    is_definition = isinstance(statement, Definition)
-    if is_definition or isinstance(statement, ast.Write | ast.WithWrites):
+    if isinstance(statement, Definition | ast.Write | ast.WithWrites):
         if not is_volatile:
             raise SqlError("0A000", "a function that is not VOLATILE cannot change the database")
         yield from require_writable_targets(statement, state)
-        require_commit(state, is_definition)
+        state.scope.commits = True
 
     is_new_command = is_volatile or bool(getattr(statement, "locks", ()))
-    reader = None if is_new_command else state.commands[-1].reader
+    reader = None if is_new_command else state.statement.commands[-1].reader
 
     def body(state: TransactionState) -> Coro[Output]:
         if isinstance(statement, PLANNED_STATEMENTS):
@@ -112,7 +110,7 @@ def _utility(parsed: CachedStatement, values: Row, engine: EngineResources, stat
     result = yield from execute_utility(parsed, values, engine, state)
     schema = yield from state.current_schema()
     transaction = state.transaction
-    for command in (each for each in state.commands if each.schema is not schema):
+    for command in (each for each in state.statement.commands if each.schema is not schema):
         engine.schemas.retire(command.schema)
         for table in command.tables:
             is_own_change = transaction.range_key(table_key(table.name)) in transaction.state.writes

@@ -70,9 +70,9 @@ def _prepare_trigger(
 
 def _deeper(work: Coro[Value], state: TransactionState, place: object) -> Coro[Value]:
     """Run stored code one level down, and add its place to the context of an error. Raises 54001."""
-    state.depth += 1
+    state.statement.depth += 1
     try:
-        if state.depth > DEPTH_MAX:
+        if state.statement.depth > DEPTH_MAX:
             raise RecursionError
         return (yield from work)
     except RecursionError:
@@ -86,7 +86,7 @@ def _deeper(work: Coro[Value], state: TransactionState, place: object) -> Coro[V
         error.offset, error.fields["context"] = None, "\n".join(lines[:CONTEXT_LINES_MAX])
         raise
     finally:
-        state.depth -= 1
+        state.statement.depth -= 1
 
 
 @contextmanager
@@ -187,10 +187,10 @@ class Runner:
         if run.schema is not run.state.catalog.newest:
             yield from run.reload()
         run.values[: len(trigger.types)] = new, old, *trigger.values
-        run.state.trigger_depth += 1
+        run.state.statement.trigger_depth += 1
         try:
             yield from self._run(run, trigger.function, needs_return=True)
         finally:
-            run.state.trigger_depth -= 1
+            run.state.statement.trigger_depth -= 1
         result: Row | None = run.result
         return result

@@ -5,8 +5,8 @@ from typing import NamedTuple, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import HeldError
+from argosy.sql.executor.lifetimes import TransactionScope
 from argosy.sql.executor.session_state import DEFAULT_MODES
-from argosy.sql.executor.stored_code import NeedsCommit
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import ON_COMMIT, ON_RESTART, Effects, Position
 from argosy.sql.session.loading import StorageAttempts, reclaim
@@ -30,7 +30,7 @@ class Failure(NamedTuple):
 
 
 class Transaction:
-    """A transaction, which owns its present attempt, `state`.
+    """A transaction, which owns its present attempt: the key-value transaction `attempt`, and SQL's `state` on top.
 
     `retries` holds its priority and its places in the queues of contended keys. A client that repeats a block after a
     conflict is recognized by its `first_statement`, and the new transaction inherits them.
@@ -38,55 +38,50 @@ class Transaction:
 
     def __init__(self, client: Client, autocommit: bool, commits: bool = True, is_explicit: bool = False) -> None:
         self._client = client
-        self._autocommit = autocommit
-        self._commits = commits
+        self.scope = TransactionScope(autocommit, commits, client.session.undo.epoch)
         self.is_explicit = is_explicit
         self.first_statement: object = None
         self.failure: Failure | None = None
         self._contested = client.session.locker.contested
         self.retries = self._new_retries()
-        self.state = self._new_state((self.retries if autocommit and commits else client.engine.database).begin())
+        self._began_as_query = not commits
+        self._begin((self.retries if autocommit and commits else client.engine.database).begin())
 
     def _new_retries(self) -> RetryLoop:
         database = self._client.engine.database
-        deadline = database.router.now() + database.timeout if self._autocommit else None
+        deadline = database.router.now() + database.timeout if self.scope.autocommit else None
         return RetryLoop(database, None, database.timeout, deadline)
 
-    def _new_state(self, attempt: KvTransaction) -> TransactionState:
+    def _begin(self, attempt: KvTransaction) -> None:
         engine, session, _, _, _ = self._client
         schemas = SchemaCache() if attempt.state.read_only else engine.schemas  # No plan of the past is kept.
         catalog = CatalogDependency(schemas, engine.catalog_version, engine.workspace.pace)
-        state = TransactionState(
-            attempt, self._autocommit, engine.sources, session, engine.workspace, engine.statistics, catalog
+        self.attempt = attempt
+        self.state = TransactionState(
+            attempt, self.scope, engine.sources, session, engine.workspace, engine.statistics, catalog
         )
-        state.commits = self._commits
-        return state
 
     def run(self, work: Work[T], may_retry: bool) -> Coro[T]:
         """Execute work, and commit it if it is the whole transaction. If it `may_retry`, a conflict repeats it."""
         engine, session, rules, _, _ = self._client
+        if work.writes and engine.database.context.cluster_version < rules.write_version:
+            yield from require_postgres_version(engine)
         start = session.undo.open(Position()) if may_retry else None
         try:
             while True:
-                if work.writes and engine.database.context.cluster_version < rules.write_version:
-                    yield from require_postgres_version(engine)
-                body = partial(work.storage.run, work.body) if self._autocommit and work.storage else work.body
+                body = partial(work.storage.run, work.body) if self.scope.autocommit and work.storage else work.body
                 try:
                     if work.writes:
                         self.state.require_writable()
                     result = yield from run_statement(body, self.state)
                     if work.check is not None:
                         work.check(result)
-                    if self._autocommit:
+                    if self.scope.autocommit:
                         yield from self.commit()
                     break
                 except Exception as error:
                     held = HeldError(error)
-                self.note_error(held.error)
-                yield from session.locker.release_unwanted()
-                is_renewed = start and ((yield from self.retry(start)) or (yield from self._widen(work, held, start)))
-                if not is_renewed:
-                    raise held.take()
+                yield from self._retry_or_raise(work, held, start)
                 del held
             if session.locker.has_unwanted:
                 yield from session.locker.release_unwanted()
@@ -94,20 +89,50 @@ class Transaction:
         finally:
             if start is not None and start.is_open:
                 session.undo.release(start)
-            for each in session.participants if self.state.epoch == session.undo.epoch else ():
-                each.end_statement()
+            if self.scope.epoch == session.undo.epoch:
+                for participant in session.participants:
+                    participant.end_statement()
+
+    def _retry_or_raise(self, work: Work[T], held: HeldError, start: Position | None) -> Coro[None]:
+        """Begin another attempt at `start` after an error, if one can succeed."""
+        engine, session, _, _, _ = self._client
+        self.note_error(held.error)
+        yield from session.locker.release_unwanted()
+        if start is None:
+            raise held.take()
+        loading = self.state.transaction.loading if self.scope.autocommit else None
+        if loading is not None and work.storage is None:  # Stored code has changed the schema.
+            work.storage = StorageAttempts(engine, latest=loading)
+        if (yield from self.retry(start)):
+            return
+        yield from self.retries.leave_queues()
+        if self.scope.autocommit and isinstance(held.error, Aborted) and self._earns_more_time(work):
+            self.retries = self._new_retries()
+            self.renew(self.retries.begin(), start)
+            return
+        if loading is not None:
+            yield from reclaim(engine, session.progress)
+        raise held.take()
+
+    def _earns_more_time(self, work: Work[T]) -> bool:
+        """Return whether the next attempt would keep out the writers that have used up the time for retries."""
+        contested = self._client.session.locker.contested
+        if contested > self._contested:  # It raises barriers on more tables.
+            self._contested = contested
+            return True
+        return work.storage is not None and work.storage.take_more_time()
 
     def note_error(self, error: BaseException) -> None:
         """Set `failure` if an error of a statement or of the commit has ended the attempt."""
         rules = self._client.rules
         is_survived = isinstance(error, Deadlock) and rules.survives_deadlock
-        if self._autocommit:
+        if self.scope.autocommit:
             self.end_attempt()
         elif not isinstance(error, Aborted | Unavailable | PermissionDenied) or is_survived:
             return
         self.state.give_up_locks(0)
         self.failure = Failure()
-        if isinstance(error, Aborted) and (self.state.commits if self._autocommit else rules.retries_blocks):
+        if isinstance(error, Aborted) and (self.scope.commits if self.scope.autocommit else rules.retries_blocks):
             self._client.cancellation.is_committing = False
             conflict = Aborted(str(error), error.key)  # This copy has no traceback.
             conflict.__cause__ = error.__cause__
@@ -128,30 +153,9 @@ class Transaction:
         self.failure = Failure()
         self._client.cancellation.enter(is_committing=False)
         try:
-            yield from self.retries.prepare_retry(self.state.transaction.published, conflict)
+            yield from self.retries.prepare_retry(self.attempt, conflict)
         except (Aborted, Unavailable):
             return False
-        return True
-
-    def _widen(self, work: Work[T], held: HeldError, start: Position) -> Coro[bool]:
-        """Begin an attempt that has what the last one lacked, if possible: a commit, new storage, barriers or time."""
-        error = held.error
-        contested = self._client.session.locker.contested
-        yield from self.retries.leave_queues()
-        if isinstance(error, NeedsCommit):  # Only running a statement shows what its functions and triggers do.
-            self._commits = True
-            if error.creates_storage:
-                work.writes = True
-                work.storage = StorageAttempts(self._client.engine)
-        elif self._autocommit and isinstance(error, Aborted) and contested > self._contested:
-            self._contested = contested
-        elif work.storage is None or not self._autocommit:
-            return False
-        elif not (isinstance(error, Aborted) and work.storage.take_more_time()):
-            yield from reclaim(self._client.engine, self._client.session.progress)
-            return False
-        self.retries = self._new_retries()
-        self.renew(self.retries.begin(), start)
         return True
 
     def renew(self, attempt: KvTransaction, position: Position | None = None) -> None:
@@ -160,7 +164,7 @@ class Transaction:
         if position is not None:
             session.undo.return_to(position, ON_RESTART)
         self.end_attempt()
-        self.state = self._new_state(attempt)
+        self._begin(attempt)
         self.failure = None
         for savepoint in reversed(list(session.savepoints())):
             savepoint.position.attach(self.state).is_open = True  # The restart may have undone its RELEASE.
@@ -170,14 +174,16 @@ class Transaction:
         engine, session, rules, _, cancellation = self._client
         state = self.state
         assert self.failure is None, "a failed attempt cannot commit"
-        attempt = state.transaction.published
-        if state.outbox is not None and not state.commits:  # The notifications of a query cannot conflict.
+        attempt = self.attempt
+        if state.outbox is not None and not self.scope.commits:  # The notifications of a query cannot conflict.
             attempt.state.forget_reads()
-            state.commits = True
-        if state.commits:
+            self.scope.commits = True
+        if self.scope.commits:
+            if self._began_as_query:
+                self.retries.heed_hints()
             cancellation.enter(is_committing=(yield from prepare_commit(state, engine)))
-            resolves = self._autocommit or rules.retries_blocks
-            commit = self.retries.commit(attempt, may_defer=self._autocommit) if resolves else attempt.commit()
+            resolves = self.scope.autocommit or rules.retries_blocks
+            commit = self.retries.commit(attempt, may_defer=self.scope.autocommit) if resolves else attempt.commit()
             yield from audited_commit(commit, state) if state.pending.audited else commit
             cancellation.error = None
         if session.modes is not DEFAULT_MODES:
@@ -188,11 +194,11 @@ class Transaction:
 
     def end_attempt(self) -> None:
         """Roll back whatever the attempt has not committed. A query without locks stays open for its further rows."""
-        if self.state.commits or self.state.transaction.has_locks:
+        if self.scope.commits or self.attempt.has_locks:
             self.state.transaction.rollback()
 
     def end(self, undone: Effects) -> None:
         """End the attempt and, unless the session has already moved on, the transaction."""
         self.end_attempt()
-        if self.state.epoch == self.state.undo.epoch:
+        if self.scope.epoch == self.state.undo.epoch:
             self._client.session.end_transaction(undone)

@@ -88,7 +88,7 @@ class Transactions:
     @property
     def transaction(self) -> KvTransaction | None:
         """The key-value transaction under `state`."""
-        return self.phase.transaction.state.transaction.published if isinstance(self.phase, Open) else None
+        return self.phase.transaction.attempt if isinstance(self.phase, Open) else None
 
     @property
     def is_in_block(self) -> bool:
@@ -124,8 +124,9 @@ class Transactions:
         except BaseException:
             transaction.end(ON_ROLLBACK)
             raise
-        if work.storage or transaction.state.pending is not NO_WORK:
-            yield from after_commit(transaction.state, self._engine, self.cancellation)
+        state = transaction.state
+        if state.transaction.loading or state.pending is not NO_WORK:
+            yield from after_commit(state, self._engine, self.cancellation)
         return result
 
     def _run_first(self, work: Work[T], transaction: Transaction) -> Coro[T]:

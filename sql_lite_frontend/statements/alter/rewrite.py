@@ -71,12 +71,12 @@ def rewrite_table(
 def _copy_beside_code(old: Table, context: SchemaContext, compiled: Executable) -> Coro[None]:
     """Copy rows with stored functions. These must not change the table, because the copy would lose that."""
     state = context.state
-    state.rewritten_tables += (old.id,)
+    state.statement.rewritten_tables += (old.id,)
     try:
         with Command(state, context.schema, replace(compiled.prepared, tables=(old,), targets=())):
             yield from _copy_rows(context, compiled)
     finally:
-        state.rewritten_tables = state.rewritten_tables[:-1]
+        state.statement.rewritten_tables = state.statement.rewritten_tables[:-1]
 
 
 def _copy_rows(context: SchemaContext, compiled: Executable) -> Coro[None]:

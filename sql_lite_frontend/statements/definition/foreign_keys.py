@@ -8,9 +8,10 @@ from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import FOREIGN_KEYS_MAX
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.locks import StaleSnapshot, lock_storage, locks_writes
+from argosy.sql.executor.locks import lock_storage, locks_writes
 from argosy.sql.executor.references.enforcement import run_deferred_checks
 from argosy.sql.executor.references.links import Link, referenced_key, scan_table, table_links
+from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
@@ -71,7 +72,7 @@ def add_foreign_key(table: Table, definition: ast.ForeignKeyDef, state: Transact
 def _wait_for_writers(parent: Table, transaction: KvTransaction) -> Coro[None]:
     """Lock the parent of a new foreign key, which would abort a transaction that has deleted from it."""
     if (yield from lock_storage(transaction, parent, PREFIX_SHARE_ROW_EXCLUSIVE)).is_stale:
-        raise StaleSnapshot
+        raise Restart(StaleSnapshot())
 
 
 def with_parent_spelling(key: ForeignKey, parent: Table) -> ForeignKey:

@@ -9,7 +9,7 @@ from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import SearchPath
-from argosy.sql.executor.locks import StaleSnapshot
+from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
@@ -84,7 +84,7 @@ class SchemaContext:
         return new
 
     def will_read_all(self, table: Table) -> None:
-        """Note that the change reads all rows of `table`. Raises StaleSnapshot if it must lock the table first."""
+        """Note that the change reads all rows of `table`. Raises Restart if it must lock the table first."""
         loading = self.loading
         if (
             self.depends_on_rows
@@ -93,7 +93,7 @@ class SchemaContext:
         ):
             loading.scanned_tables.add(table.prefix)
             if loading.locks_tables:
-                raise StaleSnapshot(table)
+                raise Restart(StaleSnapshot(table))
 
     def for_each_batch(self, table: Table, fields: Sequence[Field], visit: Callable[[Rows], Coro[None]]) -> Coro[None]:
         """Pass `fields` of all rows to `visit`, one batch at a time."""

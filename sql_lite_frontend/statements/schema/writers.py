@@ -1,7 +1,8 @@
 """The waits of a schema change for the open writers of its tables (rule N11)."""
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.sql.executor.locks import StaleSnapshot, is_lockable, lock_storage
+from argosy.sql.executor.locks import is_lockable, lock_storage
+from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.compatibility import keeps_writes_valid
@@ -14,7 +15,7 @@ ATTEMPT_FRACTION = 0.1  # of the time waited so far. Attempts must grow, or over
 
 
 def lock_changed_tables(context: SchemaContext) -> Coro[None]:
-    """Lock the tables whose descriptors a change has replaced. Raises StaleSnapshot after a wait.
+    """Lock the tables whose descriptors a change has replaced. Raises Restart after a wait.
 
     The lock keeps writers out if the change would abort them, and otherwise only other schema changes.
     """
@@ -25,7 +26,7 @@ def lock_changed_tables(context: SchemaContext) -> Coro[None]:
         new = yield from context.schema.table(transaction, old.name)
         mode = PREFIX_SHARE_UPDATE_EXCLUSIVE if new is not None and keeps_writes_valid(old, new) else PREFIX_EXCLUSIVE
         if (yield from lock_storage(transaction, old, mode)).is_stale:
-            raise StaleSnapshot
+            raise Restart(StaleSnapshot())
 
 
 def lock_between_writers(transaction: KvTransaction, table: Table) -> Coro[bool]:

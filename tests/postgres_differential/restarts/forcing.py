@@ -6,7 +6,7 @@ from math import inf
 
 import pytest
 
-from argosy.sql.executor.locks import StaleSnapshot
+from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.session.routines import nesting
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.transactions import attempts
@@ -102,12 +102,12 @@ def forced_restarts(mode: str, counts: Counter):
     run_work = attempts.Transaction.run
 
     def run_restarting(body, state):
-        return run_statement(forcing.restarting(body, lambda _: StaleSnapshot()), state)
+        return run_statement(forcing.restarting(body, lambda _: Restart(StaleSnapshot())), state)
 
     def run_conflicting(transaction, work, may_retry):
         def error_for(state):
             transaction.retries._deadline = inf
-            return Aborted("a forced conflict") if may_retry and state.commits else StaleSnapshot()
+            return Aborted("a forced conflict") if may_retry and state.scope.commits else Restart(StaleSnapshot())
 
         work.body = forcing.restarting(work.body, error_for)
         return run_work(transaction, work, may_retry)

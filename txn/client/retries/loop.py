@@ -60,6 +60,11 @@ class RetryLoop:
             self._ensure_turns().attach(attempt.state)
         return attempt
 
+    def heed_hints(self) -> None:
+        """Let the commit of an attempt that `begin` did not create give way to those who wait for its keys."""
+        if self._database.contention_hints.by_key:
+            self._ensure_turns()
+
     def commit(self, attempt: KvTransaction, may_defer: bool = True) -> Coro[int]:
         """Commit like `KvDatabase.commit_resolving`. If it `may_defer`, Aborted makes the attempt queue first."""
         if self._turns is None:

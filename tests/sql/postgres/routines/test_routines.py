@@ -198,3 +198,10 @@ def test_stored_code_passes_on_values_of_type_any(pg, run):
     pg("DO $$ DECLARE r record; BEGIN SELECT * INTO r FROM t; RAISE NOTICE '%', r.v; INSERT INTO t SELECT r.v; END $$")
     assert pg.notices() == ["7"]
     assert pg("WITH d AS (DELETE FROM t RETURNING v) SELECT v::text FROM d") == [("7",), ("7",)]
+
+
+def test_code_outside_a_block_runs_once_although_it_needs_a_commit_and_storage(pg):
+    pg("CREATE SEQUENCE s; CREATE TABLE t (n bigint)")
+    body = "INSERT INTO t VALUES (drawn); CREATE TABLE u AS TABLE t;"
+    pg(f"DO $$ DECLARE drawn bigint := nextval('s'); BEGIN {body} END $$")
+    assert pg.connect()("SELECT n, nextval('s') FROM u") == [(1, 2)]

@@ -1,0 +1,38 @@
+"""The parts of a transaction's state that last longer or shorter than one attempt."""
+
+from collections.abc import Callable
+from typing import Protocol
+
+from argosy.node.base.codec import FastStruct, field
+from argosy.sql.base.rows import Value
+from argosy.sql.base.stacks import Stack
+from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.transaction import SqlTransaction
+
+
+class TransactionScope(FastStruct):
+    """The facts that all attempts of a transaction share."""
+
+    autocommit: bool  # whether it consists of one statement outside BEGIN
+    commits: bool  # A query outside BEGIN needs no commit, until it calls stored code or notifies.
+    epoch: int  # that of the undo log, until the transaction ends
+
+
+class RunningCommand(Protocol):
+    """The part of a `Command` that the statements inside it need."""
+
+    schema: Schema
+    tables: tuple[Table, ...]
+    reader: SqlTransaction
+
+
+class StatementState(FastStruct):
+    """The state of the client's running statement, which the statements inside it change and restore."""
+
+    commands: list[RunningCommand] = field(default_factory=list)  # those that write or call code, outermost first
+    kept_reads: tuple[bytes, ...] = ()  # the prefixes under which reads are dependencies, even under READ COMMITTED
+    rewritten_tables: tuple[int, ...] = ()  # the ids of the tables that stored functions are converting
+    depth: int = 0  # the number of running functions
+    trigger_depth: int = 0  # the number of triggers among them
+    session_functions: Callable[..., Value] | None = None
+    stack: Stack | None = None  # the one on which `session_functions` wait

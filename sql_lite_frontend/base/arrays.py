@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from math import prod
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 
@@ -45,12 +46,14 @@ class Array:
     def members(self) -> frozenset[Value]:
         """The distinct elements. The set is kept, because a parameter is searched once for each row."""
         if self._members is None:
-            self._members = frozenset(each for each in self.items)  # Colliding hashes must not make one long call.
+            self._members = frozenset(
+                each for each in paced(self.items)
+            )  # Colliding hashes must not make one long call.
         return self._members
 
     def map(self, convert: Callable[[Value], Value]) -> "Array":
         """Return an array of the same shape with each non-NULL element converted."""
-        return Array([None if each is None else convert(each) for each in self.items], self.shape)
+        return Array([None if each is None else convert(each) for each in paced(self.items)], self.shape)
 
     def to_lists(self) -> list[Value]:
         """Return the elements as a list, with a level of nesting for each further dimension."""
@@ -169,7 +172,7 @@ def format_bounds(array: Array) -> str:
 
 def format_array(array: Array, write: Callable[[Value], str]) -> str:
     """Return an array as `{1,NULL,"a b"}`. `write` returns the text of a non-NULL element."""
-    parts = ["NULL" if each is None else quote_element(write(each)) for each in array.items]
+    parts = ["NULL" if each is None else quote_element(write(each)) for each in paced(array.items)]
     text = _in_braces(_nest(parts, array.shape, _in_braces))
     return text if all(lower == 1 for lower, _ in array.shape) else f"{format_bounds(array)}={text}"
 
@@ -181,7 +184,7 @@ def format_json(array: Array, write: Callable[[Value], str]) -> str:
         return "[" + ",".join(parts) + "]"
 
     return in_brackets(
-        _nest(["null" if each is None else write(each) for each in array.items], array.shape, in_brackets)
+        _nest(["null" if each is None else write(each) for each in paced(array.items)], array.shape, in_brackets)
     )
 
 
@@ -236,7 +239,7 @@ def _read_elements(text: str, tokens: Iterator[tuple[str, str | None]]) -> tuple
     lengths: dict[int, int] = {}
     element_depths: set[int] = set()
     previous = ""
-    for kind, element in tokens:
+    for kind, element in paced(tokens):
         if not counts and (previous or kind != "{"):
             raise _malformed(text, 'an array starts with "{" and ends with the matching "}"')
         follows_member = previous in ("}", "element")

@@ -10,6 +10,7 @@ import re
 from decimal import Decimal, DecimalException
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.base.rows import Value
 
 DEPTH_MAX = 100
@@ -19,6 +20,7 @@ _STRING_OR_NUMBER = re.compile(r'"(?>[^"\\]++|\\.)*+"|(-?[0-9]++)(\.[0-9]++)?')
 
 
 def _read_number(text: str) -> Decimal:
+    allow_pause()
     number = Decimal(text)
     if abs(number.adjusted()) > EXPONENT_MAX:
         raise ValueError("a number is out of range")
@@ -61,9 +63,9 @@ def dump(value: Value, canonical: bool = False, depth: int = 0) -> str:
         raise too_deep()
     comma, colon = (", ", ": ") if canonical else (",", ":")
     if isinstance(value, list):
-        return "[" + comma.join([dump(each, canonical, depth + 1) for each in value]) + "]"
+        return "[" + comma.join([dump(each, canonical, depth + 1) for each in paced(value)]) + "]"
     keys = sorted(value, key=lambda key: (len(key.encode()), key)) if canonical else value
-    return "{" + comma.join([quote(key) + colon + dump(value[key], canonical, depth + 1) for key in keys]) + "}"
+    return "{" + comma.join([quote(key) + colon + dump(value[key], canonical, depth + 1) for key in paced(keys)]) + "}"
 
 
 def is_valid(text: str) -> bool:
@@ -92,5 +94,6 @@ def normalize_numbers(text: str) -> str:
 
 
 def _shortest(token: re.Match[str]) -> str:
+    allow_pause()
     text = token[0].rstrip("0").removesuffix(".") if token[2] else token[0]
     return "0" if text == "-0" else text

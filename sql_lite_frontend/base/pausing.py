@@ -1,34 +1,47 @@
 """Pauses inside plain functions, for a host that serves other clients meanwhile.
 
-A PostgreSQL gateway can suspend or cancel a statement anywhere in a `pausable` function
-(argosy/gateway/postgres/preemption.py). A long call into C cannot be suspended, and so runs in a thread.
+A gateway's timer only sets a flag (argosy/gateway/postgres/preemption.py). Code whose time grows with its input checks
+it, like PostgreSQL's CHECK_FOR_INTERRUPTS. A long call into a library cannot do that, and so runs in a thread.
 """
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
 from queue import SimpleQueue
-from types import CodeType
 from typing import NamedTuple, TypeVar
 
 from argosy.node.base.fork import fork_registry
 from argosy.sql.base.errors import SqlError
 
 T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., object])
 BLOCK_SECONDS = 0.001  # A wait that is shorter than this needs no pause.
 POLL_SECONDS = 0.004
+INLINE_PATTERN_CHARS = 1_000
 
-PAUSABLE: dict[int, CodeType] = {}  # by identity
-# Suspends the running statement for some seconds. It returns False at once where that is not possible.
-try_pause = ContextVar[Callable[[float], bool]]("try_pause", default=lambda seconds: False)
+OVERDUE: list[int] = []  # the timer's signals since the running statement's turn has ended
+# Suspends the running statement for some seconds. It is None where nothing can be suspended.
+pause = ContextVar[Callable[[float], object] | None]("pause", default=None)
+# Whether the `re` library is matching. It keeps the GIL, so a thread does not help, and the timer must end the call.
+is_in_re = ContextVar("is_in_re", default=False)
 _start_lock = threading.Lock()  # The size for new threads is a setting of the process.
 
 
-def pausable(function: F) -> F:
-    """Declare that a function changes nothing that statements share, and that its callers can be cancelled in it."""
-    PAUSABLE[id(function.__code__)] = function.__code__
-    return function
+def allow_pause() -> None:
+    """Let others run, or cancel the statement, if its turn has ended. No shared state may be half changed."""
+    if OVERDUE and (suspend := pause.get()) is not None:
+        suspend(0.0)
+
+
+def paced(items: Iterable[T]) -> Iterable[T]:
+    """Return the items for one loop, with `allow_pause` before each."""
+    return items if pause.get() is None else _with_pauses(items)
+
+
+def _with_pauses(items: Iterable[T]) -> Iterator[T]:
+    for each in items:
+        if OVERDUE:
+            allow_pause()
+        yield each
 
 
 class _Worker(NamedTuple):
@@ -129,4 +142,15 @@ def _run_tasks(tasks: SimpleQueue[Callable[[], None] | None]) -> None:
 def _wait(succeeds_within: Callable[[float], bool]) -> None:
     seconds = BLOCK_SECONDS
     while not succeeds_within(seconds):
-        seconds = 0.0 if try_pause.get()(POLL_SECONDS) else POLL_SECONDS
+        if (suspend := pause.get()) is not None:
+            suspend(POLL_SECONDS)
+        seconds = 0.0 if suspend else POLL_SECONDS
+
+
+_COMPILERS = Threads("argosy-pattern", 2, "compile a pattern")
+
+
+def compile_pattern(compiler: Callable[[str, int], T], pattern: str, flags: int) -> T:
+    """Compile a regular expression, in a thread if that could hold up other statements."""
+    is_inline = len(pattern) <= INLINE_PATTERN_CHARS or pause.get() is None
+    return compiler(pattern, flags) if is_inline else _COMPILERS.call(lambda: compiler(pattern, flags))

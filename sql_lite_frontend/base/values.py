@@ -11,6 +11,7 @@ from functools import lru_cache
 from math import isfinite, isnan
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import compile_pattern, paced
 
 INTEGER_MIN, INTEGER_MAX = -(1 << 63), (1 << 63) - 1
 NUMERIC_DIGITS_MAX = 38
@@ -21,6 +22,7 @@ EXACT_PLACES = 18
 DECIMAL_CONTEXT = Context(prec=NUMERIC_DIGITS_MAX, rounding=ROUND_HALF_UP)
 ZERO = Decimal()
 PATTERN_CACHE_SIZE = 256
+LIKE_WORK_MAX = 1_000_000  # the length of the text times that of the pattern, in one call into C
 EPOCH_ORDINAL = date(1970, 1, 1).toordinal()
 EPOCH = datetime(1970, 1, 1)
 EPOCH_UTC = EPOCH.replace(tzinfo=UTC)
@@ -146,8 +148,8 @@ def round_to_scale(value: Decimal, scale: int, is_exact: bool) -> Decimal:
 
 
 @lru_cache(PATTERN_CACHE_SIZE)
-def _compile_like(like: str, escape: str, ignore_case: bool) -> re.Pattern[str]:
-    """Compile a LIKE pattern, in which `%` matches any text and `_` matches one character.
+def _compile_like(like: str, escape: str, ignore_case: bool) -> tuple[re.Pattern[str], list[str]]:
+    """Compile a LIKE pattern, in which `%` matches any text and `_` matches one character. Also return its pieces.
 
     Each piece between two `%` is matched at its first occurrence only, using an atomic group. A later occurrence leaves
     less text for the rest of the pattern, so it cannot succeed where the first one fails. This rules out exponential
@@ -155,7 +157,7 @@ def _compile_like(like: str, escape: str, ignore_case: bool) -> re.Pattern[str]:
     """
     pieces = [""]
     chars = iter(like)
-    for char in chars:
+    for char in paced(chars):
         if escape and char == escape:
             char = next(chars, "")
             if not char:
@@ -168,7 +170,23 @@ def _compile_like(like: str, escape: str, ignore_case: bool) -> re.Pattern[str]:
     first, *between = pieces
     last = ".*" + between.pop() if between else ""
     regex = first + "".join(f"(?>.*?{piece})" for piece in between if piece) + last
-    return re.compile(regex, re.DOTALL | re.IGNORECASE if ignore_case else re.DOTALL)
+    return compile_pattern(re.compile, regex, re.DOTALL | re.IGNORECASE if ignore_case else re.DOTALL), pieces
+
+
+def _like_in_steps(value: str, pieces: list[str], flags: int) -> bool:
+    """Match the pieces of a LIKE pattern one by one, each in windows of the text between which others can run."""
+    position = 0
+    for number, piece in enumerate(pieces, 1):
+        search = compile_pattern(re.compile, piece, flags).search
+        length = len(piece) - piece.count("\\") + piece.count("\\\\")  # without the escapes
+        first = max(position, len(value) - length) if number == len(pieces) else position
+        last = 0 if number == 1 else len(value) - length
+        step = LIKE_WORK_MAX // (length + 1) + 1
+        found = (search(value, each, min(each + step, last) + length) for each in paced(range(first, last + 1, step)))
+        if (match := next(filter(None, found), None)) is None:
+            return False
+        position = match.end()
+    return True
 
 
 def like_literals(pattern: str, escape: str = "") -> list[str]:
@@ -176,7 +194,7 @@ def like_literals(pattern: str, escape: str = "") -> list[str]:
     like("", pattern, escape)
     literals: list[list[str]] = [[]]
     chars = iter(pattern)
-    for char in chars:
+    for char in paced(chars):
         if char == escape:
             literals[-1].append(next(chars))
         elif char in "%_":
@@ -190,7 +208,10 @@ def like(value: str, pattern: str, escape: str = "", ignore_case: bool = False) 
     """Return whether `value` matches a LIKE pattern."""
     if len(escape) > 1:
         raise SqlError("22P02", "ESCAPE must be a single character")
-    return _compile_like(pattern, escape, ignore_case).fullmatch(value) is not None
+    whole, pieces = _compile_like(pattern, escape, ignore_case)
+    if len(value) * len(pattern) > LIKE_WORK_MAX:
+        return _like_in_steps(value, pieces, whole.flags)
+    return whole.fullmatch(value) is not None
 
 
 def ilike(value: str, pattern: str, escape: str = "") -> bool:

@@ -1,13 +1,12 @@
 """Preparation of statements: planning for given parameter types, and compilation into reusable executables."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import fields, is_dataclass, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import assert_never
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.user_types import nested_types
-from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
@@ -56,6 +55,7 @@ from argosy.sql.optimizer.verification.fields import verify_statement
 from argosy.sql.optimizer.verification.writing_calls import verify_writing_calls
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Planned
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import to_inner_result, to_result
 from argosy.sql.planner.context import PlanContext, RoutineBinder, StatementPlan, Tables
@@ -69,7 +69,6 @@ from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.txn.client.transaction import KvTransaction
 
 
-@pausable
 def prepare(
     statement: Planned,
     tables: Tables,
@@ -157,7 +156,6 @@ def _uninstrumented(_: plan.Node, factory: OperatorFactory) -> OperatorFactory:
     return factory
 
 
-@pausable
 def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninstrumented) -> Executable:
     """Compile a plan. `instrument` can wrap the operator factory of each node."""
 
@@ -249,7 +247,6 @@ def _changes_a_key(update: plan.Update) -> bool:
     return any(each.id in key_ids for each in changed) or any(each.unique or each.deferral for each in update.indexes)
 
 
-@pausable
 def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
     """Compile the plan of a write for `executemany`."""
     executable = compile_plan(prepared)
@@ -377,18 +374,6 @@ def load_named_tables(names: Sequence[str], schema: Schema, transaction: KvTrans
     return tables
 
 
-@pausable
 def table_names(statement: object) -> list[str]:
     """Return the distinct names of the tables in a statement."""
-    return list(dict.fromkeys(_table_names(statement)))
-
-
-def _table_names(node: object) -> Iterator[str]:
-    if isinstance(node, ast.TableName):
-        yield node.name
-    elif isinstance(node, tuple):
-        for each in node:
-            yield from _table_names(each)
-    elif is_dataclass(node):
-        for field in fields(node):
-            yield from _table_names(getattr(node, field.name))
+    return list(dict.fromkeys(each.name for each in find_nodes(statement, ast.TableName)))

@@ -13,7 +13,9 @@ from operator import itemgetter
 from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import OVERDUE, allow_pause, paced
 from argosy.sql.base.rows import Row, Rows, Value
+from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import (
     REPEATED_NODES_MAX,
     Constant,
@@ -34,7 +36,7 @@ BatchFunction = Callable[[Rows, Sequence[Value]], Value]
 
 COMPARISON_OPS = {"=": ast.Eq, "<>": ast.NotEq, "<": ast.Lt, "<=": ast.LtE, ">": ast.Gt, ">=": ast.GtE}
 LITERAL_TYPES = (int, float, str, bytes, bool, type(None))
-GENERATED_FILE = "<plan>"  # the file name of generated code
+SMALL_TYPES = (Type.BOOLEAN, Type.INTEGER, Type.REAL, Type.DATE, Type.TIMESTAMP, Type.TIMESTAMPTZ, Type.INTERVAL)
 ROWS_VAR, ROW_VAR, PARAMS_VAR = "rows", "row", "given"
 
 
@@ -68,6 +70,16 @@ def _or(parts: list[ast.expr]) -> ast.expr:
     return parts[0] if len(parts) == 1 else ast.BoolOp(ast.Or(), parts)
 
 
+def _pause_check() -> ast.expr:
+    """Return code that allows a pause, and whose value is false. It makes no call unless the turn has ended."""
+    return _and([load("overdue"), call("allow_pause")])
+
+
+def _for_each_row(name: str, *conditions: ast.expr) -> ast.comprehension:
+    tests = [ast.UnaryOp(ast.Not(), _pause_check()), *conditions]
+    return ast.comprehension(ast.Name(name, ast.Store()), load(ROWS_VAR), tests, 0)
+
+
 def unwrap_subquery_result(result: T | SqlError) -> T:
     """Return a subquery's result, or raise it if it is a deferred error."""
     if isinstance(result, SqlError):
@@ -95,7 +107,7 @@ class CodeGenerator:
         self._effect_count = 0
         self._let_names: dict[Expression, str] = {}  # by slot
         self._prologue: list[ast.stmt] = []  # statements that run once, before the rows
-        self.namespace: dict[str, object] = {"__builtins__": {}}
+        self.namespace: dict[str, object] = {"__builtins__": {}, "overdue": OVERDUE, "allow_pause": allow_pause}
 
     def add_global(self, value: object) -> str:
         """Add an object to the function's namespace and return its name."""
@@ -113,6 +125,7 @@ class CodeGenerator:
 
     def value(self, expr: Expression) -> ast.expr:
         """Return code that computes the value of `expr`."""
+        allow_pause()
         match expr:
             case Field():
                 return self._field_refs[expr]
@@ -124,7 +137,7 @@ class CodeGenerator:
             self._effect_count += expr.has_effect
             if expr.strict:
                 return self._strict(expr)
-            return call(self.add_global(expr.function), *map(self.value, expr.arguments))
+            return self._call(expr, *map(self.value, expr.arguments))
         if (lookup := self._set_lookup(expr)) is not None:
             return lookup
         if is_wide(expr):
@@ -151,6 +164,13 @@ class CodeGenerator:
                 (left, right), tests = self._all_null_checked(expr.arguments)
                 return ast.IfExp(tests, ast.Compare(left, [COMPARISON_OPS[name]()], [right]), ast.Constant(None))
         return self.is_true(expr)
+
+    def _call(self, expr: Operation, *arguments: ast.expr) -> ast.expr:
+        """Return the call of a function. A pause may follow, unless the call is quick because all values are small."""
+        code = call(self.add_global(expr.function), *arguments)
+        if all(each.type in SMALL_TYPES for each in (expr, *expr.arguments)):
+            return code
+        return subscript(ast.Tuple([code, _pause_check()], ast.Load()), 0)
 
     def _set_lookup(self, expr: Operation) -> ast.expr | None:
         """Return code for a long `x IN (…)` of parameters that costs one lookup for each row, or else None."""
@@ -228,7 +248,7 @@ class CodeGenerator:
     def _strict(self, expr: Operation) -> ast.expr:
         arguments = expr.arguments[:1] if expr.name == "in" else expr.arguments
         reads, test = self._all_null_checked(arguments)
-        code = call(self.add_global(expr.function), *reads)
+        code = self._call(expr, *reads)
         return ast.IfExp(test, code, ast.Constant(None)) if expr.nullable else code
 
     def _case(self, expr: Operation) -> ast.expr:
@@ -319,7 +339,7 @@ class CodeGenerator:
 
     def _apart(self, code: ast.expr) -> ast.expr:
         """Compile the code of a whole expression as a function of the variables that it reads, and return its call."""
-        names = [each for each in ast.walk(code) if isinstance(each, ast.Name)]
+        names = [each for each in paced(ast.walk(code)) if isinstance(each, ast.Name)]
         read = {each.id for each in names} - {each.id for each in names if isinstance(each.ctx, ast.Store)}
         inner = CodeGenerator({})
         inner.namespace |= {name: self.namespace[name] for name in read if name in self.namespace}
@@ -334,8 +354,10 @@ class CodeGenerator:
             body=[*self._prologue, *body],
             decorator_list=[],
         )
-        module = ast.fix_missing_locations(ast.Module([definition], []))
-        exec(compile(module, GENERATED_FILE, "exec"), self.namespace)
+        module = ast.Module([definition], [])
+        for node in paced(ast.walk(module)):  # `ast.fix_missing_locations` cannot pause.
+            vars(node).update(lineno=1, col_offset=0)
+        exec(compile(module, "<plan>", "exec"), self.namespace)
         function = self.namespace.pop("run")  # Otherwise only the cycle collector could free a plan.
         assert callable(function), "the module defines the function"
         return function
@@ -349,9 +371,7 @@ def row_codegen(fields: Sequence[Field]) -> CodeGenerator:
 def _compile_comprehension(
     codegen: CodeGenerator, element: ast.expr, condition: ast.expr | None
 ) -> Callable[..., Value]:
-    generator = ast.comprehension(
-        ast.Name(ROW_VAR, ast.Store()), load(ROWS_VAR), [] if condition is None else [condition], 0
-    )
+    generator = _for_each_row(ROW_VAR) if condition is None else _for_each_row(ROW_VAR, condition)
     return codegen.compile_function((ROWS_VAR, PARAMS_VAR), [ast.Return(ast.ListComp(element, [generator]))])
 
 
@@ -397,8 +417,7 @@ def compile_bulk_row(expressions: Sequence[Expression]) -> Callable[[ParamRows],
     """Compile a function that evaluates field-free expressions for each row of parameters."""
     codegen = row_codegen(())
     row_code = ast.Tuple([codegen.value(each) for each in expressions], ast.Load())
-    each = ast.comprehension(ast.Name(PARAMS_VAR, ast.Store()), load(ROWS_VAR), [], 0)
-    return codegen.compile_function((ROWS_VAR,), [ast.Return(ast.ListComp(row_code, [each]))])
+    return codegen.compile_function((ROWS_VAR,), [ast.Return(ast.ListComp(row_code, [_for_each_row(PARAMS_VAR)]))])
 
 
 def compile_values(rows: Sequence[Sequence[Expression]]) -> Callable[[Sequence[Value]], Rows]:

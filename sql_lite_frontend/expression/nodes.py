@@ -6,6 +6,7 @@ from itertools import islice
 
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.identity import is_same_value
+from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 
@@ -119,7 +120,7 @@ class Operation:
         return self.volatile or type(self) is WritingSubqueryRun
 
     def __str__(self) -> str:
-        inner = [str(each) for each in self.arguments]
+        inner = [str(each) for each in paced(self.arguments)]
         if len(inner) == 2 and not self.name[0].isalpha():
             return f"({inner[0]} {self.name} {inner[1]})"
         if self.name in ("and", "or"):
@@ -171,6 +172,7 @@ def is_literal(expression: Expression) -> bool:
 
 def walk(expression: Expression) -> Iterator[Expression]:
     """Yield the expression and all of its subexpressions."""
+    allow_pause()
     yield expression
     if isinstance(expression, Operation):
         for each in expression.arguments:
@@ -184,6 +186,7 @@ def is_larger(expression: Expression, size: int) -> bool:
 
 def is_volatile(expression: Expression) -> bool:
     """Return whether two evaluations of the expression for the same row can differ."""
+    allow_pause()
     return isinstance(expression, Operation) and (expression.volatile or any(map(is_volatile, expression.arguments)))
 
 
@@ -235,6 +238,7 @@ def referenced_fields(*expressions: Expression | None) -> dict[Field, None]:
 
 def substitute(expression: Expression, replacer: Callable[[Expression], Expression | None]) -> Expression:
     """Replace each subexpression for which `replacer` returns an expression."""
+    allow_pause()
     replacement = replacer(expression)
     if replacement is not None:
         return replacement

@@ -7,6 +7,7 @@ from operator import itemgetter
 
 from argosy.sql.base.arrays import ELEMENTS_MAX, accumulate, too_many_elements
 from argosy.sql.base.limits import SORT_RUN_ROWS
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
 
 
@@ -52,7 +53,7 @@ class ArrayCollector(Collector):
     """ARRAY_AGG. Each value arrives in a tuple, so that it can be NULL."""
 
     def __init__(self, are_arrays: bool) -> None:
-        super().__init__(lambda rows: accumulate([value for (value,) in rows], are_arrays))
+        super().__init__(lambda rows: accumulate([value for (value,) in paced(rows)], are_arrays))
 
     def update(self, values: list[Value]) -> None:
         """Add a batch of values. Raises 54000 if there are too many for an array."""
@@ -68,11 +69,11 @@ def with_sort_keys(value: Value, *keys: Value) -> tuple[Value, ...] | None:
 
 def _sorted_by(rows: list[Value], position: int, descending: bool, nulls_first: bool) -> list[Value]:
     """Sort rows stably by one column. Many rows are sorted in runs, because no other thread runs during a sort."""
-    key, nulls = itemgetter(position), [row for row in rows if row[position] is None]
-    others = [row for row in rows if row[position] is not None] if nulls else rows
+    key, nulls = itemgetter(position), [row for row in paced(rows) if row[position] is None]
+    others = [row for row in paced(rows) if row[position] is not None] if nulls else rows
     starts = range(0, len(others), SORT_RUN_ROWS)
-    runs = [sorted(others[start : start + SORT_RUN_ROWS], key=key, reverse=descending) for start in starts]
-    others = runs[0] if len(runs) == 1 else list(merge(*runs, key=key, reverse=descending))
+    runs = [sorted(others[start : start + SORT_RUN_ROWS], key=key, reverse=descending) for start in paced(starts)]
+    others = runs[0] if len(runs) == 1 else list(paced(merge(*runs, key=key, reverse=descending)))
     return nulls + others if nulls_first else others + nulls
 
 
@@ -87,7 +88,7 @@ def ordered(make: Callable[[], Count], order: Sequence[tuple[bool, bool]], disti
         for position, (descending, nulls_first) in reversed(list(enumerate(order, 1))):
             rows = _sorted_by(rows, position, descending, nulls_first)
         if distinct_keys:
-            rows = [next(equal) for _, equal in groupby(rows, lambda row: row[1:])]
+            rows = [next(equal) for _, equal in paced(groupby(rows, lambda row: row[1:]))]
         inner = make()
         inner.update([row[0] for row in rows])
         return inner.result()

@@ -7,6 +7,7 @@ import unicodedata
 from itertools import groupby
 from typing import AnyStr, Literal
 
+from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.functions.limits import check_length
 
 SHORT_CHARS = 256  # A factor of this size in the running time is harmless.
@@ -22,8 +23,10 @@ def trim(text: AnyStr, chars: AnyStr, left: bool = True, right: bool = True) -> 
     removed = set(chars)
     start, end = 0, len(text)
     while left and start < end and text[start] in removed:
+        allow_pause()
         start += 1
     while right and start < end and text[end - 1] in removed:
+        allow_pause()
         end -= 1
     return text[start:end]
 
@@ -66,7 +69,7 @@ def normalize(text: str, form: NormalForm) -> str:
 
 def _decomposed(text: str, form: NormalForm) -> str:
     pieces, length = [], 0
-    for start in range(0, len(text), SHORT_CHARS):
+    for start in paced(range(0, len(text), SHORT_CHARS)):
         pieces.append(unicodedata.normalize(form, text[start : start + SHORT_CHARS]))
         length += len(pieces[-1])
         check_length(length // 4)  # At most four characters compose to one.
@@ -74,4 +77,4 @@ def _decomposed(text: str, form: NormalForm) -> str:
     if unicodedata.is_normalized(form, text):
         return text
     runs = groupby(text, lambda each: unicodedata.combining(each) > 0)
-    return "".join("".join(sorted(run, key=unicodedata.combining)) for _, run in runs)
+    return "".join("".join(sorted(run, key=unicodedata.combining)) for _, run in paced(runs))

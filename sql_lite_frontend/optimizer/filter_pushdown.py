@@ -7,6 +7,7 @@ from operator import is_
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.text_search.queries import TsQuery
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.types import INEXACT_TYPES, Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
@@ -49,6 +50,7 @@ def _map_expressions(node: plan.Node, transform: Callable[[Expression], Expressi
 
 def fold(expression: Expression) -> Expression:
     """Return the expression with its constant parts evaluated."""
+    allow_pause()
     if not isinstance(expression, Operation):
         return expression
     arguments = tuple(map(fold, expression.arguments))

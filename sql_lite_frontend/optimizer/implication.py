@@ -6,6 +6,7 @@ The test is sound but not complete. A parameter implies nothing about its value,
 import operator
 from collections.abc import Sequence
 
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.expression.nodes import Constant, Expression, Operation, split_conjuncts
 
 COMPARISONS = {
@@ -27,6 +28,7 @@ def implies(condition: Expression | None, predicate: Expression | None) -> bool:
 
 
 def _follows(known: Sequence[Expression], wanted: Expression) -> bool:
+    allow_pause()
     if any(_implies_term(each, wanted) for each in known):
         return True
     return _is(wanted, "or") and any(

@@ -3,6 +3,7 @@
 from collections.abc import Set
 from dataclasses import replace
 
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.expression.nodes import Expression, Field, Operation, split_conjuncts
 from argosy.sql.optimizer.conditions import fixed_values, split_join_keys
 from argosy.sql.optimizer.visitor import map_children
@@ -55,6 +56,7 @@ def non_null_fields(condition: Expression | None) -> set[Field]:
 
 def _strict_fields(value: Expression | None) -> set[Field]:
     """Return fields of which each makes `value` NULL if it is NULL."""
+    allow_pause()
     if isinstance(value, Operation) and (value.strict if value.function else value.name in _STRICT_OPERATORS):
         return set() if value.volatile else set().union(*map(_strict_fields, value.arguments))
     return {value} if isinstance(value, Field) else set()

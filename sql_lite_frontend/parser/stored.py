@@ -11,7 +11,6 @@ from contextlib import contextmanager
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text
-from argosy.sql.base.pausing import pausable
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.block_ast import Program
 
@@ -49,7 +48,6 @@ def parse_postgres_query(source: str) -> ast.Query:
     return parse_query(source)
 
 
-@pausable
 def parse_stored_program(language: str, text: str, name: str, parameters: tuple[str, ...], result: str) -> Program:
     """Return the AST of a function's body, like `parse_program`."""
     with _postgres_extra():

@@ -8,6 +8,7 @@ from argosy.sql.base.datatypes.builtin.integers import REGCLASS
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import find_spelling, fold_case
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue
@@ -171,6 +172,7 @@ class Binder:
 
     def bind(self, node: ast.Expression) -> Expression:
         """Bind an AST expression. Raises SqlError with the position in the text."""
+        allow_pause()
         expression = self._shared.get(id(node)) or self._hook(node)
         if expression is not None:
             return expression

@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import partial
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
@@ -69,7 +70,7 @@ class InsertRows:
             if self._rules.converts_values_by_column and len(written) >= UNIFORM_ROWS_MIN:
                 return self._by_column(written, clause)
         rows = []
-        for cells in written:
+        for cells in paced(written):
             location = cells[0].location if cells else -1
             self._check_width(len(cells), location)
             pairs = zip(self._given, cells, strict=True)
@@ -87,7 +88,7 @@ class InsertRows:
             is_interval = self._columns[position].type is Type.INTERVAL  # Its fields decide how a literal is read.
             uniform = None if is_interval else uniform_column(cells, self._context.param_types, bind)
             if uniform is None:
-                columns.append([bind(each) for each in cells])
+                columns.append([bind(each) for each in paced(cells)])
                 fields.append(Field("value", self._columns[position].type, any(each.nullable for each in columns[-1])))
             else:
                 columns.append(list(uniform.cells))

@@ -11,7 +11,7 @@ from typing import Literal
 
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.memory import estimate_row_bytes
-from argosy.sql.base.pausing import pausable
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
@@ -801,6 +801,7 @@ Root = Node | Write
 
 def children(node: Root) -> list[Node]:
     """Return the child nodes of `node`."""
+    allow_pause()
     if isinstance(node, Leaf):
         return []
     if isinstance(node, Binary):
@@ -860,6 +861,7 @@ def contents(part: object, within_expressions: bool = True) -> Iterator[object]:
     """Yield the nodes of a plan, or of any part of one, and its expressions other than fields."""
     stack = [part]
     while stack:
+        allow_pause()
         each = stack.pop()
         if isinstance(each, tuple):
             stack += each
@@ -878,7 +880,6 @@ NODE_BYTES = 1_500  # of a plan node or an aggregate, with its generated functio
 OPERATION_BYTES = 400  # with its generated code
 
 
-@pausable
 def estimate_bytes(part: object) -> int:
     """Estimate the memory of a compiled plan. Views, WITH queries and folded constants make it far exceed its text."""
     size = 0

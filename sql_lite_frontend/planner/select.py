@@ -5,7 +5,6 @@ from dataclasses import replace
 from functools import partial
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import pausable
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
@@ -28,7 +27,6 @@ from argosy.sql.planner.sets.select_list import SetPlanner, distinct_on
 from argosy.sql.planner.subquery import ClauseBinder
 
 
-@pausable
 def plan_query(context: PlanContext, query: ast.Query, outer_scope: OuterScope | None) -> QueryPlan:
     """Plan a query or, with `outer_scope`, a subquery. Raises SqlError with the position in the text."""
     match query:

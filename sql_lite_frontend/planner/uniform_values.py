@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from argosy.sql.base.datatypes.builtin.integers import INT4, SMALLINT
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter
 from argosy.sql.parser import ast
@@ -30,14 +31,14 @@ def uniform_column(
     cells: Sequence[ast.Expression], param_types: Sequence[TypeInfo], infer: Callable[[ast.Expression], object]
 ) -> UniformColumn | None:
     """Return the uniform form of a column, if it has one. `infer` binds a cell, which gives its parameter a type."""
-    given = [each for each in cells if not _is_null(each)]
+    given = [each for each in paced(cells) if not _is_null(each)]
     forms = {(each.type, each.declared) if type(each) is ast.Cast else None for each in given}
     if len(forms) != 1:
         return None
-    leaves = list(map(_uncast, cells))
+    leaves = list(map(_uncast, paced(cells)))
     if (info := _leaf_type(given[0], leaves, param_types, infer)) is None:
         return None
-    bare = [_bare(each, info.type) for each in leaves]
+    bare = [_bare(each, info.type) for each in paced(leaves)]
     field = Field("value", info.type, True, literal=True, declared=info.declared)
     value = ast.ResolvedColumn(field, given[0].location)
     return UniformColumn(bare, field, replace(given[0], argument=value) if type(given[0]) is ast.Cast else value)
@@ -76,10 +77,12 @@ def _leaf_type(
 
 
 def _literal_type(literals: Sequence[ast.Constant]) -> TypeInfo | None:
-    kind, declared = literals[0].type, {each.declared for each in literals}
-    if any(each.type is not kind for each in literals):
+    kind, declared = literals[0].type, {each.declared for each in paced(literals)}
+    if any(each.type is not kind for each in paced(literals)):
         return None
-    if kind is Type.UNKNOWN and any(len(each.value) < 20 and _READS_CLOCK.fullmatch(each.value) for each in literals):
+    if kind is Type.UNKNOWN and any(
+        len(each.value) < 20 and _READS_CLOCK.fullmatch(each.value) for each in paced(literals)
+    ):
         return None
     return TypeInfo(kind, True, declared.pop() if len(declared) == 1 else None)
 
@@ -88,11 +91,11 @@ def _parameter_type(
     positions: list[int], types: Sequence[TypeInfo], infer_first: Callable[[], object]
 ) -> TypeInfo | None:
     """Return the common type of the parameters. Those that have none get the type that the first one is inferred as."""
-    distinct = {types[each] for each in positions}
+    distinct = {types[each] for each in paced(positions)}
     if len(distinct) == 1 and types[positions[0]].type is Type.UNKNOWN:
         assert isinstance(types, list), "inferring a parameter's type needs a list to record it in"
         infer_first()
-        for each in positions:
+        for each in paced(positions):
             types[each] = types[positions[0]]
         distinct = {types[positions[0]]}
     kinds = {each.type for each in distinct}

@@ -1,13 +1,11 @@
 """Execution of EXPLAIN and EXPLAIN ANALYZE."""
 
 from collections.abc import Iterator
-from functools import partial
 from itertools import zip_longest
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.sql.base.errors import shown
-from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Row
 from argosy.sql.base.system.qualified import SearchPath
 from argosy.sql.base.types import Type, TypeInfo
@@ -49,7 +47,7 @@ def execute_explain(
     if explain.analyze:
         if prepared.takes_locks:
             state.allow_row_locks()
-        run = partial(_explain_analyze, prepared, params, estimator, engine, schema, state)
+        run = _explain_analyze(prepared, params, estimator, engine, schema, state)
         lines = yield from with_calls(run, prepared, schema, state)
     else:
         range_notes = yield from locate_scans(prepared, engine.database, params)
@@ -78,7 +76,6 @@ def _estimator(prepared: PreparedPlan, params: Row | None, state: TransactionSta
     return estimator
 
 
-@pausable
 def _estimates(prepared: PreparedPlan, estimator: Estimator) -> Annotator:
     """Describe the estimated rows of each node that can change their number."""
     parts = _nodes(prepared)

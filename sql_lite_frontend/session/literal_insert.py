@@ -17,7 +17,7 @@ from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.pausing import pausable
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_bulk_plan, prepare
@@ -40,13 +40,14 @@ from argosy.txn.access.privileges import INSERT
 from argosy.txn.client.transaction import KvTransaction
 
 
-@pausable
 def _is_literal_insert(statement: Statement | None) -> TypeGuard[ast.Insert]:
     """Return whether the statement is an INSERT of rows of literals, without ON CONFLICT and RETURNING."""
     if not isinstance(statement, ast.Insert) or not statement.rows or statement.conflict or statement.returning:
         return False
     width = len(statement.rows[0])
-    return width > 0 and all(len(row) == width and set(map(type, row)) == {ast.Constant} for row in statement.rows)
+    return width > 0 and all(
+        len(row) == width and set(map(type, row)) == {ast.Constant} for row in paced(statement.rows)
+    )
 
 
 def insert_literals(statement: Statement | None, schema: Schema, state: TransactionState) -> Coro[Result | None]:

@@ -80,9 +80,7 @@ def execute_planned(
         state.allow_row_locks()
     if reader is not None and transaction.loading and (yield from _were_redefined(compiled.prepared, reader, state)):
         reader = None  # A new index or a rewritten table would look empty.
-    return (
-        yield from with_calls(partial(_run, compiled, params, schema, state, reader), compiled.prepared, schema, state)
-    )
+    return (yield from with_calls(_run(compiled, params, schema, state, reader), compiled.prepared, schema, state))
 
 
 def _were_redefined(prepared: PreparedPlan, reader: SqlTransaction, state: TransactionState) -> Coro[bool]:
@@ -207,7 +205,7 @@ def execute_batches(
         return 0
     reader = whole.reader if whole is not None and plans[0].prepared.runs_code else None
 
-    def attempt() -> Coro[int]:
+    def run_all() -> Coro[int]:
         count = 0
         for compiled, params, source in _statements(plans, batches, state):
             command = Command(state, schema, compiled.prepared, EventQueue(is_part=whole is not None), reader)
@@ -217,7 +215,7 @@ def execute_batches(
                     state.undo.append(Effect.WRITES, whole.events, each)
         return count
 
-    return (yield from with_calls(attempt, plans[0].prepared, schema, state))
+    return (yield from with_calls(run_all(), plans[0].prepared, schema, state))
 
 
 def _statements(

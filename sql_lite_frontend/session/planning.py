@@ -15,7 +15,6 @@ from argosy.sql.base.datatypes.builtin.enums import UnresolvedTypeError, enum_of
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import HeldError, SqlError
-from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Row
 from argosy.sql.base.settings import Settings
 from argosy.sql.base.types import Type, TypeInfo
@@ -151,7 +150,6 @@ def _build_plan(
     raise unknown
 
 
-@pausable
 def _compile(prepared: PreparedPlan, dialect: Dialect) -> Executable:
     if not rules_of(dialect).reports_column_origins:
         return compile_plan(prepared)

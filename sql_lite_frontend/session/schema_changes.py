@@ -12,7 +12,6 @@ from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.undo import Effect
 from argosy.sql.executor.writes.command import Command
-from argosy.sql.executor.writes.statement import Outcome
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces, routines
@@ -195,9 +194,5 @@ def _create_table_as(context: SchemaContext, parsed: CachedStatement, params: tu
         context.state,
         param_types,
     )
-    compiled = compile_plan(insert)
-
-    def attempt() -> Coro[Outcome]:
-        return compiled.run(params, Command(context.state, context.schema, insert))
-
-    return (yield from with_calls(attempt, insert, context.schema, context.state)).row_count
+    run = compile_plan(insert).run(params, Command(context.state, context.schema, insert))
+    return (yield from with_calls(run, insert, context.schema, context.state)).row_count

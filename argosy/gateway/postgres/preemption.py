@@ -1,12 +1,8 @@
 """The turns of statements on the gateway's core, and pauses inside parsing, planning and SQL expressions.
 
-A statement pauses between slices of rows. That does not help while it is planned, or if one call is slow, as a regular
-expression can be. Each step of a connection therefore runs in a greenlet. A timer's signal handler suspends the
-greenlet if the step has run for too long, and the step continues at its next turn (argosy/gateway/postgres/shares.py).
-Both libraries for regular expressions run signal handlers during a match.
-
-A step is suspended only inside a compiled expression, a built-in function or a `pausable` function, and never during
-an import. That code changes nothing that statements share, so other statements cannot tell this pause from any other.
+A statement yields between slices of rows, which plain functions cannot do. Each step of a connection therefore runs in
+a greenlet. A timer sets a flag when the step has run for too long. The next check (sql_lite_frontend/base/pausing.py)
+suspends the greenlet until its next turn (argosy/gateway/postgres/shares.py).
 
 While only one user is active, its short statements are neither timed nor queued.
 """
@@ -17,31 +13,21 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import copy_context
-from functools import partial
-from types import FrameType
 from typing import Final, NamedTuple, cast
 
 from greenlet import getcurrent, greenlet
 
 from argosy.gateway.postgres.shares import SHARED_TURN_SECONDS, ConnectionShare, Turns, UserShare
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
-from argosy.sql.base.pausing import PAUSABLE, Threads, try_pause
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import OVERDUE, is_in_re, pause
 from argosy.sql.base.stacks import Outcome, Stack
 from argosy.sql.executor.spill.workspace import TURN_SECONDS, Workspace
-from argosy.sql.expression.compiler import GENERATED_FILE
 
 TICK_SECONDS: Final = 0.01  # of CPU time, so an idle process gets no signals
 SHARED_SECONDS: Final = 1.0  # The core counts as shared for this long after it has passed from one user to another.
 SWITCH_SECONDS: Final = 0.001  # After each system call, the event loop waits this long for a thread to yield.
-# These hold locks or change shared state. Finalizers can bring them onto any stack.
-_UNSAFE: Final = (
-    f"{Stack.__module__}.", f"{Threads.__module__}.", "argosy.sql.base.memory.", "argosy.sql.session.",
-    "argosy.gateway.", "argosy.node.", "argosy.ranges.", "argosy.txn.", "threading.", "trio.", "weakref.",
-)  # fmt: skip
-_FUNCTIONS: Final = ("argosy.sql.functions.", "argosy.sql.base.datatypes.text_search.")
-_PURE_PACKAGES: Final = (
-    "argosy.sql.base.", "argosy.sql.expression.", "heapq.", "json.", "re.", "regex.", "snowballstemmer.",
-)  # fmt: skip
+RE_TICKS: Final = 20  # A match that can neither pause nor run in a thread fails after this many.
 _FINISHED: Final = object()
 _Step = tuple[Coro[None], object, BaseException | None]  # a coroutine, and the value or the error to resume it with
 
@@ -56,7 +42,7 @@ def _run_steps(step: _Step | None) -> None:
     """Run steps for the parent greenlet, and return their outcomes. A new greenlet for each would be slow."""
     parent = getcurrent().parent
     assert parent is not None, "a greenlet runs this function"
-    try_pause.set(_try_pause)
+    pause.set(lambda seconds: parent.switch(_Suspension(seconds)))
     while step is not None:
         outcome = [_run_step(*step)]
         step = None  # An idle greenlet must not keep a statement's memory.
@@ -72,66 +58,24 @@ def _run_step(coroutine: Coro[None], value: object, error: BaseException | None)
         return raised
 
 
-def _can_suspend(frame: FrameType | None) -> bool:
-    """Return whether a stack is in a pausable function, or in an expression or the pure code that one has called."""
-    is_inside = False
-    is_pure = True
-    while frame is not None:
-        module, code = f"{frame.f_globals.get('__name__')}.", frame.f_code
-        if module.startswith("importlib."):
-            return False
-        if not is_inside:
-            is_expression = code.co_filename == GENERATED_FILE or module.startswith(_FUNCTIONS)
-            is_inside = id(code) in PAUSABLE or (is_pure and is_expression)
-            if not is_inside and module.startswith(_UNSAFE):
-                return False
-            is_pure = is_pure and module.startswith(_PURE_PACKAGES)
-        frame = frame.f_back
-    return is_inside
-
-
-def _suspend(seconds: float) -> None:
-    current = getcurrent()
-    if type(current) is _StatementGreenlet:
-        _leave(current, Outcome(Sleep(seconds))).unwrap()
-    else:
-        assert current.parent is not None, "a step runs in a greenlet"
-        current.parent.switch(_Suspension(seconds))
-
-
-def _try_pause(seconds: float) -> bool:
-    """Suspend a statement that waits for a thread, if the caller of `Threads` allows that."""
-    frame = sys._getframe().f_back
-    while frame is not None and frame.f_globals.get("__name__") == Threads.__module__:
-        frame = frame.f_back
-    if getcurrent().parent is None or not _can_suspend(frame):
-        return False
-    _suspend(seconds)
-    return True
-
-
-class _StatementGreenlet(greenlet):
-    """The greenlet of a `GreenletStack`. Whichever greenlet resumes it becomes its parent."""
-
-
 class GreenletStack(Stack):
-    """The stack of a statement whose expressions may wait."""
+    """The stack of a statement whose expressions may wait. Whichever greenlet resumes it becomes its parent."""
 
     def _start(self, function: Callable[[], Outcome]) -> Outcome:
-        self._greenlet = _StatementGreenlet(partial(copy_context().run, function))  # It needs `try_pause` too.
+        self._greenlet = greenlet(function)
+        self._greenlet.gr_context = context = copy_context()
+        context.run(pause.set, lambda seconds: GreenletStack._suspend(Outcome(Sleep(seconds))).unwrap())
         return cast(Outcome, self._greenlet.switch())
 
     def _resume(self, outcome: Outcome) -> Outcome:
         self._greenlet.parent = getcurrent()
         return cast(Outcome, self._greenlet.switch(outcome))
 
-    def _suspend(self, outcome: Outcome) -> Outcome:
-        return _leave(self._greenlet, outcome)
-
-
-def _leave(current: greenlet, outcome: Outcome) -> Outcome:
-    assert current.parent is not None, "a statement's greenlet has a parent"
-    return cast(Outcome, current.parent.switch(outcome))
+    @staticmethod
+    def _suspend(outcome: Outcome) -> Outcome:
+        parent = getcurrent().parent
+        assert parent is not None, "a statement's greenlet has a parent"
+        return cast(Outcome, parent.switch(outcome))
 
 
 class Preemption:
@@ -142,7 +86,7 @@ class Preemption:
         self._workspace = workspace
         self._now = now
         self._idle: list[greenlet] = []
-        self._running: greenlet | None = None
+        self._is_running = False
         self._has_timer = False
         self._has_ticked = False  # since the running step began
         self._last_user: UserShare | None = None
@@ -168,14 +112,14 @@ class Preemption:
             for each, handler in previous.items():
                 signal.signal(each, handler)
 
-    def _on_tick(self, number: int, frame: FrameType | None) -> None:
-        running, current = self._running, getcurrent()
-        if running is None or not (current is running or type(current) is _StatementGreenlet):
-            return
-        if (self._has_ticked or number == signal.SIGALRM) and _can_suspend(frame):
-            _suspend(0.0)
-        else:
-            self._has_ticked = True
+    def _on_tick(self, number: int, _: object) -> None:
+        if self._is_running and (self._has_ticked or number == signal.SIGALRM):
+            OVERDUE.append(number)
+        self._has_ticked = True
+        if is_in_re.get() and OVERDUE.count(signal.SIGVTALRM) >= RE_TICKS:
+            is_in_re.set(False)
+            hint = "define the view or the expression again on a PostgreSQL connection"
+            raise SqlError("54000", "a pattern in Argosy's dialect took too long for one value", hint=hint)
 
     def _note_user(self, user: UserShare) -> None:
         if self._last_user is not None:
@@ -214,13 +158,16 @@ class Preemption:
                     self._note_user(share.user)
                 if self._shared_until and awaited in (Send, Gather) and self.turns.is_over_share(share.user):
                     yield from self.turns.wait(share)
-                carrier = self._running = carrier or (self._idle.pop() if self._idle else greenlet(_run_steps))
+                carrier = carrier or (self._idle.pop() if self._idle else greenlet(_run_steps))
                 self._has_ticked = False
+                self._is_running = True
                 if is_long or self._shared_until:
                     outcome = self._run_timed(carrier, (coroutine, value, error), share)
                 else:
                     outcome = carrier.switch((coroutine, value, error))
-                self._running = value = error = None
+                self._is_running = False
+                OVERDUE.clear()
+                value = error = None
                 if type(outcome) is _Suspension:
                     outcome = Sleep(outcome.seconds)
                 else:
@@ -248,8 +195,6 @@ class Preemption:
     def _unwind(self, carrier: greenlet) -> None:
         """End a suspended step, as closing its coroutine would."""
         outcome = carrier.throw(GeneratorExit)
-        while type(outcome) is _Suspension:  # A finalizer has swallowed the exception.
-            outcome = carrier.throw(GeneratorExit)
         self._idle.append(carrier)
         if isinstance(outcome, Exception):
             raise outcome

@@ -3,10 +3,10 @@
 A statement that calls them runs on a stack, on which they wait for their requests (sql_lite_frontend/base/stacks.py).
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SEPARATOR, SqlError
@@ -14,6 +14,7 @@ from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
+from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.privileges import is_limited, limited_access
 from argosy.sql.executor.session_state import LAST_COUNTER
@@ -25,7 +26,6 @@ from argosy.sql.planner.stored.defaults import object_name
 from argosy.sql.storage.catalog import Schema, Sequence
 from argosy.sql.storage.counters import sequence_counter
 from argosy.txn.access.privileges import SELECT, UPDATE, USAGE
-from argosy.txn.client.transaction import KvTransaction
 
 if TYPE_CHECKING:
     from argosy.sql.executor.system.context import StatementContext
@@ -58,11 +58,10 @@ class SessionCalls:
         self._stack = state.statement.stack or state.workspace.new_stack()
         self._path = PUBLIC_PATH
         self._names: dict[str, str] = {}  # the stored names of the sequences, by the texts that name them
-        self._descriptors: dict[tuple[object, str], object] = {}
         self._drawn: dict[str, _Drawn] = {}
         self._permitted: set[tuple[str, str]] = set()  # the sequences and privileges that were checked
 
-    def run(self, body: Callable[[], Coro[T]]) -> Coro[T]:
+    def run(self, body: Coro[T]) -> Coro[T]:
         """Run a statement on its stack, which is that of the outer statement if there is one."""
         state = self._state
         self._path = yield from state.search_path(self._schema)
@@ -72,7 +71,7 @@ class SessionCalls:
         outer_functions, outer_stack = statement.session_functions, statement.stack
         statement.session_functions, statement.stack = self._call, self._stack
         try:
-            return (yield from body() if outer_stack else self._stack.run(body()))
+            return (yield from body if outer_stack else self._stack.run(body))
         finally:
             statement.session_functions, statement.stack = outer_functions, outer_stack
             for each in self._drawn.values():
@@ -84,20 +83,10 @@ class SessionCalls:
             self._state.session.counters.put_back(sequence_counter(drawn.sequence), drawn.ahead)
             drawn.ahead = range(0)
 
-    def _find(self, read: Callable[[Schema, KvTransaction, str], Coro[T]], cache: Mapping[str, T], name: str) -> T:
-        """Return a descriptor from a cache of the schema, or wait for `read`, whose result that cache may refuse."""
-        if self._schema.caching and name in cache:
-            return cache[name]
-        if (read, name) not in self._descriptors:
-            self._descriptors[read, name] = self._stack.wait(read(self._schema, self._state.transaction, name))
-        return cast(T, self._descriptors[read, name])
-
     def _sequence(self, text: str, privileges: str) -> _Drawn:
         name = self._names.get(text) or self._names.setdefault(text, self._sequence_name(object_name(text)))
         if name not in self._drawn:
-            sequence = self._find(Schema.sequence, self._schema.sequences, name)
-            if sequence is None:
-                raise SqlError("42P01", f"sequence {name[:80]} does not exist")
+            sequence = self._stack.wait(require_sequence(name, self._schema, self._state.transaction))
             self._drawn[name] = _Drawn(sequence)
         if (name, privileges) not in self._permitted and is_limited(self._state):
             access = self._schema.access or self._stack.wait(limited_access(self._schema, self._state))
@@ -113,7 +102,7 @@ class SessionCalls:
         """Return the stored name of the first such sequence along the search path, or else one that none has."""
         names = self._path.candidates(written)
         for name in names if len(names) > 1 else ():
-            if self._find(Schema.sequence, self._schema.sequences, name) is not None:
+            if self._stack.wait(self._schema.sequence(self._state.transaction, name)) is not None:
                 return name
         return names[-1] if names else SEPARATOR + written
 
@@ -192,7 +181,7 @@ class SessionCalls:
     def pg_get_serial_sequence(self, table_name: str, column_name: str) -> str | None:
         """Return the name of the sequence that a column owns, in the form that `nextval` takes."""
         name = PUBLIC_PATH.candidates(object_name(table_name))[0]
-        table = self._find(Schema.table, self._schema.tables, name)
+        table = self._stack.wait(self._schema.table(self._state.transaction, name))
         if table is None:
             raise SqlError("42P01", f"table {name[:80]} does not exist")
         column = next((each for each in table.visible_columns if each.name == column_name), None)
@@ -219,9 +208,9 @@ class SessionCalls:
         return self._state.setting(name.lower())
 
 
-def with_calls(body: Callable[[], Coro[T]], prepared: PreparedPlan, schema: Schema, state: TransactionState) -> Coro[T]:
-    """Run a statement, with the functions of the session if its plan uses any."""
-    return SessionCalls(schema, state, prepared).run(body) if prepared.uses_session else body()
+def with_calls(body: Coro[T], prepared: PreparedPlan, schema: Schema, state: TransactionState) -> Coro[T]:
+    """Run a statement that has not begun, with the functions of the session if its plan uses any."""
+    return SessionCalls(schema, state, prepared).run(body) if prepared.uses_session else body
 
 
 _FUNCTIONS: dict[str, Callable[..., Value]] = {

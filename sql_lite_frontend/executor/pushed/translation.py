@@ -9,7 +9,6 @@ from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
@@ -65,7 +64,6 @@ class Pushdown:
     since: int = FIRST_VERSION
 
 
-@pausable
 def push_scan(scan: plan.Scan) -> Pushdown | None:
     """Return the program that filters and projects the rows or entries of a scan, or None without a useful one."""
     scan = entry_scan(scan)
@@ -128,7 +126,6 @@ def sorted_scan(node: plan.Sort) -> plan.Scan | None:
     return source if isinstance(source, plan.Scan) else None
 
 
-@pausable
 def push_top(node: plan.Sort) -> Pushdown | None:
     """Return the program with which each range returns only its first rows to a sort with a limit, or None.
 
@@ -149,7 +146,6 @@ def push_top(node: plan.Sort) -> Pushdown | None:
     return pushdown and replace(pushdown, fields=fields)
 
 
-@pausable
 def push_join(node: plan.Join) -> Pushdown | None:
     """Return the projection of a hash join's left scan if `with_join_keys` can add a filter to it, or else None."""
     scan = node.left
@@ -193,7 +189,6 @@ def _is_narrow(scan: plan.Scan, fields: Sequence[Field]) -> bool:
     return is_long and (len(unused) >= len(used) or any(each.type in STRING_TYPES for each in unused))
 
 
-@pausable
 def push_aggregation(node: plan.GroupBy) -> Pushdown | None:
     """Return the program that computes the partial aggregates of a GroupBy over a scan, or None if there is none."""
     scan = node.source

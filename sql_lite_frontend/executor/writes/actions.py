@@ -122,7 +122,7 @@ def run_action(
     if link.child.triggers or link.action(is_delete) == "set default":  # Code needs the schema of the present snapshot.
         schema = yield from state.current_schema()
     action = yield from schema.compiled(state.transaction, _compile, link, is_delete, state.session.backend is not None)
-    run = partial(action.run, finder, removed, queue, schema, state)
+    run = action.run(finder, removed, queue, schema, state)
     state.statement.trigger_depth += 1  # In PostgreSQL, an action is a trigger itself.
     try:
         yield from with_calls(run, action.prepared, schema, state)

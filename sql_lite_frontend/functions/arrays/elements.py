@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from argosy.sql.base.arrays import SUBSCRIPT_MAX, Array
 from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
 from argosy.sql.functions.arrays.shapes import with_items
 
@@ -26,7 +27,7 @@ def quantify(
     if array is None:
         return None
     result: bool | None = not deciding
-    for each in array.items:
+    for each in paced(array.items):
         outcome = test(value, each, *rest)
         if outcome is None:
             result = None
@@ -38,7 +39,7 @@ def quantify(
 def contains(outer: Array, inner: Array) -> bool:
     """Evaluate `@>`. A NULL element is contained in nothing."""
     members = outer.members
-    return all(each is not None and each in members for each in inner.members)
+    return all(each is not None and each in members for each in paced(inner.members))
 
 
 def is_contained(inner: Array, outer: Array) -> bool:
@@ -49,7 +50,7 @@ def is_contained(inner: Array, outer: Array) -> bool:
 def overlaps(left: Array, right: Array) -> bool:
     """Evaluate `&&`."""
     fewer, more = sorted((left.members, right.members), key=len)
-    return any(each is not None and each in more for each in fewer)
+    return any(each is not None and each in more for each in paced(fewer))
 
 
 def _subscripts_of(array: Array, value: Value, normalize: Converter | None) -> Iterator[int]:
@@ -81,7 +82,7 @@ def _matches(array: Array, value: Value, normalize: Converter | None) -> Iterato
     if normalize is not None and value is not None:
         keys = array.map(normalize)
         value = normalize(value)
-    return ((each, key == value) for each, key in zip(array.items, keys.items, strict=True))
+    return ((each, key == value) for each, key in paced(zip(array.items, keys.items, strict=True)))
 
 
 def remove(array: Array | None, value: Value, normalize: Converter | None) -> Array | None:

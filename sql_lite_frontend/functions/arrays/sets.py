@@ -11,6 +11,7 @@ from argosy.sql.base.datatypes.builtin.records import RowValue, format_record
 from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.datatypes.user_types import Composite, base_type, composite_of, map_fields
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import JSON_TYPES, Typed
 
@@ -65,6 +66,7 @@ def _json_parts(name: str, bracket: str, text: str) -> Iterator[tuple[Value, str
         raise SqlError("22023", f"cannot call {name} on {kind}")
     end = 1
     while (separators := _SEPARATORS.match(text, end)) and (start := separators.end()) < len(text) - 1:
+        allow_pause()
         value, end = json_text.DECODER.raw_decode(text, start)
         yield value, text[start:end]
 

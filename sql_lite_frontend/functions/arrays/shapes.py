@@ -6,6 +6,7 @@ from math import prod
 
 from argosy.sql.base.arrays import ELEMENTS_MAX, Array, Shape, format_bounds, too_many_elements
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
 
 EMPTY = Array()
@@ -69,12 +70,14 @@ def take_slice(array: Array, *limits: int) -> Array:
         stop = count if high is True else min(count, high - first + 1)
         stride //= count
         offsets.append(range(start * stride, stop * stride, stride))
-    return Array([array.items[sum(each)] for each in product(*offsets)], tuple((1, len(each)) for each in offsets))
+    return Array(
+        [array.items[sum(each)] for each in paced(product(*offsets))], tuple((1, len(each)) for each in offsets)
+    )
 
 
 def set_elements(array: Array | None, *changes: Value) -> Array | None:
     """Return the array with elements replaced. `changes` alternates arrays of subscripts and values."""
-    for subscripts, value in zip(changes[::2], changes[1::2], strict=True):
+    for subscripts, value in paced(zip(changes[::2], changes[1::2], strict=True)):
         array = _set_element(array, subscripts.items, value)
     return array
 

@@ -5,6 +5,7 @@ from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import paced
 from argosy.sql.functions import long_text
 from argosy.sql.functions.limits import check_length
 from argosy.sql.functions.pg_library.patterns import find_all
@@ -14,7 +15,7 @@ def join(array: Array | None, separator: str | None, null: str | None = None) ->
     """Evaluate `array_to_string` on an array of texts. NULL elements are left out unless `null` is given."""
     if array is None or separator is None:
         return None
-    parts = [part for each in array.items if (part := null if each is None else each) is not None]
+    parts = [part for each in paced(array.items) if (part := null if each is None else each) is not None]
     check_length(sum(map(len, parts)) + len(separator) * (len(parts) - 1))
     return separator.join(parts)
 

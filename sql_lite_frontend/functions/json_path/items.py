@@ -7,6 +7,7 @@ from decimal import Decimal
 from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions.arithmetic import ARITHMETIC
@@ -52,7 +53,7 @@ def is_data_error(error: SqlError) -> bool:
 
 def unwrapped(mode: Mode, items: Items) -> Iterator[Value]:
     """Yield the items, and in lax mode the elements of each array in its place."""
-    for item in items:
+    for item in paced(items):
         yield from item if mode.is_lax and isinstance(item, list) else (item,)
 
 
@@ -67,7 +68,7 @@ def _mismatch(mode: Mode, state: str, message: str) -> Items:
 
 def follow(source: Expression, accessor: Accessor, scope: Scope) -> Iterator[Value]:
     """Apply an accessor to each item of `source`."""
-    for item in source(scope):
+    for item in paced(source(scope)):
         yield from accessor(item, scope)
 
 
@@ -88,7 +89,7 @@ def member(mode: Mode, key: str | None, item: Value, _: Scope) -> Iterator[Value
 def descendants(item: Value, scope: Scope) -> Iterator[Value]:
     """Evaluate `.**`."""
     yield item
-    for each in item.values() if isinstance(item, dict) else item if isinstance(item, list) else ():
+    for each in paced(item.values() if isinstance(item, dict) else item if isinstance(item, list) else ()):
         yield from descendants(each, scope)
 
 
@@ -204,7 +205,7 @@ def test_pairs(
         if is_data_error(error):
             return None
         raise
-    outcomes = {test(first, second) for first in lefts for second in rights}
+    outcomes = {test(first, second) for first in lefts for second in paced(rights)}
     if True in outcomes and (mode.is_lax or None not in outcomes):
         return True
     return None if None in outcomes else False

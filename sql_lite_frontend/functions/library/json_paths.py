@@ -10,6 +10,7 @@ from functools import lru_cache
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import DECODER, DEPTH_MAX
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 
@@ -40,6 +41,7 @@ def _match_all(pattern: re.Pattern[str], text: str) -> list[re.Match[str]] | Non
     matches: list[re.Match[str]] = []
     position = 0
     while position < len(text):
+        allow_pause()
         if (match := pattern.match(text, position)) is None:
             return None
         matches.append(match)
@@ -108,6 +110,7 @@ def source_text(text: str, path: Path) -> str:
     for step in path:
         parts, position = [], 1
         while (position := _SEPARATORS.match(text, position).end()) < len(text) - 1:  # type: ignore[union-attr]
+            allow_pause()
             value, end = DECODER.raw_decode(text, position)
             parts.append((value, text[position:end]))
             position = end

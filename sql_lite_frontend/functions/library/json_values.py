@@ -15,6 +15,7 @@ from argosy.sql.base.datatypes.builtin.dynamic import to_any
 from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import dump, load
+from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions.library import json_paths
@@ -56,7 +57,7 @@ def _extract(text: str, *paths: str) -> Value:
     if len(paths) == 1:
         return _sql_value(text, sqlite_path(paths[0]))
     document = load(text)
-    parts = (follow(document, sqlite_path(each)) for each in paths)
+    parts = (follow(document, sqlite_path(each)) for each in paced(paths))
     return to_any(check_text_length(dump([None if each is MISSING else each for each in parts])))
 
 
@@ -71,6 +72,7 @@ def _array_length(text: str, path: str = "$") -> int | None:
 
 
 def _contains(outer: Value, inner: Value) -> bool:
+    allow_pause()
     if isinstance(inner, dict):
         return isinstance(outer, dict) and all(key in outer and _contains(outer[key], inner[key]) for key in inner)
     if isinstance(inner, list):
@@ -86,7 +88,7 @@ def _document_contains(outer_text: str, inner_text: str) -> bool:
 
 def _has_keys(combine: Callable[[Iterable[bool]], bool], text: str, keys: Path) -> bool:
     value = load(text)
-    return combine(key in (value if isinstance(value, dict | list) else [value]) for key in keys)
+    return combine(key in (value if isinstance(value, dict | list) else [value]) for key in paced(keys))
 
 
 def concatenate(*texts: str) -> str:
@@ -160,11 +162,12 @@ def _patch(target: Value, patch: Value) -> Value:
     if not isinstance(patch, dict):
         return patch
     merged = dict(target) if isinstance(target, dict) else {}
-    merged |= {key: _patch(merged.get(key), value) for key, value in patch.items()}
+    merged |= {key: _patch(merged.get(key), value) for key, value in paced(patch.items())}
     return {key: value for key, value in merged.items() if patch.get(key, MISSING) is not None}
 
 
 def _strip_nulls(value: Value) -> Value:
+    allow_pause()
     if isinstance(value, dict):
         return {key: _strip_nulls(each) for key, each in value.items() if each is not None}
     return list(map(_strip_nulls, value)) if isinstance(value, list) else value

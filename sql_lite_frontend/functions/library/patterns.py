@@ -6,9 +6,12 @@ therefore run in the client that wrote them, but never in a node.
 
 import re
 import warnings
-from functools import lru_cache
+from collections.abc import Callable
+from functools import lru_cache, partial, wraps
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import is_in_re
+from argosy.sql.base.rows import Value
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 from argosy.sql.functions.limits import check_length
 from argosy.sql.functions.registry import in_argosy
@@ -83,6 +86,20 @@ def _compile_glob(pattern: str) -> re.Pattern[str]:
         raise _invalid(pattern, error) from None
 
 
+def _time_limited(function: Callable[..., Value]) -> Callable[..., Value]:
+    """Let a gateway, which reaches these functions through stored expressions, end a call that takes too long."""
+
+    @wraps(function)
+    def call(*arguments: Value) -> Value:
+        token = is_in_re.set(True)
+        try:
+            return function(*arguments)
+        finally:
+            is_in_re.reset(token)
+
+    return call
+
+
 def _glob(text: str, pattern: str) -> bool:
     return _compile_glob(pattern).fullmatch(text) is not None
 
@@ -97,10 +114,10 @@ def _matches(text: str, pattern: str, flags: str = "") -> bool:
     return compile_regex(pattern, flags).search(text) is not None
 
 
-def _substring(text: str, pattern: str) -> str | None:
-    """Return the first group of the first match, or the whole match if the pattern has no group."""
+def _substring(text: str, pattern: str, group: int = 1) -> str | None:
+    """Return a group of the first match, or the whole match if the pattern has no group."""
     match = compile_regex(pattern).search(text)
-    return None if match is None else match[min(1, match.re.groups)]
+    return None if match is None else match[min(group, match.re.groups)]
 
 
 def _replace(text: str, pattern: str, replacement: str, flags: str = "") -> str:
@@ -123,21 +140,17 @@ def _replace(text: str, pattern: str, replacement: str, flags: str = "") -> str:
     return compile_regex(pattern, flags).sub(expand, text, count=0 if "g" in flags else 1)
 
 
+def _count(text: str, pattern: str) -> int:
+    return sum(1 for _ in compile_regex(pattern).finditer(text))
+
+
 FUNCTIONS = (
-    in_argosy("glob", "text text", "bool", lambda pattern, text: _glob(text, pattern)),
-    in_argosy("glob_match", "text text", "bool", _glob, internal=True),
-    in_argosy("similar_to", "text text", "bool", _similar, internal=True),
-    in_argosy("regexp_like", "text text text?", "bool", _matches),
-    in_argosy("regexp_replace", "text text text text?", "text", _replace),
-    in_argosy(
-        "regexp_substr",
-        "text text",
-        "text",
-        lambda text, regex: (match := compile_regex(regex).search(text)) and match[0],
-        nullable=True,
-    ),
-    in_argosy(
-        "regexp_count", "text text", "int8", lambda text, regex: sum(1 for _ in compile_regex(regex).finditer(text))
-    ),
-    in_argosy("substring", "text text", "text", _substring, nullable=True),
+    in_argosy("glob", "text text", "bool", _time_limited(lambda pattern, text: _glob(text, pattern))),
+    in_argosy("glob_match", "text text", "bool", _time_limited(_glob), internal=True),
+    in_argosy("similar_to", "text text", "bool", _time_limited(_similar), internal=True),
+    in_argosy("regexp_like", "text text text?", "bool", _time_limited(_matches)),
+    in_argosy("regexp_replace", "text text text text?", "text", _time_limited(_replace)),
+    in_argosy("regexp_substr", "text text", "text", _time_limited(partial(_substring, group=0)), nullable=True),
+    in_argosy("regexp_count", "text text", "int8", _time_limited(_count)),
+    in_argosy("substring", "text text", "text", _time_limited(_substring), nullable=True),
 )

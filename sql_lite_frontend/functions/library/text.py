@@ -9,6 +9,7 @@ from decimal import Decimal
 from argosy.sql.base.datatypes.registry import CASTS, to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import join_surrogates, quote_text, quote_unless_plain
+from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions import long_text
@@ -38,7 +39,7 @@ def _split_part(text: str, delimiter: str, number: int) -> str:
 
 
 def _translate(text: str, old: str, new: str) -> str:
-    return text.translate({ord(char): new[i : i + 1] for i, char in reversed(list(enumerate(old)))})
+    return text.translate({ord(char): new[i : i + 1] for i, char in paced(reversed(list(enumerate(old))))})
 
 
 def _characters(*codes: int) -> str:
@@ -51,6 +52,7 @@ def _characters(*codes: int) -> str:
 
 def _unistr(text: str) -> str:
     def decode(match: re.Match[str]) -> str:
+        allow_pause()
         return "\\" if match[0] == "\\\\" else chr(int(match[1] or match[2] or match[3] or "", 16))
 
     try:
@@ -119,6 +121,7 @@ def printf(template: str | None, *values: Value) -> str | None:
 
     def replace(field: re.Match[str]) -> str:
         nonlocal position, length
+        allow_pause()
         if field["code"] == "%":
             return "%"
         position = int(field["position"] or position + 1)

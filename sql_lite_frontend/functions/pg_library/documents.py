@@ -14,6 +14,7 @@ from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.datatypes.user_types import base_type, composite_of, map_fields
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import dump, load, quote
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.text_formats import dates
 from argosy.sql.base.types import JSON_TYPES, Type, Typed, TypeInfo
@@ -198,8 +199,10 @@ def _is_json(text: str, shape: str) -> bool:
 def _delete_keys(text: str, *keys: str | None) -> str:
     document, unwanted = _container(text, "delete from"), set(keys)
     if isinstance(document, dict):
-        return json_values.canonical({key: each for key, each in document.items() if key not in unwanted})
-    return json_values.canonical([each for each in document if not isinstance(each, str) or each not in unwanted])
+        return json_values.canonical({key: each for key, each in paced(document.items()) if key not in unwanted})
+    return json_values.canonical(
+        [each for each in paced(document) if not isinstance(each, str) or each not in unwanted]
+    )
 
 
 def _delete_index(text: str, index: int) -> str:
@@ -211,7 +214,7 @@ def _delete_index(text: str, index: int) -> str:
 def _has_keys(combine: Callable[[Iterable[bool]], bool], text: str, keys: Array) -> bool:
     value = load(text)
     members = value if isinstance(value, dict | list) else [value]
-    return combine(each in members for each in keys.items if each is not None)
+    return combine(each in members for each in paced(keys.items) if each is not None)
 
 
 def _array_length(text: str) -> int:
@@ -227,7 +230,9 @@ def _pretty(value: Value, indent: str = "") -> str:
     inner = indent + "    "
     labels = [f"{quote(each)}: " for each in value] if isinstance(value, dict) else [""] * len(value)
     members, brackets = (value.values(), "{}") if isinstance(value, dict) else (value, "[]")
-    lines = ",".join(f"\n{inner}{label}{_pretty(each, inner)}" for label, each in zip(labels, members, strict=True))
+    lines = ",".join(
+        f"\n{inner}{label}{_pretty(each, inner)}" for label, each in paced(zip(labels, members, strict=True))
+    )
     return check_text_length(f"{brackets[0]}{lines}\n{indent}{brackets[1]}")
 
 
@@ -235,7 +240,7 @@ def _object(style: str, keys: Array, values: Array | None = None) -> str:
     names, texts = (keys.items[::2], keys.items[1::2]) if values is None else (keys.items, values.items)
     if len(names) != len(texts):
         raise SqlError("2202E", "each key needs one value")
-    members = map(member, names, (json_text.NULL if each is None else quote(each) for each in texts))
+    members = map(member, names, (json_text.NULL if each is None else quote(each) for each in paced(texts)))
     return json_values.assemble(style, "{}", *members)
 
 

@@ -8,6 +8,8 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from argosy.sql.base.pausing import allow_pause, paced
+
 if TYPE_CHECKING:
     from regex import Match, Pattern
 
@@ -24,7 +26,7 @@ def _tokens(pattern: str) -> list[tuple[str, bool | None]]:
     """Return each token with whether it is a lazy quantifier, or with None if it is no quantifier or a fixed count."""
     tokens: list[tuple[str, bool | None]] = []
     follows_quantifier = False
-    for match in TOKEN.finditer(pattern):
+    for match in paced(TOKEN.finditer(pattern)):
         if follows_quantifier and match[0] == "?":
             text, is_lazy = tokens[-1]
             tokens[-1], follows_quantifier = (text, None if is_lazy is None else True), False
@@ -86,11 +88,13 @@ class ShortestMatcher:
     def finditer(self, text: str, position: int, timeout: float) -> Iterator["Match[str]"]:
         """Yield the matches from `position` on. Raises `TimeoutError` if one search takes more than `timeout`."""
         while position <= len(text) and (match := self._lazy.search(text, position, timeout=timeout)):
+            allow_pause()
             start, end = match.span()
             if self._looks_ahead:
                 exact = self._exact.match(text, start, len(text), timeout=timeout)
             else:
                 while end > start and (shorter := self._lazy.match(text, start, end - 1, timeout=timeout)):
+                    allow_pause()
                     end = shorter.end()
                 exact = self._exact.fullmatch(text, start, end, timeout=timeout)
             yield exact if exact and exact.end() == end else match

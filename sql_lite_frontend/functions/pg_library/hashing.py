@@ -5,6 +5,7 @@ It is Bob Jenkins's public-domain hash lookup3, with PostgreSQL's initial value,
 
 import struct
 
+from argosy.sql.base.pausing import paced
 from argosy.sql.functions.registry import in_postgres
 
 _MASK = (1 << 32) - 1
@@ -20,7 +21,7 @@ def _hash_text(text: str) -> int:
     data = text.encode()
     a = b = c = (_INITIAL + len(data)) & _MASK
     whole = len(data) - len(data) % _BLOCK.size
-    for x, y, z in _BLOCK.iter_unpack(data[:whole]):
+    for x, y, z in paced(_BLOCK.iter_unpack(data[:whole])):
         a, b, c = (a + x) & _MASK, (b + y) & _MASK, (c + z) & _MASK
         for bits in (4, 6, 8, 16, 19, 4):
             a, b, c = b, (c + b) & _MASK, (a - c) & _MASK ^ _rotate(c, bits)

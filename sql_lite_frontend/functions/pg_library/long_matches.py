@@ -1,7 +1,7 @@
-"""Searches with a regular expression in a long text.
+"""Searches with a regular expression, which run in a thread, without the GIL, unless they end at once.
 
-The `regex` library runs signal handlers only once in 256 steps, and one step can read the whole text. A search in a
-long text therefore runs in a thread, without the GIL.
+The `regex` library checks its time limit only once in 256 steps, and one step can read the whole text. A search in a
+long text therefore starts in a thread.
 """
 
 from collections.abc import Callable, Iterator
@@ -10,13 +10,14 @@ from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from argosy.sql.base.pausing import Threads
+from argosy.sql.base.pausing import Threads, paced
 from argosy.sql.functions.pg_library.greediness import ShortestMatcher
 
 if TYPE_CHECKING:
     from regex import Match, Pattern
 
 INLINE_WORK_MAX = 500_000  # the length of the text times that of the pattern
+INLINE_SECONDS = 0.01
 BATCH_MATCHES_MAX = 4_096
 # A thread cannot be stopped. Attempts get growing shares of the time limit, so that a cancelled search ends soon.
 ATTEMPT_SHARES = (1 / 32, 1 / 8, 27 / 32)
@@ -40,8 +41,8 @@ def find_in_batches(
     repeated = 0  # A search that starts at an empty match finds it again.
     while True:
         batch = partial(search, position, repeated + count)
-        matches = (_attempt(batch, timeout) if in_threads else batch(timeout))[repeated:]
-        yield from matches
+        matches = _attempt(batch, timeout, in_threads)[repeated:]
+        yield from paced(matches)
         if len(matches) < count:
             return
         position = matches[-1].end()
@@ -49,7 +50,10 @@ def find_in_batches(
         count = min(8 * count, BATCH_MATCHES_MAX)
 
 
-def _attempt(search: Callable[[float], Matches], timeout: float) -> Matches:
+def _attempt(search: Callable[[float], Matches], timeout: float, in_threads: bool) -> Matches:
+    if not in_threads:
+        with suppress(TimeoutError):
+            return search(INLINE_SECONDS)
     for share, threads in zip(ATTEMPT_SHARES, _THREADS, strict=True):
         with suppress(TimeoutError):
             return threads.call(partial(search, share * timeout))

@@ -12,6 +12,7 @@ from typing import Any
 
 from argosy.sql.base.cache import TextBudget
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import allow_pause, compile_pattern, paced
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 from argosy.sql.functions.limits import check_length
 from argosy.sql.functions.pg_library.greediness import (
@@ -23,10 +24,10 @@ from argosy.sql.functions.pg_library.greediness import (
     looks_ahead,
     prefers_shortest,
 )
-from argosy.sql.functions.pg_library.long_matches import INLINE_WORK_MAX, find_in_batches
+from argosy.sql.functions.pg_library.long_matches import INLINE_SECONDS, INLINE_WORK_MAX, find_in_batches
 from argosy.sql.functions.registry import in_postgres
 
-MATCH_SECONDS_MAX = 30.0  # of the process's CPU time, including that of others while the match is suspended
+MATCH_SECONDS_MAX = 30.0  # of the process's CPU time, which is all that the library can measure
 PATTERN_SIZE_MAX = 100_000  # characters, with each repetition written out
 REPEAT_MAX = 255
 EMPTY_GROUP_SIZE = 10
@@ -54,7 +55,7 @@ def _check_token(token: str, repeats_a_repetition: bool) -> None:
 
 def _translate(pattern: str, dot_matches_newline: bool, anchors_lines: bool) -> list[str]:
     parts, sizes, last, repeated = [], [0], 0, False
-    for match in TOKEN.finditer(pattern):
+    for match in paced(TOKEN.finditer(pattern)):
         token, is_repeat = match[0], bool(match[1]) or match[0] in "*+"
         _check_token(token, is_repeat and repeated)
         if token[0] == "(":
@@ -82,7 +83,7 @@ def _with_short_literals(tokens: list[str], is_verbose: bool) -> str:
     parts = []
     divided_at = [0]  # for each open group, because the library merges a group with its neighbors or drops it
     comment_end = ""
-    for position, token in enumerate(tokens):
+    for position, token in paced(enumerate(tokens)):
         if comment_end:
             comment_end = "" if token == comment_end else comment_end
         elif token == "(?#" or (is_verbose and token == "#"):
@@ -117,12 +118,13 @@ def _compile(pattern: str, letters: str, longest: bool) -> Any:
         _with_short_literals(_translate(each, newline in "sw", newline in "mnw"), "x" in letters)
         for each in (body, all_lazy(body))
     ]
+    uncached = partial(regex.compile, cache_pattern=False)
     try:
         if longest and prefers_shortest(body):
-            exact, lazy = (regex.compile(each, flags, cache_pattern=False) for each in sources)
+            exact, lazy = (compile_pattern(uncached, each, flags) for each in sources)
             return ShortestMatcher(exact, lazy, looks_ahead(body))
         flags |= regex.POSIX * (longest and ("|" in body or has_lazy(body)))
-        return regex.compile(sources[0], flags, cache_pattern=False)
+        return compile_pattern(uncached, sources[0], flags)
     except (regex.error, OverflowError, RecursionError) as error:
         raise _invalid(error) from None
 
@@ -152,9 +154,12 @@ def find_all(text: str, pattern: str, flags: str = "", start: int = 1) -> Iterat
 def _matches(text: str, pattern: str, flags: str = "") -> bool:
     compiled = _compile(pattern, _single(flags), False)
     try:
-        if len(text) * len(pattern) > INLINE_WORK_MAX:
-            return any(find_in_batches(compiled, text, 0, MATCH_SECONDS_MAX, in_threads=True))
-        return compiled.search(text, timeout=MATCH_SECONDS_MAX) is not None
+        if len(text) * len(pattern) <= INLINE_WORK_MAX:
+            return compiled.search(text, timeout=INLINE_SECONDS) is not None
+    except (TimeoutError, MemoryError):
+        pass
+    try:
+        return any(find_in_batches(compiled, text, 0, MATCH_SECONDS_MAX, in_threads=True))
     except (TimeoutError, MemoryError):
         raise _too_slow() from None
 
@@ -202,7 +207,7 @@ def _replace(text: str, pattern: str, replacement: str, start: int, number: int 
     for match in islice(find_all(text, pattern, flags, start), max(number - 1, 0), number or None):
         parts.append(text[position : match.start()])
         position = match.end()
-        for index, piece in enumerate(template):
+        for index, piece in paced(enumerate(template)):
             if index % 2 and piece != "\\":
                 group = 0 if piece == "&" else int(piece)
                 piece = (match[group] or "") if group <= match.re.groups else ""
@@ -220,6 +225,7 @@ def _similar_to_escape(pattern: str, escape: str = "\\") -> str:
     special = {"%": ".*", "_": ".", "(": "(?:", "\\": r"\\", ".": r"\.", "^": r"\^", "$": r"\$"}
 
     def convert(token: re.Match[str]) -> str:
+        allow_pause()
         if not escape or token[0][0] != escape:
             return special.get(token[0], token[0])
         if token[0][1:] != '"':

@@ -7,6 +7,7 @@ from functools import partial
 
 from argosy.sql.base.datatypes.builtin.text import read_bytea
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.values import ilike, like
@@ -66,6 +67,7 @@ def format_text(template: str | None, *texts: str | None) -> str | None:
 
     def expand(field: re.Match[str]) -> str:
         nonlocal length
+        allow_pause()
         number, flags, digits, star, width_number, code = field.groups()
         if field[0] == "%%":
             return "%"

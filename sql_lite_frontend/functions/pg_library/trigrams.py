@@ -10,6 +10,7 @@ from functools import partial
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import to_single
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.extensions import TRIGRAM_THRESHOLDS
 from argosy.sql.functions.environment import Environment
@@ -24,7 +25,7 @@ def _words(text: str) -> Iterator[list[str]]:
     """Yield the trigrams of each word, in order."""
     for word in _WORD.finditer(text):
         padded = f"  {word[0].lower()} "
-        yield [padded[start : start + 3] for start in range(len(padded) - 2)]
+        yield [padded[start : start + 3] for start in paced(range(len(padded) - 2))]
 
 
 def _trigrams(text: str) -> set[str]:
@@ -48,7 +49,7 @@ def _word_similarity(whole_words: bool, wanted_text: str, text: str) -> float:
     wanted, best = _trigrams(wanted_text), 0.0
     stretch: list[tuple[str, bool]] = []  # Each trigram comes with whether a stretch may start there.
     for word in _words(text):
-        for position, trigram in enumerate(word):
+        for position, trigram in paced(enumerate(word)):
             if whole_words or stretch or trigram in wanted:
                 stretch.append((trigram, not (whole_words and position)))
             if position == len(word) - 1 if whole_words else trigram in wanted:
@@ -61,7 +62,7 @@ def _word_similarity(whole_words: bool, wanted_text: str, text: str) -> float:
 def _best_start(wanted: set[str], stretch: list[tuple[str, bool]]) -> tuple[float, int]:
     """Return the highest similarity of a suffix of `stretch`, and the earliest start that has it."""
     seen, shared, best = set[str](), 0, (0.0, 0)
-    for start in reversed(range(len(stretch))):
+    for start in paced(reversed(range(len(stretch)))):
         trigram, may_start = stretch[start]
         shared += trigram in wanted and trigram not in seen
         seen.add(trigram)

@@ -8,6 +8,7 @@ from itertools import accumulate, groupby
 from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.base.settings import BOOLEANS
 from argosy.sql.functions.limits import check_length
 from argosy.sql.functions.text_search.dictionaries import analyze
@@ -34,7 +35,7 @@ class _Options(NamedTuple):
 
 
 def _option_values(text: str) -> Iterator[tuple[str, str]]:
-    for match in _OPTION.finditer(text):
+    for match in paced(_OPTION.finditer(text)):
         if match["invalid"]:
             raise SqlError("42601", f'invalid headline options: "{text[:80]}"', hint="write name=value, name=value")
         if match["name"]:
@@ -92,13 +93,13 @@ class _Document:
             start = len(self._tokens)
             self._tokens += [word.token] * count
             self._copies.update(range(start + 1, start + count))
-            for index, operand in enumerate(reversed(satisfied), start):
+            for index, operand in paced(enumerate(reversed(satisfied), start)):
                 self._hits[index] = Hit(word.position, (operand,))
         self._last = len(self._tokens) - 1
         self._marked = [each for each in self._hits if each not in self._copies]
-        is_word = (each.kind not in (Kind.BLANK, Kind.TAG) and not each.is_compound for each in self._tokens)
+        is_word = (each.kind not in (Kind.BLANK, Kind.TAG) and not each.is_compound for each in paced(self._tokens))
         self._words_before = list(accumulate(is_word, initial=0))
-        self._good_ends = [each for each in range(len(self._tokens)) if self._is_good_end(each)]
+        self._good_ends = [each for each in paced(range(len(self._tokens))) if self._is_good_end(each)]
         self._shown = bytearray(len(self._tokens))
 
     def _operands_of(self, lexeme: str) -> list[int]:
@@ -132,7 +133,7 @@ class _Document:
         """Yield the shortest span that satisfies the query from each hit, unless it is far longer than a headline."""
         reach = max(100, 10 * self._options.max_words) * max(1, self._options.max_fragments)
         indexes = list(self._hits)
-        for start, first in enumerate(indexes):
+        for start, first in paced(enumerate(indexes)):
             nearby = range(start, bisect_left(indexes, first + reach))
             if count := self._search.hits_needed(self._hits[indexes[each]] for each in nearby):
                 yield _Span(first, indexes[start + count - 1])
@@ -160,6 +161,7 @@ class _Document:
         """Divide the covers into pieces of at most MaxWords. Yields the marks, the words and the span of each."""
         for first, end in self._covers():
             while first <= end:
+                allow_pause()
                 self._search.spend(TOKEN_STEPS)
                 first = _at_or_after(self._marked, first, end)
                 counted = min(end, self._forward(first, self._options.max_words))
@@ -187,7 +189,7 @@ class _Document:
     def choose_excerpts(self) -> None:
         options = self._options
         if remaining := options.max_fragments:
-            for _, words, span in sorted(self._fragments(), key=lambda each: (-each[0], each[1])):
+            for _, words, span in paced(sorted(self._fragments(), key=lambda each: (-each[0], each[1]))):
                 if remaining and self._shown.find(True, span.first, span.last + 1) < 0:
                     self._show(*self._with_context(span, options.max_words - words))
                     remaining -= 1
@@ -204,7 +206,7 @@ class _Document:
         excerpts = (run for is_shown, run in groupby(originals, self._shown.__getitem__) if is_shown)
         for number, excerpt in enumerate(excerpts):
             yield options.delimiter if number else ""
-            for index in excerpt:
+            for index in paced(excerpt):
                 token = self._tokens[index]
                 if token.kind is Kind.TAG and not options.highlights_all:
                     yield " "

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from argosy.sql.base.datatypes.text_search.queries import OR, Connective, Operand, fold, operands, parse_query
 from argosy.sql.base.datatypes.text_search.vectors import Positions, Vector
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import paced
 
 STEPS_MAX = 10_000_000
 
@@ -72,7 +73,7 @@ class Search:
 
     def entries(self, vector: Vector, operand: Operand) -> Iterator[tuple[str, Positions]]:
         """Yield the lexemes that an operand stands for, with their positions of all weights."""
-        for lexeme in vector.find(operand.lexeme, operand.is_prefix):
+        for lexeme in paced(vector.find(operand.lexeme, operand.is_prefix)):
             positions = vector[lexeme]
             self.spend(1 + len(positions))
             yield lexeme, positions
@@ -85,7 +86,7 @@ class Search:
         """Return the least number of leading hits that satisfy the query, or 0 if no number does."""
         found: list[set[int]] = [set() for _ in self.operands]
         self.spend(len(found))
-        for count, hit in enumerate(hits, 1):
+        for count, hit in paced(enumerate(hits, 1)):
             self.spend(len(hit.operands))
             can_change = self._has_phrase or not all(found[each] for each in hit.operands)
             for each in hit.operands:

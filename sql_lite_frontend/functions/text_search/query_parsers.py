@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from argosy.sql.base.datatypes.text_search import queries
 from argosy.sql.base.datatypes.text_search.queries import AND, NOT, OR, Connective, InfixItem, Node, Operand
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.functions.text_search.characters import LETTER, shape_of
 from argosy.sql.functions.text_search.dictionaries import analyze
 from argosy.sql.functions.text_search.tokens import check_document
@@ -61,6 +62,7 @@ def _web_items(text: str) -> Iterator[InfixItem]:
     shape = shape_of(text)
     offset = 0
     while match := _WEB_OPERAND.match(shape, offset):
+        allow_pause()
         offset = match.end()
         if match["minus"]:
             yield NOT

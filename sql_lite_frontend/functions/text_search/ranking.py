@@ -11,6 +11,7 @@ from argosy.sql.base.datatypes.text_search.lexemes import WEIGHTS
 from argosy.sql.base.datatypes.text_search.queries import NOT, OR, Operand
 from argosy.sql.base.datatypes.text_search.vectors import POSITION_MAX, Positions, Vector
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import paced
 from argosy.sql.functions.text_search.matching import Hit, Search, allows
 
 _SINGLE = Struct("f")
@@ -98,7 +99,7 @@ def _proximity(search: Search, vector: Vector, wanted: Sequence[Operand], factor
     total: float | None = None
     for left, right in _lexeme_pairs(search, vector, wanted):
         search.spend(len(left) * len(right))
-        for first, second in product(left, right):
+        for first, second in paced(product(left, right)):
             if first == second and left is not _UNKNOWN_POSITIONS and right is not _UNKNOWN_POSITIONS:
                 continue
             closeness = _CLOSENESS.get(abs(first - second), _FAR_CLOSENESS)

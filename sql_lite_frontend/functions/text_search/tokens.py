@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from argosy.sql.base.datatypes.text_search.lexemes import LEXEME_BYTES_MAX
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import paced
 from argosy.sql.functions.text_search.characters import LETTER, MARK, shape_of
 
 DOCUMENT_CHARS_MAX = 4 << 20
@@ -79,7 +80,7 @@ def check_document(text: str) -> None:
 def tokenize(text: str) -> Iterator[Token]:
     """Yield the tokens, except for those that are too long for a lexeme. Raises 54000."""
     check_document(text)
-    return (each for each in _Scanner(text).tokens() if len(each.text.encode()) <= LEXEME_BYTES_MAX)
+    return (each for each in paced(_Scanner(text).tokens()) if len(each.text.encode()) <= LEXEME_BYTES_MAX)
 
 
 def _word(text: str, is_compound: bool = False) -> Token:

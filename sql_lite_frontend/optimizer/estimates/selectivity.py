@@ -5,6 +5,7 @@ from math import prod
 from typing import NamedTuple
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
@@ -161,7 +162,7 @@ class Selectivity:
         """Return the share of rows in which `operand` has one of the values of a list or of a span."""
         share = self._null_share(operand) if plan.NULL in values else 0.0
         plain = []
-        for each in values:
+        for each in paced(values):
             if plan.is_subquery_values(each):
                 share += self._in_collection(operand, each)
             elif each != plan.NULL:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
 
+from argosy.sql.base.pausing import paced
 from argosy.sql.expression.nodes import Expression, Field, conjoin
 from argosy.sql.optimizer.conditions import split_join_keys
 from argosy.sql.optimizer.estimates.cost import Cost
@@ -84,7 +85,7 @@ class _OrderSearch:
             if len(plans) > width:
                 plans = sorted(plans, key=lambda each: each.cost.plus(rest=each.rows * count).at(share))[:width]
             best: dict[int, _Partial] = {}
-            for candidate in (larger for each in plans for larger in self._extend(each)):
+            for candidate in (larger for each in plans for larger in paced(self._extend(each))):
                 rival = best.setdefault(candidate.joined, candidate)
                 if candidate.cost.at(share) < rival.cost.at(share) - NEGLIGIBLE_WORK:
                     best[candidate.joined] = candidate

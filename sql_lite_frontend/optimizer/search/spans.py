@@ -16,6 +16,7 @@ from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import canonical_float
 from argosy.sql.base.limits import SPANS_MAX
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
@@ -190,7 +191,7 @@ def _equality_values(conjunct: Expression, field: Field) -> tuple[Expression, ..
     if not isinstance(conjunct, Operation):
         return ()
     if conjunct.name == "or":
-        branch_values = list(takewhile(bool, (_equality_values(each, field) for each in conjunct.arguments)))
+        branch_values = list(takewhile(bool, (_equality_values(each, field) for each in paced(conjunct.arguments))))
         return tuple(chain.from_iterable(branch_values)) if len(branch_values) == len(conjunct.arguments) else ()
     if conjunct.name == "=":
         return tuple(value for _, value, _ in _comparisons((conjunct,), field))
@@ -240,7 +241,7 @@ def _comparisons(conjuncts: Iterable[Expression], field: Field) -> list[tuple[st
     A rounded bound becomes inclusive. No value of the field's type lies between the rounded and the exact bound.
     """
     comparisons: list[tuple[str, Expression, Expression]] = []
-    for conjunct in conjuncts:
+    for conjunct in paced(conjuncts):
         if not isinstance(conjunct, Operation) or not any(each is field for each in conjunct.arguments):
             continue
         for operand, name, exact in filter(None, (as_comparison(conjunct), *like_bounds(conjunct))):

@@ -6,6 +6,7 @@ an expression, or of another field by position. One pass visits each node and ea
 
 from collections.abc import Iterable, Sequence
 
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.types import Type, Typed
 from argosy.sql.expression.nodes import Expression, Field, Operation
 from argosy.sql.optimizer.verification.errors import invalid_plan
@@ -182,7 +183,7 @@ def _check_uses(part: object, expressions: Iterable[Expression | None], fields: 
     """Check that the expressions use only `fields`."""
     available = set(fields)
     pending = list(expressions)
-    for each in pending:  # The loop also visits the arguments that it appends.
+    for each in paced(pending):  # The loop also visits the arguments that it appends.
         if isinstance(each, Field):
             if each not in available:
                 raise invalid_plan(part, f"uses {each}, which its input does not have")

@@ -18,7 +18,7 @@ from functools import partial
 from itertools import count
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import Threads
+from argosy.sql.base.pausing import Threads, allow_pause
 from argosy.sql.parser.pg_query.nodes import Node
 from argosy.sql.parser.pg_query.scanner import check_script, check_tokens, too_deep
 
@@ -77,6 +77,7 @@ def parse_tree(text: str) -> Iterator[list[Node]]:
     yield statements
     statements.clear()
     while nodes:  # Dropping the root alone would free a million nodes without a pause.
+        allow_pause()
         del nodes[-FREED_NODES:]
 
 
@@ -92,7 +93,8 @@ def _parse(text: str, nodes: list[Node]) -> list[Node]:
     if document is None:
         return _LONG_THREADS.call(parse, stack_bytes)
 
-    def note(node: Node) -> Node:  # The decoder can be suspended only in a call of Python code.
+    def note(node: Node) -> Node:  # The decoder can pause only in a call of Python code.
+        allow_pause()
         nodes.append(node)
         return node
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import comment_end
+from argosy.sql.base.pausing import allow_pause
 
 SCRIPT_BYTES_MAX = 64 << 20
 SCRIPT_TOKENS_MAX = 1_000_000  # The parse tree takes about 400 bytes for each.
@@ -53,6 +54,7 @@ def scan(text: str, position: int = 0) -> Iterator[Token]:
 
 def _spans(text: str, position: int) -> Iterator[tuple[str, int, int]]:
     while (match := _TOKEN.match(text, position)) and (kind := match.lastgroup):
+        allow_pause()
         start, position = match.span(kind)
         if kind == "comment":
             position = _comment_end(text, start)

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from itertools import islice, takewhile
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import pausable
+from argosy.sql.base.pausing import paced
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import dml, session
 from argosy.sql.parser.pg_query.library import parse_tree
@@ -43,7 +43,6 @@ class PostgresStatement:
     databases: frozenset[str] = frozenset()
 
 
-@pausable
 def parse_script(text: str) -> list[PostgresStatement]:
     """Parse any number of statements. Raises SqlError if the text exceeds a limit or has a syntax error."""
     try:
@@ -56,7 +55,7 @@ def parse_script(text: str) -> list[PostgresStatement]:
 def _translate_all(trees: list[Node], text: str) -> list[PostgresStatement]:
     data = None if text.isascii() else text.encode()
     statements, previous, offset = [], 0, 0
-    for each in trees:
+    for each in paced(trees):
         start = each.get("stmt_location", 0)
         end = start + each["stmt_len"] if "stmt_len" in each else None
         if data is None:
@@ -105,7 +104,6 @@ def _do(node: Node) -> Program:
     return parse_stored_program("plpgsql", options.get("as", ""), "", (), "void")
 
 
-@pausable
 def parse_query(text: str) -> ast.Query:
     """Parse the text of a stored query. Raises SqlError."""
     tree = _only_statement(text)

@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.system.qualified import SYSTEM_SCHEMAS, stored_name
 from argosy.sql.base.system.relations import find_system_relation
 from argosy.sql.base.types import TypeInfo
@@ -74,6 +75,7 @@ class Translator(ExpressionBudget):
 
     def apply(self, rules: Mapping[str, Rule[T]], node: Node) -> T:
         """Translate a node by the rule for its kind. Raises 0A000 if there is none, or if it lacks a field."""
+        allow_pause()
         ((kind, fields),) = node.items()
         rule = rules.get(kind)
         if rule is None:

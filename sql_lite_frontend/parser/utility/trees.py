@@ -4,12 +4,11 @@ from collections.abc import Callable
 from dataclasses import fields, is_dataclass, replace
 from typing import TypeVar, cast
 
-from argosy.sql.base.pausing import pausable
+from argosy.sql.base.pausing import allow_pause
 
 T = TypeVar("T")
 
 
-@pausable
 def rewrite(node: T, replacer: Callable[[object], object]) -> T:
     """Replace each part of an AST for which `replacer` does not return None. Unchanged parts keep their identity.
 
@@ -18,6 +17,7 @@ def rewrite(node: T, replacer: Callable[[object], object]) -> T:
     replacements: dict[int, object] = {}
 
     def visit(node: object) -> object:
+        allow_pause()
         if isinstance(node, tuple):
             items = tuple(map(visit, node))
             return node if all(new is old for new, old in zip(items, node, strict=True)) else items
@@ -32,13 +32,13 @@ def rewrite(node: T, replacer: Callable[[object], object]) -> T:
     return cast(T, visit(node))  # A replacement must be valid in the place of the part that it replaces.
 
 
-@pausable
 def find_nodes(node: object, kind: type[T]) -> list[T]:
     """Return the parts of an AST that have this type."""
     found: list[T] = []
     names: dict[type, list[str] | None] = {}  # the fields of each class, the last one first
     pending = [node]
     while pending:
+        allow_pause()
         part = pending.pop()
         if type(part) not in names:
             names[type(part)] = _reversed_fields(type(part))

@@ -17,6 +17,7 @@ from argosy.sql.base.datatypes.definition import Conversion, DataType, Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type, named_type, pg_type_of
 from argosy.sql.base.datatypes.user_types import Composite, Domain, base_type, composite_of, record_type
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.signatures import REG_TYPES
 from argosy.sql.base.text_formats import dates
@@ -60,6 +61,7 @@ def relabel(value: Expression, declared: DataType | None) -> Expression:
 
 def bare(value: Expression) -> Expression:
     """Undo `relabel` on an operand, so that the optimizer recognizes columns and equal constants."""
+    allow_pause()
     if composite_of(value):  # Its fields decide how it compares.
         return value
     if isinstance(value, Constant):
@@ -166,6 +168,7 @@ def _infer(parameter: UntypedParameter, target: TypeInfo, site: Site) -> Express
 
 def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expression:
     """Convert a value to a type and its modifier. Raises 42846, or 42804 unless the cast is explicit."""
+    allow_pause()
     if isinstance(value, UntypedParameter) and value.type is Type.UNKNOWN:
         value = _infer(value, _parameter_type(pg_type_of(target)), site)
     if (converted := _to_alias_type(value, target, mode, site)) is not None:

@@ -10,7 +10,6 @@ from argosy.sql.base.cache import TextBudget
 from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.limits import QUERY_DEPTH_MAX
-from argosy.sql.base.pausing import pausable
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import qualified_name, schema_of, written_name
 from argosy.sql.base.system.relations import PUBLIC, find_system_relation
@@ -61,7 +60,6 @@ def relation_literal(node: object) -> tuple[str, int] | None:
     return None
 
 
-@pausable
 def relation_literals(tree: object) -> dict[int, str]:
     """Return the stored name of each `relation_literal` in the tree of a stored text, by its location.
 

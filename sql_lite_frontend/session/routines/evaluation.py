@@ -181,12 +181,12 @@ class Evaluator:
         if not scalar.prepared.uses_session:
             return scalar.compute((*params, state.environment()))
 
-        def attempt() -> Coro[Value]:
+        def compute() -> Coro[Value]:
             yield from ()
             with Command(state, self.schema, scalar.prepared):
                 return scalar.compute((*params, state.environment()))
 
-        value = yield from SessionCalls(self.schema, state, scalar.prepared).run(attempt)
+        value = yield from SessionCalls(self.schema, state, scalar.prepared).run(compute())
         yield from self.reload()
         return value
 

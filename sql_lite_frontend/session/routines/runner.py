@@ -125,9 +125,8 @@ class Runner:
     def do(self, program: Program, state: TransactionState) -> Coro[Result]:
         """Execute a DO block."""
         schema = yield from state.current_schema()
-        yield from SessionCalls(schema, state).run(
-            lambda: _deeper(self._interpreter(program, schema, state).start(), state, "DO block")
-        )
+        block = _deeper(self._interpreter(program, schema, state).start(), state, "DO block")
+        yield from SessionCalls(schema, state).run(block)
         return Result(())
 
     def _run(self, run: "Interpreter", function: Function, needs_return: bool) -> Coro[None]:

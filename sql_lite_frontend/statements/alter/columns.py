@@ -72,7 +72,7 @@ def _value_in_old_rows(context: SchemaContext, column: Column) -> Coro[bytes | N
         return (yield from encode_default(column, compile_scalar(default)(params), context.state))
 
     calls = SessionCalls(Schema(), context.state)  # These serve a default such as current_user.
-    return (yield from (calls.run(evaluate) if planning.uses_session else evaluate()))
+    return (yield from (calls.run(evaluate()) if planning.uses_session else evaluate()))
 
 
 def drop_column(context: SchemaContext, table: Table, action: changes.DropMember) -> Coro[None]:

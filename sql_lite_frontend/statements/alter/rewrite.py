@@ -61,7 +61,7 @@ def rewrite_table(
         routines = yield from load_binder(context.schema, context.transaction, (yield from context.path()))
     compiled = compile_plan(prepare(insert, {old.name: old, TARGET.name: target}, (), {}, routines=routines))
     copy = partial(_copy_beside_code, old) if compiled.prepared.calls_routines else _copy_rows
-    yield from with_calls(partial(copy, context, compiled), compiled.prepared, context.schema, context.state)
+    yield from with_calls(copy(context, compiled), compiled.prepared, context.schema, context.state)
     converted = {(new.id, each.id): new.storage_id for each in new.columns if each.name in (values or ())}
     context.state.schedule(conversions={**context.state.pending.conversions, **converted})
     discard_storage(context, table_prefix(old.storage_id))

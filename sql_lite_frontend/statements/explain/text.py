@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPLAIN_RANGES_MAX, EXPLAIN_SPANS_MAX
-from argosy.sql.base.pausing import pausable
 from argosy.sql.base.rows import Value
 from argosy.sql.executor.pushed.translation import Pushdown, push_aggregation, push_scan, push_top, sorted_scan
 from argosy.sql.executor.scan import SpanEvaluator
@@ -23,7 +22,6 @@ from argosy.txn.client.database import KvDatabase
 Annotator = Callable[[plan.Root], str]  # Returns the annotation for a node's line.
 
 
-@pausable
 def format_plan(prepared: plan.PreparedPlan, *annotators: Annotator) -> list[str]:
     """Format a plan and its uncorrelated subqueries as lines of text."""
     lines = list(_format_tree(prepared.root, 0, annotators))

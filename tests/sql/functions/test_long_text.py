@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from argosy.sql.base import values
 from argosy.sql.base.errors import SqlError
 from argosy.sql.functions import long_text
 from argosy.sql.functions.pg_library import patterns
@@ -107,3 +108,12 @@ def test_the_time_between_two_matches_does_not_count(monkeypatch):
     for _ in patterns.find_all("a," * 20, "a"):
         clock.now += patterns.MATCH_SECONDS_MAX
     assert clock.now == 20 * patterns.MATCH_SECONDS_MAX
+
+
+def test_like_in_steps_agrees_with_one_match(monkeypatch):
+    atoms = ("A", "%", "_", "\\", "!%")
+    likes = ["".join(each) for length in range(5) for each in product(atoms, repeat=length)]
+    cases = list(product(likes, ("a", "aa", "ba\\a", "\\\\%", "a\n\\%a", "bbbbab")))
+    expected = [values.ilike(text, pattern, "!") for pattern, text in cases]
+    monkeypatch.setattr(values, "LIKE_WORK_MAX", 0)
+    assert [values.ilike(text, pattern, "!") for pattern, text in cases] == expected

@@ -16,6 +16,7 @@ from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Writer
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import canonical_float
 from argosy.sql.base.infinity import Infinity
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import STORAGE_TYPES, Type
 
@@ -70,6 +71,7 @@ def parse_record(text: str) -> RowValue:
     """Return the text of each field of a record, or None for NULL. Raises 22P02."""
     body, position, fields = text.strip(_SPACE), 1, list[str | None]()
     while body.startswith("(") and (match := _FIELD.match(body, position)):
+        allow_pause()
         fields.append(_PART.sub(_unquote, match[1]) if match[1] else None)
         position = match.end()
         if match[2] == ")":
@@ -80,6 +82,7 @@ def parse_record(text: str) -> RowValue:
 
 
 def _unquote(part: re.Match[str]) -> str:
+    allow_pause()
     return part[1] or _ESCAPE.sub(r"\1", part[2])
 
 

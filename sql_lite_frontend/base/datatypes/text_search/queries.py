@@ -16,6 +16,7 @@ from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Receive
 from argosy.sql.base.datatypes.text_search import lexemes
 from argosy.sql.base.datatypes.text_search.lexemes import QUOTED, SPACES, WEIGHTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.text_formats.encodings import Encoding, encode_text
 from argosy.sql.base.types import Type
 
@@ -84,7 +85,7 @@ def fold(query: Query, values: Iterable[T], negate: Callable[[T], T], join: Call
     """Evaluate a query that is not empty, given a value for each of its operands."""
     remaining = iter(values)
     stack: list[T] = []
-    for node in query:
+    for node in paced(query):
         if isinstance(node, Operand):
             stack.append(next(remaining))
         elif node is NOT:
@@ -131,7 +132,7 @@ def to_postfix(items: Iterable[InfixItem]) -> Query:
     query: list[Node] = []
     levels: list[list[Connective]] = [[]]  # for each open parenthesis, the operators that lack their right operand
     count = 0
-    for item in items:
+    for item in paced(items):
         pending = levels[-1]
         if isinstance(item, Operand):
             query.append(item)
@@ -238,7 +239,7 @@ def _connective_order(node: Connective, left: bytes, right: bytes = b"") -> byte
 def _checksum(lexeme: str) -> int:
     """Return PostgreSQL's variant of CRC-32, which has the usual table but shifts to the left."""
     state = ones = 0xFFFFFFFF
-    for byte in lexeme.encode():
+    for byte in paced(lexeme.encode()):
         table_entry = crc32(pack("B", state >> 24 ^ byte), ones) ^ ones
         state = table_entry ^ (state << 8 & ones)
     return state ^ ones

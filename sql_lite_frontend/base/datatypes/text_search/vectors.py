@@ -11,6 +11,7 @@ from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
 from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Receiver, Sender, SortKey
 from argosy.sql.base.datatypes.text_search import lexemes
 from argosy.sql.base.datatypes.text_search.lexemes import QUOTED, SPACES, WEIGHTS
+from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.base.text_formats.encodings import Encoding, encode_text
 from argosy.sql.base.types import Type
 
@@ -30,7 +31,7 @@ class Vector(Mapping[str, Positions]):
     """A view of a canonical text. It decodes positions on demand, because a search needs those of few lexemes."""
 
     def __init__(self, text: str) -> None:
-        self._entries = {lexemes.unquote(each[1]): each[2] for each in _CANONICAL_ENTRY.finditer(text)}
+        self._entries = {lexemes.unquote(each[1]): each[2] for each in paced(_CANONICAL_ENTRY.finditer(text))}
         self._lexemes = list(self._entries)
 
     def __len__(self) -> int:
@@ -41,7 +42,7 @@ class Vector(Mapping[str, Positions]):
 
     def __getitem__(self, lexeme: str) -> Positions:
         written = self._entries[lexeme].split(",")
-        return {int(each.rstrip(WEIGHTS)): max(0, WEIGHTS.find(each[-1])) for each in written if each}
+        return {int(each.rstrip(WEIGHTS)): max(0, WEIGHTS.find(each[-1])) for each in paced(written) if each}
 
     def find(self, lexeme: str, is_prefix: bool) -> list[str]:
         """Return the lexemes that equal `lexeme`, or that start with it."""
@@ -60,7 +61,7 @@ def format_vector(vector: Mapping[str, Positions]) -> str:
     """Return the canonical text. Raises 54000."""
     lexemes.check_size("tsvector", _data_bytes(vector))
     entries = []
-    for lexeme in sorted(vector):
+    for lexeme in paced(sorted(vector)):
         positions = sorted(vector[lexeme].items())[:POSITIONS_MAX]
         written = ",".join([f"{position}{_SUFFIXES[weight]}" for position, weight in positions])
         entries.append(lexemes.quote(lexeme) + (written and f":{written}"))
@@ -81,11 +82,12 @@ def _read(text: str) -> str:
     vector: dict[str, Positions] = {}
     offset = first.start() if (first := _NOT_SPACE.search(text)) else len(text)
     while offset < len(text):
+        allow_pause()
         if (entry := _ENTRY.match(text, offset)) is None:
             raise lexemes.syntax_error("tsvector", text)
         positions = vector.setdefault(lexemes.unquote(entry[1]), {})
         lexemes.check_size("tsvector", len(vector))
-        for written in () if entry[2] is None else entry[2].split(",", POSITION_MAX):
+        for written in paced(() if entry[2] is None else entry[2].split(",", POSITION_MAX)):
             if (parts := _POSITION.fullmatch(written)) is None:
                 raise lexemes.syntax_error("tsvector", text, "positions start at 1, as in fig:1,4A")
             position = min(int(parts[1]), POSITION_MAX)
@@ -108,7 +110,7 @@ def _receive(encoding: Encoding, data: bytes) -> str:
     vector: dict[str, Positions] = {}
     (lexeme_count,) = unpack("!I", stream.read(4))
     lexemes.check_size("tsvector", lexeme_count)
-    for _ in range(lexeme_count):
+    for _ in paced(range(lexeme_count)):
         positions = vector.setdefault(lexemes.receive_lexeme(stream, encoding), {})
         (count,) = unpack("!H", stream.read(2))
         for each in unpack(f"!{count}H", stream.read(2 * count)):

@@ -1,15 +1,19 @@
 """Paused statements continue one at a time, and instructions and errors pass through unchanged."""
 
 import signal
+import subprocess
+import sys
 import threading
 from collections import Counter
 
 import pytest
 
-from argosy.gateway.postgres.preemption import Preemption
+from argosy.gateway.postgres.preemption import GreenletStack, Preemption
 from argosy.node.base.coroutine import CoroutineRunner, Gather, Sleep
-from argosy.sql.base.pausing import Threads, pausable
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import Threads, allow_pause, paced
 from argosy.sql.executor.spill.workspace import Workspace
+from argosy.sql.functions.library import patterns
 
 
 class Core:
@@ -70,31 +74,60 @@ def test_new_statement_goes_before_the_long_ones_without_starving_them(user):
     assert len(core.run(80)) == 11
 
 
-@pytest.mark.parametrize("is_pausable", [True, False])
-def test_only_a_pausable_function_is_suspended_and_cancelled(is_pausable):
+@pytest.mark.parametrize("has_stack", [False, True])
+@pytest.mark.parametrize("check", [allow_pause, lambda: list(paced("a"))])
+def test_a_statement_is_suspended_and_cancelled_only_at_a_check_after_the_signal(check, has_stack):
     core, events = Core(), []
-
-    def plan():
-        signal.raise_signal(signal.SIGALRM)
-        events.append("planned")
 
     def statement():
         try:
-            yield (pausable(lambda: plan()) if is_pausable else plan)() or pause()
+            check()
+            signal.raise_signal(signal.SIGALRM)
+            events.append("signalled")
+            check()
+            events.append("checked")
+            yield pause()
         finally:
             events.append("ended")
 
     with core.preemption.timer():
-        core.runner.start(worker := core.wrap(statement()))
+        core.runner.start(worker := core.wrap(GreenletStack().run(statement()) if has_stack else statement()))
         worker.close()
-    assert events == (["ended"] if is_pausable else ["planned", "ended"])
+    assert events == ["signalled", "ended"]
+
+
+def test_an_endless_match_of_argosy_s_dialect_is_ended():
+    core = Core()
+
+    def statement():
+        yield patterns._time_limited(patterns._matches)("a" * 60 + "b", "^(a|aa)+$")
+
+    with core.preemption.timer(), pytest.raises(SqlError, match="took too long"):
+        next(core.wrap(statement()))
+
+
+IMPORT_ALL = """
+import importlib, pkgutil
+import argosy.gateway.postgres.server, argosy.sql
+from argosy.sql.base import pausing
+
+pausing.OVERDUE.append(0)
+pausing.pause.set(lambda _: 1 / 0)
+for each in pkgutil.walk_packages(argosy.sql.__path__, "argosy.sql."):
+    if not each.name.startswith("argosy.sql.shell"):
+        importlib.import_module(each.name)
+"""
+
+
+def test_no_late_import_can_pause_and_so_show_others_half_of_a_module():
+    subprocess.run([sys.executable, "-c", IMPORT_ALL], check=True)
 
 
 def test_threads_of_cancelled_statements_count_until_they_end():
     core, threads, release = Core(), Threads("test-capped", 2, "test"), threading.Event()
 
     def statement():
-        yield pausable(lambda: threads.call(release.wait))()
+        yield threads.call(release.wait)
 
     try:
         for _ in range(5):

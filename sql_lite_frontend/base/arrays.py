@@ -61,7 +61,7 @@ class Array:
 
     def sort_key(self) -> tuple[Value, ...]:
         """Return a tuple that orders as the array does."""
-        elements = [(1,) if each is None else (0, each) for each in self.items]
+        elements = [(1,) if each is None else (0, each) for each in paced(self.items)]
         return elements, len(self.shape), [length for _, length in self.shape], self.shape
 
     def __eq__(self, other: object) -> bool:

@@ -13,6 +13,7 @@ from typing import NamedTuple, TypeVar
 from argosy.node.base.fork import fork_registry
 from argosy.sql.base.errors import SqlError
 
+A = TypeVar("A")
 T = TypeVar("T")
 BLOCK_SECONDS = 0.001  # A wait that is shorter than this needs no pause.
 POLL_SECONDS = 0.004
@@ -42,6 +43,16 @@ def _with_pauses(items: Iterable[T]) -> Iterator[T]:
         if OVERDUE:
             allow_pause()
         yield each
+
+
+def pausing(callback: Callable[[A], T]) -> Callable[[A], T]:
+    """Return a callback for a loop in C, such as that of `re.sub`, with `allow_pause` before each call."""
+
+    def call(argument: A) -> T:
+        allow_pause()
+        return callback(argument)
+
+    return call
 
 
 class _Worker(NamedTuple):

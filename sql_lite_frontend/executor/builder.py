@@ -110,7 +110,6 @@ def prepare(
         takes_locks=context.takes_locks,
         calls_routines=context.calls_routines,
         runs_code=runs_code,
-        has_lazy_subquery=context.has_lazy_subquery,
         tables=tuple(filter(None, tables.values())),
         targets=targets,
         calls_table_function=context.calls_table_function,

@@ -1,12 +1,10 @@
 """The signal that starts a statement again. sql_lite_frontend/session/statement_runs.py handles it."""
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
+from argosy.sql.executor.session_state import OpenResults
 from argosy.sql.storage.catalog import Table
 from argosy.txn.contention.modes import PREFIX_EXCLUSIVE, Mode
-
-if TYPE_CHECKING:
-    from argosy.sql.executor.session_state import OpenResults
 
 
 class StaleSnapshot(NamedTuple):
@@ -19,7 +17,7 @@ class StaleSnapshot(NamedTuple):
 class OpenCursors(NamedTuple):
     """The need to compute the rest of earlier `results`, which must not see what the statement's functions write."""
 
-    results: "OpenResults"
+    results: OpenResults
 
 
 class Restart(Exception):

@@ -7,6 +7,7 @@ conditions that hold wherever the result is used. If the guard is false, the sub
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
 
+from argosy.sql.base.pausing import paced
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter
@@ -86,7 +87,7 @@ def _note_uses(value: Expression, holding: Conditions, uses: Uses) -> None:
         uses[key] = tuple([each for each in uses[key] if each in holding]) if key in uses else holding
     elif isinstance(value, Operation):
         choice = value.name if value.function is None else ""
-        for position, operand in enumerate(value.arguments):
+        for position, operand in paced(enumerate(value.arguments)):
             if choice == "case" and position % 2:
                 condition = value.arguments[position - 1]
                 _note_uses(operand, (*holding, condition)[-CONDITIONS_MAX:], uses)

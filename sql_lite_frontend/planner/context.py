@@ -91,7 +91,6 @@ class PlanContext:
     hidden_table: str = ""
     is_in_branch: bool = False
     has_subquery_in_branch: bool = False
-    has_lazy_subquery: bool = False
     _subquery_count: int = 0
     _trial_count: int = 0
 

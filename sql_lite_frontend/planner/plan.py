@@ -945,7 +945,6 @@ class PreparedPlan:
     takes_locks: bool = False  # whether it has a locking clause
     calls_routines: bool = False  # whether an expression calls a stored function
     runs_code: bool = False  # whether it does, or writes a table with triggers
-    has_lazy_subquery: bool = False
     tables: tuple[Table, ...] = ()  # those that it reads or writes
     targets: tuple[Table, ...] = ()  # the table of each of its writes
     calls_table_function: bool = False  # whether it calls a volatile function that may use tables

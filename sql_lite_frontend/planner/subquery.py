@@ -262,7 +262,6 @@ class ClauseBinder:
         if not is_lazy:
             context.has_subquery_in_branch |= context.is_in_branch
             return holder
-        context.has_lazy_subquery = True
         writes = effects.may_write(root)
         return (WritingSubqueryRun if writes else SubqueryRun)(
             "run",

@@ -80,9 +80,7 @@ def _literal_type(literals: Sequence[ast.Constant]) -> TypeInfo | None:
     kind, declared = literals[0].type, {each.declared for each in paced(literals)}
     if any(each.type is not kind for each in paced(literals)):
         return None
-    if kind is Type.UNKNOWN and any(
-        len(each.value) < 20 and _READS_CLOCK.fullmatch(each.value) for each in paced(literals)
-    ):
+    if kind is Type.UNKNOWN and any(len(each.value) < 20 and _READS_CLOCK.fullmatch(each.value) for each in literals):
         return None
     return TypeInfo(kind, True, declared.pop() if len(declared) == 1 else None)
 

@@ -215,8 +215,7 @@ def with_calls(body: Coro[T], prepared: PreparedPlan, schema: Schema, state: Tra
 
 _FUNCTIONS: dict[str, Callable[..., Value]] = {
     "searched_schemas": lambda calls: calls.system.searched_oids(),
-    "system_table": lambda calls, *name: calls.system.table(*name),
-    "system_xmin": lambda calls: calls.system.xmin(),
+    "system": lambda calls: calls.system,
     "system_function": lambda calls, *call: calls.system.call(*call),
     "pg_notify": SessionCalls.pg_notify,
     **{name: getattr(SessionCalls, name) for name in SESSION_FUNCTIONS},

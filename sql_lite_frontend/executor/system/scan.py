@@ -44,13 +44,13 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
     project = tuple_getter(tuple(each.position for each in node.fields)) if node.fields else lambda _: ()
 
     def batches(execution: ExecutionContext, among: dict[str, set[Value]]) -> Iterator[Rows]:
-        table = environment(execution.params).session("system_table", node.schema, node.name, counts_rows)
-        if table is None:
+        system = environment(execution.params).session("system")
+        if (table := system.table(node.schema, node.name, counts_rows)) is None:
             return
         equal = tuple(value(execution.params) for value in values)
         rows = table(keys, equal, among)
         if has_xmin:
-            xmin = environment(execution.params).session("system_xmin")
+            xmin = system.xmin()
             rows = [(*row, xmin) for row in rows]
         for start in range(0, len(rows), BATCH_ROWS):
             yield list(map(project, rows[start : start + BATCH_ROWS]))

@@ -70,9 +70,8 @@ def take_slice(array: Array, *limits: int) -> Array:
         stop = count if high is True else min(count, high - first + 1)
         stride //= count
         offsets.append(range(start * stride, stop * stride, stride))
-    return Array(
-        [array.items[sum(each)] for each in paced(product(*offsets))], tuple((1, len(each)) for each in offsets)
-    )
+    items = [array.items[sum(each)] for each in paced(product(*offsets))]
+    return Array(items, tuple((1, len(each)) for each in offsets))
 
 
 def set_elements(array: Array | None, *changes: Value) -> Array | None:

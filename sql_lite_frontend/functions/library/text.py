@@ -9,7 +9,7 @@ from decimal import Decimal
 from argosy.sql.base.datatypes.registry import CASTS, to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import join_surrogates, quote_text, quote_unless_plain
-from argosy.sql.base.pausing import allow_pause, paced
+from argosy.sql.base.pausing import paced, pausing
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions import long_text
@@ -52,11 +52,10 @@ def _characters(*codes: int) -> str:
 
 def _unistr(text: str) -> str:
     def decode(match: re.Match[str]) -> str:
-        allow_pause()
         return "\\" if match[0] == "\\\\" else chr(int(match[1] or match[2] or match[3] or "", 16))
 
     try:
-        return join_surrogates(_UNICODE_ESCAPE.sub(decode, text))
+        return join_surrogates(_UNICODE_ESCAPE.sub(pausing(decode), text))
     except (ValueError, OverflowError):
         hint = r"write \\, \XXXX, \uXXXX, \+XXXXXX or \UXXXXXXXX"
         raise SqlError("22P02", f"{text[:40]!r} has an invalid Unicode escape", hint=hint) from None
@@ -121,7 +120,6 @@ def printf(template: str | None, *values: Value) -> str | None:
 
     def replace(field: re.Match[str]) -> str:
         nonlocal position, length
-        allow_pause()
         if field["code"] == "%":
             return "%"
         position = int(field["position"] or position + 1)
@@ -133,7 +131,7 @@ def printf(template: str | None, *values: Value) -> str | None:
         check_length(length)
         return text
 
-    return None if template is None else _FORMAT_FIELD.sub(replace, template)
+    return None if template is None else _FORMAT_FIELD.sub(pausing(replace), template)
 
 
 _TEXT_CODES: dict[str, Callable[[str], str]] = {
@@ -175,7 +173,9 @@ def _format_number(value: int | float | Decimal, flags: str, width: str, places:
 FUNCTIONS = (
     in_both("split_part", "text text int4", "text", _split_part),
     in_both("translate", "text text text", "text", _translate),
-    in_both("initcap", "text", "text", lambda text: re.sub(r"[^\W_]+", lambda word: word[0].capitalize(), text)),
+    in_both(
+        "initcap", "text", "text", lambda text: re.sub(r"[^\W_]+", pausing(lambda word: word[0].capitalize()), text)
+    ),
     in_argosy("char", "int8...", "text", _characters),
     in_argosy("unicode", "text", "int8", lambda text: ord(text[0]) if text else None, nullable=True),
     in_argosy("unistr", "text", "text", _unistr),

@@ -14,7 +14,7 @@ from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.datatypes.user_types import base_type, composite_of, map_fields
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import dump, load, quote
-from argosy.sql.base.pausing import paced
+from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.text_formats import dates
 from argosy.sql.base.types import JSON_TYPES, Type, Typed, TypeInfo
@@ -200,9 +200,8 @@ def _delete_keys(text: str, *keys: str | None) -> str:
     document, unwanted = _container(text, "delete from"), set(keys)
     if isinstance(document, dict):
         return json_values.canonical({key: each for key, each in paced(document.items()) if key not in unwanted})
-    return json_values.canonical(
-        [each for each in paced(document) if not isinstance(each, str) or each not in unwanted]
-    )
+    kept = [each for each in paced(document) if not isinstance(each, str) or each not in unwanted]
+    return json_values.canonical(kept)
 
 
 def _delete_index(text: str, index: int) -> str:
@@ -225,14 +224,13 @@ def _array_length(text: str) -> int:
 
 
 def _pretty(value: Value, indent: str = "") -> str:
+    allow_pause()
     if not isinstance(value, dict | list):
         return dump(value)
     inner = indent + "    "
     labels = [f"{quote(each)}: " for each in value] if isinstance(value, dict) else [""] * len(value)
     members, brackets = (value.values(), "{}") if isinstance(value, dict) else (value, "[]")
-    lines = ",".join(
-        f"\n{inner}{label}{_pretty(each, inner)}" for label, each in paced(zip(labels, members, strict=True))
-    )
+    lines = ",".join(f"\n{inner}{label}{_pretty(each, inner)}" for label, each in zip(labels, members, strict=True))
     return check_text_length(f"{brackets[0]}{lines}\n{indent}{brackets[1]}")
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from argosy.sql.base.cache import TextBudget
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import allow_pause, compile_pattern, paced
+from argosy.sql.base.pausing import compile_pattern, paced, pausing
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 from argosy.sql.functions.limits import check_length
 from argosy.sql.functions.pg_library.greediness import (
@@ -225,7 +225,6 @@ def _similar_to_escape(pattern: str, escape: str = "\\") -> str:
     special = {"%": ".*", "_": ".", "(": "(?:", "\\": r"\\", ".": r"\.", "^": r"\^", "$": r"\$"}
 
     def convert(token: re.Match[str]) -> str:
-        allow_pause()
         if not escape or token[0][0] != escape:
             return special.get(token[0], token[0])
         if token[0][1:] != '"':
@@ -235,7 +234,7 @@ def _similar_to_escape(pattern: str, escape: str = "\\") -> str:
         return separator
 
     escaped = f"{re.escape(escape)}.?|" if escape else ""
-    return "^(?:" + re.sub(f"{escaped}{BRACKETS}|.", convert, pattern, flags=re.DOTALL) + ")$"
+    return "^(?:" + re.sub(f"{escaped}{BRACKETS}|.", pausing(convert), pattern, flags=re.DOTALL) + ")$"
 
 
 def _similar_substring(text: str, pattern: str, escape: str) -> str | None:

@@ -7,7 +7,7 @@ from functools import partial
 
 from argosy.sql.base.datatypes.builtin.text import read_bytea
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import allow_pause
+from argosy.sql.base.pausing import pausing
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.values import ilike, like
@@ -40,7 +40,8 @@ def _like_escape(pattern: str, escape: str) -> str:
     if escape == "\\":
         return pattern
     token = rf"{re.escape(escape)}(.?)|\\" if escape else r"(\\)"
-    return re.sub(token, lambda match: "\\" + ("\\" if match[1] is None else match[1]), pattern, flags=re.DOTALL)
+    convert = pausing(lambda match: "\\" + ("\\" if match[1] is None else match[1]))
+    return re.sub(token, convert, pattern, flags=re.DOTALL)
 
 
 def quote_literal(text: str) -> str:
@@ -67,7 +68,6 @@ def format_text(template: str | None, *texts: str | None) -> str | None:
 
     def expand(field: re.Match[str]) -> str:
         nonlocal length
-        allow_pause()
         number, flags, digits, star, width_number, code = field.groups()
         if field[0] == "%%":
             return "%"
@@ -82,7 +82,7 @@ def format_text(template: str | None, *texts: str | None) -> str | None:
         check_length(length)
         return text.ljust(abs(width)) if flags or width < 0 else text.rjust(width)
 
-    return None if template is None else _FORMAT_FIELD.sub(expand, template)
+    return None if template is None else _FORMAT_FIELD.sub(pausing(expand), template)
 
 
 def _read_width(text: str | None) -> int:
@@ -96,8 +96,8 @@ _decode = restated("22023", shared("decode", "text text"))
 
 
 def _to_escaped(data: bytes) -> str:
-    escaped = _UNPRINTABLE_BYTE.sub(lambda match: b"\\\\" if match[0] == b"\\" else b"\\%03o" % ord(match[0]), data)
-    return check_text_length(escaped.decode())
+    escape = pausing(lambda match: b"\\\\" if match[0] == b"\\" else b"\\%03o" % ord(match[0]))
+    return check_text_length(_UNPRINTABLE_BYTE.sub(escape, data).decode())
 
 
 def _recode(convert: Callable[[Value, str], Value], value: Value, encoding: str) -> Value:

@@ -16,6 +16,8 @@ STATEMENTS = {
     "json": f"SELECT jsonb_pretty(('[' || repeat('1.5,', {SIZE}) || '1]')::jsonb)",
     "json path": f"SELECT ('[' || repeat('1,', {SIZE}) || '1]')::jsonb @? '$[*] ? (@ > 1)'",
     "text search": f"SELECT to_tsvector('simple', repeat('a ', {SIZE // 5}))",
+    "json order": f"SELECT ('[' || repeat('1,', {SIZE}) || '1]')::jsonb < '[1]'",
+    "escapes": f"SELECT encode(initcap(repeat('é ', {SIZE}))::bytea, 'escape')::bytea",
     "matches": f"SELECT regexp_count(repeat('a', {SIZE}), 'a')",
 }
 

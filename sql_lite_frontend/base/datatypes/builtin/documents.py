@@ -23,6 +23,7 @@ from argosy.sql.base.datatypes.definition import (
 )
 from argosy.sql.base.datatypes.keys import FALSE, TRUE, encode_integer, encode_numeric, encode_string
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
 from argosy.sql.base.text_formats.encodings import Encoding, decode_text, encode_text
 from argosy.sql.base.types import JSON_TYPES, NUMBER_LIKE_TYPES, Type
@@ -94,6 +95,7 @@ def _read_json(convert: Callable[[str], str], text: str) -> str:
 
 
 def _key(value: Value) -> bytes:
+    allow_pause()
     match value:
         case None:
             return encode_integer(_NULL)

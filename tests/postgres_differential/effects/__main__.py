@@ -14,7 +14,7 @@ import psycopg
 import pytest
 
 from tests.postgres_differential.__main__ import FAILED_SEEDS_MAX, start_postgres
-from tests.postgres_differential.effects.comparison import calls, find_difference, observe
+from tests.postgres_differential.effects.comparison import calls, find_difference, hidden_from_planner, observe
 from tests.postgres_differential.effects.generator import EXACT, generate_setup, generate_statement
 from tests.postgres_differential.histories.reference import Postgres
 from tests.postgres_differential.histories.subjects import Subject, running_node
@@ -35,6 +35,9 @@ def run_seed(seed: int, argosy: Subject, postgres: Subject, counts: Counter) -> 
         statement = generate_statement(rng)
         ours = observe(argosy, statement)
         theirs = observe(postgres, statement)
+        if find_difference(ours, theirs):
+            counts["compared again without PostgreSQL's rewrites"] += 1
+            theirs = observe(postgres, hidden_from_planner(statement))
         counts["statements"] += 1
         counts["failed on both"] += bool(ours.state and theirs.state)
         counts["failed on only one"] += bool(ours.state) != bool(theirs.state)

@@ -22,6 +22,17 @@ def observe(subject: Subject, statement: str) -> Outcome:
     return outcome
 
 
+def hidden_from_planner(statement: str) -> str:
+    """Return an equivalent statement in which PostgreSQL's planner neither adds nor saves calls.
+
+    That planner calls a STABLE function of constants for an estimate, even in a branch. It removes the branches behind
+    a constant, which can make a subquery uncorrelated. It also turns the argument of a lone `min` into a condition.
+    """
+    statement = re.sub(r"(stable_fail\('[^']+', )(\d)", r"\1(SELECT \2)", statement)
+    statement = statement.replace("WHEN false", "WHEN (SELECT false)").replace(", 1, ", ", (SELECT 1), ")
+    return f"{statement} HAVING count(*) >= 0" if statement.startswith("SELECT min(") else statement
+
+
 def calls(outcome: Outcome, *kinds: str) -> list[str]:
     """Return the label and the value of each logged call of these kinds."""
     return [each for each in outcome.contents.get(CALLS, ()) if each.startswith(kinds)]

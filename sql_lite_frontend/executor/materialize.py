@@ -47,6 +47,7 @@ class MaterializedRows:
         if recovery.error is not None:
             self._abandon()
             return
+        assert rows is not None, "the source has given a batch"
         if not self._memory.is_full:
             self._memory.add(rows)
             for row, key in zip(rows, keys, strict=True):

@@ -74,10 +74,10 @@ class ClauseBinder:
         self._conjuncts.add(id(node))
         self._is_in_condition = True
         condition = self.binder.bind_condition(node)
+        if self._context.calls_routines:
+            condition = conjoin(*map(self._evaluated_once, split_conjuncts(condition))) or condition
         self._is_in_condition = False
-        if not self._context.calls_routines:
-            return condition
-        return conjoin(*map(self._evaluated_once, split_conjuncts(condition))) or condition
+        return condition
 
     def _evaluated_once(self, conjunct: Expression) -> Expression:
         """Turn a conjunct that calls a stored function, and is the same for all rows, into a subquery."""
@@ -278,8 +278,12 @@ class ClauseBinder:
         """Return whether a run of a subquery could be both needless and harmful."""
         context = self._context
         if not context.may_write(root):
+            if not context.calls_routines:
+                return False
             # A stored function may call itself in a subquery, and rely on CASE to end the recursion.
-            return context.is_in_branch and context.calls_routines and effects.runs_statements(root)
+            if is_correlated:  # A function that only computes is left to the guard, so that runs share round trips.
+                return context.is_in_branch and effects.runs_statements(root)
+            return (context.is_in_branch or not self._is_in_condition) and effects.runs_code(root)
         if context.is_in_branch or (self._is_output and not is_correlated):
             return True
         # A lazy run needs a stack, which mere locks are not worth, and keeps a condition from going to the ranges.

@@ -10,12 +10,13 @@ import fcntl
 import os
 from contextlib import suppress
 from pathlib import Path
-from stat import S_IMODE
+from stat import S_IMODE, S_ISLNK
 from typing import Final
 
 from argosy.node.base.pinned_path import DataPath, other_owner
 
 UNSUPPORTED_ERRNOS: Final = frozenset((errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY))
+DATA_DIRECTORY_DEPTH: Final = 3  # as in `state/converted/data.mdb`
 ZERO_FILL_BYTES: Final = 1 << 20  # the largest single write where preallocation is emulated
 
 
@@ -109,6 +110,21 @@ def give_to_owner(path: DataPath) -> None:
             os.lchown(path, owner.st_uid, owner.st_gid)
 
 
+def refuse_foreign_links(directory: DataPath, depth: int = DATA_DIRECTORY_DEPTH) -> None:
+    """Raise `PermissionError` if root would follow a user's link in a data directory to something of another user."""
+    if not depth or os.geteuid() != 0 or other_owner(directory) is None:
+        return
+    for name in os.listdir(directory):
+        path = directory / name
+        with suppress(FileNotFoundError):  # A running node may have removed it.
+            link = os.lstat(path)
+            is_users_link = S_ISLNK(link.st_mode) and link.st_uid != 0
+            if is_users_link and not (path.exists() and path.stat().st_uid == link.st_uid):
+                raise PermissionError(f"{path} is a link whose owner does not own its target, so root must not use it")
+            if os.path.isdir(path):
+                refuse_foreign_links(path, depth - 1)
+
+
 def copy_owner(descriptor: int, model: os.stat_result) -> None:
     """Give an open file the user and the group of `model`, if this process is allowed to."""
     with suppress(OSError):
@@ -123,7 +139,9 @@ def write_atomic(
     With `like`, the file gets that owner and those permissions.
     """
     temporary = directory / f"{name}.new"
-    fd = create_file(temporary, os.O_WRONLY | os.O_TRUNC, mode)
+    with suppress(FileNotFoundError):  # A leftover could be a link, or have other permissions.
+        os.unlink(temporary)
+    fd = create_file(temporary, os.O_WRONLY | os.O_EXCL, mode)
     try:
         if like is not None:
             os.fchmod(fd, S_IMODE(like.st_mode))

@@ -17,7 +17,14 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import RECOVERY_ADVICE, DirectoryError, DirectoryInUse, Malformed
-from argosy.node.base.files import create_file, make_directory, sync_directory, sync_file, write_atomic
+from argosy.node.base.files import (
+    create_file,
+    make_directory,
+    refuse_foreign_links,
+    sync_directory,
+    sync_file,
+    write_atomic,
+)
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path, deleted_message, is_replaced, pinned
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, PLANES_VERSION, incompatibility
@@ -333,6 +340,7 @@ def _open_lock_file(root: DataPath) -> int:
             raise DirectoryError(
                 f"{root} is not an Argosy data directory: it contains {min(unrelated)!r}; use an empty directory"
             )
+        refuse_foreign_links(root)
         os.chmod(root, 0o700)
         return create_file(root / "lock", os.O_RDWR)
     except (OSError, ValueError) as error:
@@ -376,6 +384,8 @@ def open_stopped_data_dir(path: str | DataPath, read_only: bool = False) -> Data
     """
     with pinned(path) as root:
         try:
+            if not read_only:
+                refuse_foreign_links(root)
             lock_fd = os.open(root / "lock", (os.O_RDONLY if read_only else os.O_RDWR) | os.O_CLOEXEC)
         except PermissionError as error:
             raise DirectoryError(f"{root} cannot be opened: {error}; run as its owner, or ask for access") from error

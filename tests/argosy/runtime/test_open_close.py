@@ -121,7 +121,7 @@ def test_second_open_in_one_process_suggests_sharing(tmp_path):
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can open the directory of another user")
 def test_new_files_belong_to_the_owner_of_the_directory(tmp_path):
-    data, restored, outside = tmp_path / "data", tmp_path / "restored", tmp_path / "outside"
+    data, restored = tmp_path / "data", tmp_path / "restored"
 
     def owners(path):
         return {(each.stat().st_uid, each.stat().st_gid) for each in path.rglob("*")}
@@ -136,8 +136,25 @@ def test_new_files_belong_to_the_owner_of_the_directory(tmp_path):
     argosy.compact(data)
     argosy.restore(tmp_path / "backups", restored)
     assert owners(data) == owners(restored) == {(1234, 5678)}
-    outside.touch()
-    (data / "lock").unlink()
-    (data / "lock").symlink_to(outside)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can open the directory of another user")
+@pytest.mark.parametrize("name", ["lock", "identity.new", "state/lock.mdb", "state"])
+def test_root_gives_away_nothing_behind_a_link(tmp_path, name):
+    data, outside = tmp_path / "data", tmp_path / "outside"
+    for path in data, outside:
+        path.mkdir()
+    (outside / "file").write_bytes(b"kept")
+    os.chown(data, 1234, 5678)
+    if name != "state":
+        argosy.open(data).close()
+    (data / name).unlink(missing_ok=True)
+    (data / name).symlink_to(outside if name == "state" else outside / "file")
+    os.lchown(data / name, 1234, 5678)
+    with pytest.raises(DirectoryError, match=f"{name} is a link"):
+        argosy.open(data).close()
+    assert (outside / "file").read_bytes() == b"kept"
+    assert {each.stat().st_uid for each in outside.iterdir()} == {0}
+    for path in outside, outside / "file":
+        os.chown(path, 1234, 5678)
     argosy.open(data).close()
-    assert outside.stat().st_uid == 0

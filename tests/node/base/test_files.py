@@ -64,3 +64,12 @@ def test_preallocate_works_without_posix_fallocate(macos, tmp_path: Path):
     with path.open("r+b") as file:
         preallocate(file.fileno(), count)
     assert path.read_bytes() == b"kept" + bytes(count)
+
+
+def test_replacement_does_not_reuse_a_leftover_file(tmp_path: Path) -> None:
+    other = tmp_path / "other"
+    other.write_bytes(b"kept")
+    (tmp_path / "node.key.new").symlink_to(other)
+    write_atomic(tmp_path, "node.key", b"secret")
+    assert other.read_bytes() == b"kept"
+    assert (tmp_path / "node.key").stat().st_mode & 0o777 == 0o600

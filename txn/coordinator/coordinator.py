@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any, cast
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep, Spawn, Wait
-from argosy.node.protocol.denials import Denied
+from argosy.node.protocol.denials import Denied, internal_error_reply
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
@@ -156,11 +156,15 @@ class TxnCoordinator:
         The other prewrites may be waiting for intents themselves. Meanwhile the intents that this transaction already
         has would block others, although it can no longer commit.
         """
-        routes = self._router.range_cache.route_keys(txn.keys)
-        if routes:
-            yield Gather(tuple([self._prewrite_route(txn, route) for route in routes]))
-        else:
-            yield from self._prewrite_in_batches(txn, txn.writes)
+        try:
+            routes = self._router.range_cache.route_keys(txn.keys)
+            if routes:
+                yield Gather(tuple([self._prewrite_route(txn, route) for route in routes]))
+            else:
+                yield from self._prewrite_in_batches(txn, txn.writes)
+        except Exception as error:  # This task is not the request's own, so its exception would stop the node.
+            txn.ambiguous = True
+            txn.fail(internal_error_reply("the prewrites of a commit", error))
         txn.can_proceed.set()
         # If the intents are already being resolved, a prewrite may have written one behind that.
         if txn.final_ts is not None and self._enqueue_resolution(txn, txn.final_ts):

@@ -5,12 +5,12 @@ from contextlib import suppress
 from struct import Struct
 from typing import Final, NamedTuple
 
-from argosy.node.base.coroutine import Coro, Spawn, Wait
+from argosy.node.base.coroutine import Coro, Sleep, Spawn, Wait
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.renewal import KvLease
-from argosy.txn.protocol.errors import BadInput, LeaseExpired
-from argosy.txn.recipes.client import recipe_client
+from argosy.txn.protocol.errors import BadInput, InternalError, LeaseExpired
+from argosy.txn.recipes.client import RETRY_SECONDS, recipe_client
 from argosy.txn.recipes.deadline import Deadline
 from argosy.txn.recipes.entry import Entry
 from argosy.txn.recipes.guard import guard
@@ -190,6 +190,15 @@ class Contender:
 
     def _monitor(self) -> Coro[None]:
         """End the entry as soon as its row is deleted, which another client can cause by revoking the lease."""
+        while not self.entry.ended.is_set:
+            try:
+                yield from self._wait_for_deletion()
+            except InternalError:  # No caller would get this error.
+                yield Sleep(RETRY_SECONDS)
+            else:
+                yield from self.entry.abandon()
+
+    def _wait_for_deletion(self) -> Coro[None]:
         key, forever = self.entry.key, Deadline(self._router, None)
         view = SpanView(self.entry.database, key, key + b"\x00")
         try:
@@ -198,4 +207,3 @@ class Contender:
                 yield from view.follow(forever)
         finally:
             view.close()
-        yield from self.entry.abandon()

@@ -12,7 +12,7 @@ from argosy.sql.storage.privileges import RecordStore
 from argosy.txn.access.privileges import CONNECT, DATABASE, roles_of, version_key
 from argosy.txn.activity.client import find_gateways
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.errors import Aborted, Unavailable
+from argosy.txn.protocol.errors import Aborted, InternalError, Unavailable
 
 VERSIONS_SECONDS = 3.0
 
@@ -46,7 +46,7 @@ def forget_outdated_plans(database: KvDatabase, engines: Collection[PostgresEngi
     database = database.with_keyspace(SQL_SPACE)
     database.timeout = VERSIONS_SECONDS
     versions: list[bytes | None] = [b""] * len(engines)
-    with suppress(Aborted, Unavailable):
+    with suppress(Aborted, InternalError, Unavailable):
         versions = yield from database.get_many([version_key(each.database_id) for each in engines])
     for engine, version in zip(engines, versions, strict=True):
         engine.schemas.forget(version)

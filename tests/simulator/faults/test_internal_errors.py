@@ -1,12 +1,14 @@
 """Tests that a planted exception costs one request or one round, and that one in an apply still stops the node."""
 
 from contextlib import suppress
+from unittest.mock import Mock
 
 import pytest
 from msgspec import inspect
 
 import argosy
 import argosy.testing
+from argosy.gateway.postgres.roles import forget_outdated_plans
 from argosy.node.base.coroutine import Send
 from argosy.node.base.errors import DiskError
 from argosy.node.protocol.denials import Denied
@@ -15,11 +17,12 @@ from argosy.ranges.placement.controller import controller
 from argosy.ranges.placement.controller.load_meter import LoadMeter
 from argosy.runtime.monitoring.messages import GetNodeMetrics
 from argosy.runtime.monitoring.meter import Histogram
+from argosy.txn.coordinator.commit_state import CommitState
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.put import Put
-from argosy.txn.requests.read import Refresh
+from argosy.txn.requests.read import ReadRequest, Refresh
 from argosy.txn.watch.service import WatchService
 from tests.compat.message_formats import message_classes
 
@@ -159,6 +162,13 @@ def test_failed_query_drops_the_caches_of_its_range(cluster, monkeypatch):
     assert machine.blocks is not blocks and machine.leader_state.low_water_mark > read_ts
 
 
+def test_coordinator_that_fails_in_a_prewrite_aborts(cluster, monkeypatch):
+    with monkeypatch.context() as patch, pytest.raises(argosy.InternalError, match="KeyError"):
+        patch.setattr(CommitState, "prewrite", bug)
+        commit_with_refresh(cluster.database)
+    assert list(cluster.database.scan()) == [(b"a", b"old")]
+
+
 def test_coordinator_that_fails_after_the_commit_reports_no_definite_error(cluster, monkeypatch, internal_errors):
     monkeypatch.setattr(TxnCoordinator, "_enqueue_resolution", bug)
     commit_with_refresh(cluster.database)
@@ -174,6 +184,24 @@ def test_failing_observer_or_scheduler_changes_no_result(cluster, monkeypatch, i
     cluster.split("c")
     commit_with_refresh(cluster.database)
     assert len(cluster.database.ranges()) == 3 and internal_errors.total() > 1
+
+
+def test_holder_still_learns_at_once_that_its_lock_is_lost(cluster, monkeypatch):
+    db = cluster.database
+    held = db.lock("job").acquire()
+    with monkeypatch.context() as patch:
+        patch.setattr(WatchService, "_evaluate", bug)
+        assert not held.wait_lost(1)
+    entry = held._acquired().entry
+    db.runner.run(entry.database.delete(entry.key))
+    assert held.wait_lost(2)
+
+
+def test_gateway_drops_its_plans_if_it_cannot_check_the_grants(cluster, monkeypatch):
+    engine = Mock(database_id=0)
+    monkeypatch.setattr(ReadRequest, "read", bug)
+    cluster.database.runner.run(forget_outdated_plans(cluster.database._core, [engine]))
+    engine.schemas.forget.assert_called_once_with(b"")
 
 
 def test_failed_operator_releases_its_range(cluster, monkeypatch, internal_errors):

@@ -1,11 +1,14 @@
 """Restarts of a statement at each of its waits, and once more at its end."""
 
+import sys
 from collections import Counter
 from contextlib import contextmanager
 from math import inf
+from traceback import walk_stack
 
 import pytest
 
+from argosy.sql.base.stacks import Stack, ThreadStack
 from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.session.routines import nesting
 from argosy.sql.session.statement_runs import run_statement
@@ -23,8 +26,17 @@ def _place(coroutine):
     lines = []
     while frame := getattr(coroutine, "gi_frame", None):
         lines.append((frame.f_code, frame.f_lineno))
+        if frame.f_code is Stack.run.__code__:
+            lines += frame.f_locals["self"].place
         coroutine = coroutine.gi_yieldfrom
     return tuple(lines)
+
+
+def _suspend_noting_place(stack, outcome, suspend=ThreadStack._suspend):
+    """Note the lines at which a stack waits, which the coroutine outside it does not show."""
+    wait = sys._getframe(1)
+    stack.place = [*((frame.f_code, line) for frame, line in walk_stack(wait)), *_place(wait.f_locals["coroutine"])]
+    return suspend(stack, outcome)
 
 
 class Forcing:
@@ -113,6 +125,7 @@ def forced_restarts(mode: str, counts: Counter):
         return run_work(transaction, work, may_retry)
 
     with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(ThreadStack, "_suspend", _suspend_noting_place)
         for name in ("take", "set"):
             patch.setattr(Counters, name, forcing.noting_position(getattr(Counters, name)))
         if mode == "conflicts":

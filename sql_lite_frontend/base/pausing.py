@@ -8,12 +8,12 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
 from queue import SimpleQueue
-from typing import NamedTuple, TypeVar
+from re import Match, Pattern
+from typing import AnyStr, NamedTuple, TypeVar
 
 from argosy.node.base.fork import fork_registry
 from argosy.sql.base.errors import SqlError
 
-A = TypeVar("A")
 T = TypeVar("T")
 BLOCK_SECONDS = 0.001  # A wait that is shorter than this needs no pause.
 POLL_SECONDS = 0.004
@@ -45,14 +45,14 @@ def _with_pauses(items: Iterable[T]) -> Iterator[T]:
         yield each
 
 
-def pausing(callback: Callable[[A], T]) -> Callable[[A], T]:
-    """Return a callback for a loop in C, such as that of `re.sub`, with `allow_pause` before each call."""
+def paced_sub(pattern: Pattern[AnyStr], replace: Callable[[Match[AnyStr]], AnyStr], text: AnyStr) -> AnyStr:
+    """Return `pattern.sub(replace, text)`, with `allow_pause` before each replacement."""
 
-    def call(argument: A) -> T:
+    def call(match: Match[AnyStr]) -> AnyStr:
         allow_pause()
-        return callback(argument)
+        return replace(match)
 
-    return call
+    return pattern.sub(call, text)
 
 
 class _Worker(NamedTuple):

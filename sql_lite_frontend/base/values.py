@@ -11,7 +11,7 @@ from functools import lru_cache
 from math import isfinite, isnan
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import compile_pattern, paced, pausing
+from argosy.sql.base.pausing import compile_pattern, paced, paced_sub
 
 INTEGER_MIN, INTEGER_MAX = -(1 << 63), (1 << 63) - 1
 NUMERIC_DIGITS_MAX = 38
@@ -103,8 +103,8 @@ def parse_bytea(text: str) -> bytes:
     everything else stands for its UTF-8 bytes.
     """
     if not text.startswith("\\x"):
-        unescape = pausing(lambda match: b"\\" if match[1] == b"\\" else bytes([int(match[1], 8)]))
-        return _BYTEA_ESCAPE.sub(unescape, text.encode())
+        data = text.encode()
+        return paced_sub(_BYTEA_ESCAPE, lambda match: b"\\" if match[1] == b"\\" else bytes([int(match[1], 8)]), data)
     try:
         return bytes.fromhex(text[2:])
     except ValueError:

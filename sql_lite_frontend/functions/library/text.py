@@ -9,13 +9,14 @@ from decimal import Decimal
 from argosy.sql.base.datatypes.registry import CASTS, to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import join_surrogates, quote_text, quote_unless_plain
-from argosy.sql.base.pausing import paced, pausing
+from argosy.sql.base.pausing import paced, paced_sub
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions import long_text
 from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.registry import in_argosy, in_both
 
+_WORD = re.compile(r"[^\W_]+")
 _UNICODE_ESCAPE = re.compile(r"\\(?:\\|u?([0-9a-fA-F]{4})|\+([0-9a-fA-F]{6})|U([0-9a-fA-F]{8})|)")
 _FORMAT_FIELD = re.compile(
     r"%(?:(?P<position>[1-9][0-9]{0,3})\$)?(?P<flags>[-+ 0#,]*+)"
@@ -55,7 +56,7 @@ def _unistr(text: str) -> str:
         return "\\" if match[0] == "\\\\" else chr(int(match[1] or match[2] or match[3] or "", 16))
 
     try:
-        return join_surrogates(_UNICODE_ESCAPE.sub(pausing(decode), text))
+        return join_surrogates(paced_sub(_UNICODE_ESCAPE, decode, text))
     except (ValueError, OverflowError):
         hint = r"write \\, \XXXX, \uXXXX, \+XXXXXX or \UXXXXXXXX"
         raise SqlError("22P02", f"{text[:40]!r} has an invalid Unicode escape", hint=hint) from None
@@ -131,7 +132,7 @@ def printf(template: str | None, *values: Value) -> str | None:
         check_length(length)
         return text
 
-    return None if template is None else _FORMAT_FIELD.sub(pausing(replace), template)
+    return None if template is None else paced_sub(_FORMAT_FIELD, replace, template)
 
 
 _TEXT_CODES: dict[str, Callable[[str], str]] = {
@@ -173,9 +174,7 @@ def _format_number(value: int | float | Decimal, flags: str, width: str, places:
 FUNCTIONS = (
     in_both("split_part", "text text int4", "text", _split_part),
     in_both("translate", "text text text", "text", _translate),
-    in_both(
-        "initcap", "text", "text", lambda text: re.sub(r"[^\W_]+", pausing(lambda word: word[0].capitalize()), text)
-    ),
+    in_both("initcap", "text", "text", lambda text: paced_sub(_WORD, lambda word: word[0].capitalize(), text)),
     in_argosy("char", "int8...", "text", _characters),
     in_argosy("unicode", "text", "int8", lambda text: ord(text[0]) if text else None, nullable=True),
     in_argosy("unistr", "text", "text", _unistr),

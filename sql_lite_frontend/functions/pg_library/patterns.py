@@ -12,7 +12,7 @@ from typing import Any
 
 from argosy.sql.base.cache import TextBudget
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import compile_pattern, paced, pausing
+from argosy.sql.base.pausing import compile_pattern, paced, paced_sub
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 from argosy.sql.functions.limits import check_length
 from argosy.sql.functions.pg_library.greediness import (
@@ -234,7 +234,7 @@ def _similar_to_escape(pattern: str, escape: str = "\\") -> str:
         return separator
 
     escaped = f"{re.escape(escape)}.?|" if escape else ""
-    return "^(?:" + re.sub(f"{escaped}{BRACKETS}|.", pausing(convert), pattern, flags=re.DOTALL) + ")$"
+    return "^(?:" + paced_sub(re.compile(f"{escaped}{BRACKETS}|.", re.DOTALL), convert, pattern) + ")$"
 
 
 def _similar_substring(text: str, pattern: str, escape: str) -> str | None:

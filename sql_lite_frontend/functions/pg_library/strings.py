@@ -7,7 +7,7 @@ from functools import partial
 
 from argosy.sql.base.datatypes.builtin.text import read_bytea
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import pausing
+from argosy.sql.base.pausing import paced_sub
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.values import ilike, like
@@ -39,9 +39,8 @@ def _like_escape(pattern: str, escape: str) -> str:
         raise SqlError("22025", "invalid escape string", hint="the escape string must be empty or one character")
     if escape == "\\":
         return pattern
-    token = rf"{re.escape(escape)}(.?)|\\" if escape else r"(\\)"
-    convert = pausing(lambda match: "\\" + ("\\" if match[1] is None else match[1]))
-    return re.sub(token, convert, pattern, flags=re.DOTALL)
+    token = re.compile(rf"{re.escape(escape)}(.?)|\\" if escape else r"(\\)", re.DOTALL)
+    return paced_sub(token, lambda match: "\\" + ("\\" if match[1] is None else match[1]), pattern)
 
 
 def quote_literal(text: str) -> str:
@@ -82,7 +81,7 @@ def format_text(template: str | None, *texts: str | None) -> str | None:
         check_length(length)
         return text.ljust(abs(width)) if flags or width < 0 else text.rjust(width)
 
-    return None if template is None else _FORMAT_FIELD.sub(pausing(expand), template)
+    return None if template is None else paced_sub(_FORMAT_FIELD, expand, template)
 
 
 def _read_width(text: str | None) -> int:
@@ -96,8 +95,8 @@ _decode = restated("22023", shared("decode", "text text"))
 
 
 def _to_escaped(data: bytes) -> str:
-    escape = pausing(lambda match: b"\\\\" if match[0] == b"\\" else b"\\%03o" % ord(match[0]))
-    return check_text_length(_UNPRINTABLE_BYTE.sub(escape, data).decode())
+    escaped = paced_sub(_UNPRINTABLE_BYTE, lambda byte: b"\\\\" if byte[0] == b"\\" else b"\\%03o" % ord(byte[0]), data)
+    return check_text_length(escaped.decode())
 
 
 def _recode(convert: Callable[[Value, str], Value], value: Value, encoding: str) -> Value:

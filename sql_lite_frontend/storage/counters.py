@@ -75,10 +75,6 @@ class Counter:
         """Return the position that the counter's key holds."""
         return Position(0, self.first, False) if stored is None else Position(*decode_plain(stored))
 
-    def has_after(self, value: int) -> bool:
-        """Return whether another value follows `value`, without wrapping around."""
-        return self.minimum <= value + self.increment <= self.maximum
-
     def values_after(self, position: Position, count: int, floor: int | None = None) -> range:
         """Return the next 1 to `count` values, all above `floor`. Raises 2200H if there is none."""
         step = self.increment

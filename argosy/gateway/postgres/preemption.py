@@ -62,10 +62,10 @@ class GreenletStack(Stack):
     """The stack of a statement whose expressions may wait. Whichever greenlet resumes it becomes its parent."""
 
     def _start(self, function: Callable[[], Outcome]) -> Outcome:
-        self._greenlet = greenlet(function)
-        self._greenlet.gr_context = context = copy_context()
+        context = copy_context()
         context.run(pause.set, lambda seconds: GreenletStack._suspend(Outcome(Sleep(seconds))).unwrap())
-        return cast(Outcome, self._greenlet.switch())
+        self._greenlet = greenlet(context.run)
+        return cast(Outcome, self._greenlet.switch(function))
 
     def _resume(self, outcome: Outcome) -> Outcome:
         self._greenlet.parent = getcurrent()

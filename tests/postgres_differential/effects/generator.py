@@ -96,7 +96,7 @@ GRAMMAR = {
         "SELECT no_row{<int>}",
         "VALUES (no_row{<int>}), (no_row{<int>})",
         "SELECT DISTINCT <int> FROM t <where>",
-        "SELECT DISTINCT ON (b) b, free{<int>} FROM t ORDER BY b, id",
+        "SELECT DISTINCT ON (1) b, free{<int>} FROM t ORDER BY 1, id",
         "SELECT id FROM t <where> ORDER BY <int>, id LIMIT 2",
         "SELECT note(@, <int>) FROM t <where> ORDER BY <id|-id|b, id> LIMIT <0|1|2> <|OFFSET 1>",
         "SELECT (SELECT note(@, $)) FROM t <where> ORDER BY <id|-id> LIMIT 1",

@@ -1,6 +1,7 @@
 """The rule that moves correlated subqueries above the joins, filters and limits that do not need their results.
 
-They then run only for the rows that remain. A join that repeats a row adds no runs, because results are cached.
+They then run only for the rows that remain. A join that repeats a row adds no runs, because results are cached. The
+results of functions are not, so an output that calls one stays below such a join, together with its subquery.
 """
 
 from collections.abc import Set
@@ -22,7 +23,7 @@ def _postpone(node: plan.Node) -> plan.Node:
     if not isinstance(node, plan.Join | plan.Filter | plan.Limit):
         return map_children(node, _postpone)
     steps: list[Step] = []
-    early = _without_unused(node, frozenset(), steps)
+    early = _without_unused(node, frozenset(), steps, is_repeated=False)
     rows = map_children(early if steps else node, _postpone)
     for step in steps:
         if isinstance(step, plan.Apply):
@@ -32,18 +33,20 @@ def _postpone(node: plan.Node) -> plan.Node:
     return with_fields(rows, node.fields)
 
 
-def _without_unused(node: plan.Node, used: Set[Field], steps: list[Step]) -> plan.Node:
+def _without_unused(node: plan.Node, used: Set[Field], steps: list[Step], is_repeated: bool) -> plan.Node:
     """Take out the subqueries on which no `used` field depends, and append the `steps` that restore them."""
     match node:
         case plan.Project() if not effects.has_effect(node.expressions):
-            return _divide_outputs(node, used, steps)
+            return _divide_outputs(node, used, steps, is_repeated)
         case plan.Join() if not node.full:
             used = used | referenced_fields(node.condition, *node.left_keys, *node.right_keys).keys()
-            left = _without_unused(node.left, used, steps)
-            right = _without_unused(node.right, used, steps) if node.kind == "inner" else node.right
+            is_repeated = is_repeated or node.kind not in ("semi", "anti")
+            left = _without_unused(node.left, used, steps, is_repeated)
+            right = _without_unused(node.right, used, steps, is_repeated) if node.kind == "inner" else node.right
             return replace(node, left=left, right=right)
         case plan.Apply() | plan.Filter() | plan.Limit() | plan.Sort() | plan.Lock() | plan.DistinctOn():
-            source = _without_unused(node.source, used | referenced_fields(*plan.row_expressions(node)).keys(), steps)
+            needed = used | referenced_fields(*plan.row_expressions(node)).keys()
+            source = _without_unused(node.source, needed, steps, is_repeated)
             if isinstance(node, plan.Apply) and node.result_field not in used and _can_move(node):
                 steps.append(replace(node, source=plan.NO_ROWS))
                 return source
@@ -56,12 +59,18 @@ def _can_move(node: plan.Apply) -> bool:
     return node.is_lazy or not effects.has_effect(node.query)
 
 
-def _divide_outputs(node: plan.Project, used: Set[Field], steps: list[Step]) -> plan.Project:
+def _calls_function(value: Expression) -> bool:
+    return any(each.function is not None for each in plan.operations_in(value))
+
+
+def _divide_outputs(node: plan.Project, used: Set[Field], steps: list[Step], is_repeated: bool) -> plan.Project:
     """Return the outputs that need no postponed subquery, with all fields of the source. The others become a step."""
     outputs = dict(zip(node.fields, node.expressions, strict=True))
+    if is_repeated:
+        used = used | {field for field, value in outputs.items() if _calls_function(value)}
     needed = referenced_fields(*(value for field, value in outputs.items() if field in used))
     earlier_count = len(steps)
-    source = _without_unused(node.source, needed.keys(), steps)
+    source = _without_unused(node.source, needed.keys(), steps, is_repeated)
     if len(steps) == earlier_count:
         return node
     available = set(source.fields)

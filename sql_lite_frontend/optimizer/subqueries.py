@@ -2,7 +2,8 @@
 
 It applies to a conjunct of a filter, where NULL and false have the same effect. The subquery must not be volatile, and
 may use the outer row only in conditions that can move up into the join. A join evaluates the subquery's expressions
-for rows that those conditions exclude, so a correlated subquery also stays if one of them can reject a value.
+for rows that those conditions exclude, so a correlated subquery also stays if one of them can reject a value. As in
+PostgreSQL, a possible overflow does not keep EXISTS from becoming a join.
 """
 
 from collections.abc import Collection, Mapping
@@ -106,7 +107,7 @@ def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node])
     if kind is None or plan.uses_parameters(right, outer):
         return None
     moved = pulled[1:] if kind == "inner" else pulled  # With one right row, the first sees the same rows as before.
-    if own and effects.may_fail_for_some_rows((right, *moved)):
+    if own and effects.may_fail_for_some_rows((right, *moved), ignores_overflow=not test.operands):
         return None
     if not nodes.referenced_fields(*conjuncts).keys() <= {*source.fields, *right.fields}:
         return None
@@ -131,6 +132,10 @@ def _flatten(node: plan.Lateral) -> plan.Node | None:
     if effects.has_effect(node) or plan.work_tables_read(query) or plan.contains(query, plan.SystemScan):
         return None
     outer = dict(zip(node.positions, node.arguments, strict=True))
+    if isinstance(query, plan.Project) and not node.outer and effects.may_fail_for_some_rows(query):
+        joined = _flatten(replace(node, query=query.source))  # Above the join, the outputs see only the matches.
+        outputs = (_with_outer_values(each, outer) for each in query.expressions)
+        return joined and plan.Project(joined, (*node.source.fields, *outputs), node.fields)
     right, pulled = _pull_up(query, outer)
     if plan.uses_parameters(right, outer) or effects.may_fail_for_some_rows((right, *pulled)):
         return None

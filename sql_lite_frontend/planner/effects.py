@@ -30,9 +30,11 @@ _READ_ONLY = _OBSERVERS | _RANDOM_AND_CLOCK
 _TOTAL = frozenset((
     "in", "= any", "@>", "<@", "&&", "@@", "?", "?|", "?&", "length", "octet_length", "lower", "upper",
     "starts_with", "rtrim", "without_padding", "least", "greatest", "to_TEXT", "relation_names", plan.NORMALIZED,
+    "trim", "btrim", "ltrim", "left", "right", "replace", "reverse", "concat", "md5",
 ))  # fmt: skip
-# These reject only their later arguments: a divisor or a pattern.
-_TOTAL_IN_FIRST = frozenset(("%", "like", "ilike", "~", "~*", "!~", "!~*"))
+# These reject only their later arguments: a divisor, a pattern or a position.
+_TOTAL_IN_FIRST = frozenset(("%", "like", "ilike", "~", "~*", "!~", "!~*", "substr", "text_substr", "split_part"))
+_OVERFLOWING = frozenset(("+", "-", "*"))
 _WRITERS = plan.Write | plan.Lock | plan.LazyWorkTable | WritingSubqueryRun
 
 
@@ -68,9 +70,11 @@ def may_fail(part: object) -> bool:
     return any(map(_fails, plan.operations_in(part)))
 
 
-def may_fail_for_some_rows(part: object) -> bool:
+def may_fail_for_some_rows(part: object, ignores_overflow: bool = False) -> bool:
     """Return whether that depends on the row, so that the part must not see the rows which a condition excludes."""
     for each in filter(_fails, plan.operations_in(part)):
+        if ignores_overflow and each.name in _OVERFLOWING and each.type is not Type.JSONB:
+            continue
         doubtful = each.arguments[1:] if each.name in _TOTAL_IN_FIRST else each.arguments
         if each.function is not None and nodes.referenced_fields(*doubtful):
             return True
@@ -107,7 +111,9 @@ def _fails(operation: Operation) -> bool:
     match operation.name, operation.arguments:
         case "/", (dividend, Constant(int(divisor))):
             return dividend.type is not Type.INTEGER or divisor <= 0
-        case "->" | "->>", (document, *_):
+        case "||", _:
+            return operation.type is not Type.TEXT
+        case "->" | "->>" | "#>" | "#>>", (document, *_):
             return document.type is not Type.JSONB
         case "to_NUMERIC" | "to_REAL", (number,):
             return number.type is not Type.INTEGER

@@ -96,3 +96,16 @@ def test_a_parameter_keeps_an_uncorrelated_subquery_from_reading(run, evaluation
         assert run(query, (value,)) == [(result,)]
         (summary,) = run(f"EXPLAIN ANALYZE {query}", (value,))[-1]
         assert (" 0 keys read" in summary) is (result == 0)
+
+
+def test_a_join_does_not_repeat_the_call_around_a_subquery(run, evaluations):
+    query = f"SELECT sum(n) FROM (SELECT b, abs({NEXT_A}) AS n FROM t) AS s JOIN t AS w ON w.b = s.b"
+    text = "".join(line for (line,) in run(f"EXPLAIN {query}"))
+    assert text.index("join") < text.index("abs(")
+    assert run(query) == [(7_800,)]
+
+
+@pytest.mark.parametrize("condition", ["v.b * 2 = 2", "trim(v.b || ' ') = '1'", "substr(v.b || 'x', 1, 1) = '1'"])
+def test_exists_with_arithmetic_or_text_functions_becomes_a_join(run, evaluations, condition):
+    assert run(f"SELECT count(*) FROM t WHERE EXISTS (SELECT 1 FROM t AS v WHERE v.a = t.a AND {condition})") == [(10,)]
+    assert not evaluations

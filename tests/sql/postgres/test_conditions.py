@@ -37,6 +37,7 @@ def test_few_keys_are_read(table):
         ("SELECT * FROM t WHERE name LIKE $1", ("%123",), 600),
         ("SELECT id FROM t WHERE name LIKE $1 AND name > 'n98'", ("%9",), 1),
         ("SELECT * FROM t, LATERAL (SELECT name AS n FROM t u WHERE u.id = t.id) s WHERE n = 'n7'", (), 2),
+        ("SELECT * FROM t, LATERAL (SELECT u.id * 2 FROM t u WHERE u.id = t.id AND u.name = 'n7') s", (), 2),
         ("SELECT * FROM t WHERE EXISTS (SELECT FROM t u WHERE u.id = 7 AND t.a @> ARRAY[u.id])", (), 3),
     ]:
         assert keys_read(table, text, *values) == keys, text

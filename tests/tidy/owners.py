@@ -77,6 +77,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "pytest": ("argosy/plugin.py",),
     # sockets
     "socket": (
+        "argosy/gateway/postgres/slow_matches.py",
         "node/base/optional_calls.py",
         "node/transport/transport.py",
         "node/transport/sockets.py",
@@ -100,6 +101,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (
+        "argosy/gateway/postgres/slow_matches.py",
         "sql_lite_frontend/parser/pg_query/library.py",
         "argosy/backup/storage/s3.py",
         "node/storage/state/cold/fetcher.py",
@@ -156,6 +158,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "signal": (
+        "argosy/gateway/postgres/slow_matches.py",
         "node/base/child_process.py",
         "node/storage/state/writer_process.py",
         "node/base/interrupts.py",

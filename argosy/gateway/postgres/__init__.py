@@ -7,6 +7,7 @@ The drivers, under trio:
 - `login`: the startup of a connection, up to the proof of its password.
 - `siblings`: shares the connections and the cancel requests with the machine's other workers.
 - `preemption`: the turns of long statements, and pauses inside planning and slow expressions.
+- `slow_matches`: the child processes for slow patterns of Argosy's dialect.
 - `housekeeping`: returns memory to the system when the process is idle.
 
 The logic, without I/O:

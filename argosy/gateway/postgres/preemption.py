@@ -18,16 +18,17 @@ from typing import Final, NamedTuple, cast
 from greenlet import getcurrent, greenlet
 
 from argosy.gateway.postgres.shares import SHARED_TURN_SECONDS, ConnectionShare, Turns, UserShare
+from argosy.gateway.postgres.slow_matches import match_in_child
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import OVERDUE, is_in_re, pause
 from argosy.sql.base.stacks import Outcome, Stack
 from argosy.sql.executor.spill.workspace import TURN_SECONDS, Workspace
+from argosy.sql.functions.library.patterns import SlowMatch
 
 TICK_SECONDS: Final = 0.01  # of CPU time, so an idle process gets no signals
 SHARED_SECONDS: Final = 1.0  # The core counts as shared for this long after it has passed from one user to another.
 SWITCH_SECONDS: Final = 0.001  # After each system call, the event loop waits this long for a thread to yield.
-RE_TICKS: Final = 20  # A match that can neither pause nor run in a thread fails after this many.
+RE_TICKS: Final = 20  # A match that can neither pause nor run in a thread moves to a process after this many.
 _FINISHED: Final = object()
 _Step = tuple[Coro[None], object, BaseException | None]  # a coroutine, and the value or the error to resume it with
 
@@ -118,8 +119,7 @@ class Preemption:
         self._has_ticked = True
         if is_in_re.get() and OVERDUE.count(signal.SIGVTALRM) >= RE_TICKS:
             is_in_re.set(False)
-            hint = "define the view or the expression again on a PostgreSQL connection"
-            raise SqlError("54000", "a pattern in Argosy's dialect took too long for one value", hint=hint)
+            raise SlowMatch(match_in_child)
 
     def _note_user(self, user: UserShare) -> None:
         if self._last_user is not None:

@@ -6,8 +6,8 @@ therefore run in the client that wrote them, but never in a node.
 
 import re
 import warnings
-from collections.abc import Callable
-from functools import lru_cache, partial, wraps
+from collections.abc import Callable, Sequence
+from functools import lru_cache, wraps
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import is_in_re
@@ -86,22 +86,37 @@ def _compile_glob(pattern: str) -> re.Pattern[str]:
         raise _invalid(pattern, error) from None
 
 
+class SlowMatch(Exception):
+    """The interruption of a match by a gateway's timer. `repeat` takes the name and the arguments of the function."""
+
+    def __init__(self, repeat: Callable[[str, Sequence[Value]], Value]) -> None:
+        self.repeat = repeat
+
+
 def _time_limited(function: Callable[..., Value]) -> Callable[..., Value]:
-    """Let a gateway, which reaches these functions through stored expressions, end a call that takes too long."""
+    """Let a gateway, which reaches these functions through stored expressions, take over a slow call."""
 
     @wraps(function)
     def call(*arguments: Value) -> Value:
-        token = is_in_re.set(True)
         try:
-            return function(*arguments)
-        finally:
-            is_in_re.reset(token)
+            try:  # The timer can also interrupt the `finally`.
+                is_in_re.set(True)
+                return function(*arguments)
+            finally:
+                is_in_re.set(False)
+        except SlowMatch as slow:
+            repeat = slow.repeat
+        return repeat(function.__name__, arguments)
 
     return call
 
 
 def _glob(text: str, pattern: str) -> bool:
     return _compile_glob(pattern).fullmatch(text) is not None
+
+
+def _glob_pattern_first(pattern: str, text: str) -> bool:
+    return _glob(text, pattern)
 
 
 def _similar(text: str, pattern: str) -> bool:
@@ -118,6 +133,10 @@ def _substring(text: str, pattern: str, group: int = 1) -> str | None:
     """Return a group of the first match, or the whole match if the pattern has no group."""
     match = compile_regex(pattern).search(text)
     return None if match is None else match[min(group, match.re.groups)]
+
+
+def _whole_match(text: str, pattern: str) -> str | None:
+    return _substring(text, pattern, group=0)
 
 
 def _replace(text: str, pattern: str, replacement: str, flags: str = "") -> str:
@@ -145,12 +164,12 @@ def _count(text: str, pattern: str) -> int:
 
 
 FUNCTIONS = (
-    in_argosy("glob", "text text", "bool", _time_limited(lambda pattern, text: _glob(text, pattern))),
+    in_argosy("glob", "text text", "bool", _time_limited(_glob_pattern_first)),
     in_argosy("glob_match", "text text", "bool", _time_limited(_glob), internal=True),
     in_argosy("similar_to", "text text", "bool", _time_limited(_similar), internal=True),
     in_argosy("regexp_like", "text text text?", "bool", _time_limited(_matches)),
     in_argosy("regexp_replace", "text text text text?", "text", _time_limited(_replace)),
-    in_argosy("regexp_substr", "text text", "text", _time_limited(partial(_substring, group=0)), nullable=True),
+    in_argosy("regexp_substr", "text text", "text", _time_limited(_whole_match), nullable=True),
     in_argosy("regexp_count", "text text", "int8", _time_limited(_count)),
     in_argosy("substring", "text text", "text", _time_limited(_substring), nullable=True),
 )

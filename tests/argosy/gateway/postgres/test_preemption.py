@@ -8,6 +8,7 @@ from collections import Counter
 
 import pytest
 
+from argosy.gateway.postgres import preemption, slow_matches
 from argosy.gateway.postgres.preemption import GreenletStack, Preemption
 from argosy.node.base.coroutine import CoroutineRunner, Gather, Sleep
 from argosy.sql.base.errors import SqlError
@@ -96,14 +97,45 @@ def test_a_statement_is_suspended_and_cancelled_only_at_a_check_after_the_signal
     assert events == ["signalled", "ended"]
 
 
-def test_an_endless_match_of_argosy_s_dialect_is_ended():
+ENDLESS_MATCH = ("a" * 60 + "b", "^(a|aa)+$")
+
+
+def test_a_slow_match_of_argosy_s_dialect_pauses_and_has_its_result(monkeypatch):
+    monkeypatch.setattr(preemption, "RE_TICKS", 1)
+    monkeypatch.setattr(patterns, "compile_regex", lambda _: signal.raise_signal(signal.SIGVTALRM))
+    core, results = Core(), []
+
+    def statement():
+        signal.raise_signal(signal.SIGVTALRM)
+        results.append(patterns._time_limited(patterns._whole_match)("-é\u0301", r"\w+"))
+        yield from ()
+
+    with core.preemption.timer():
+        assert {type(each) for each in core.wrap(statement())} == {Sleep}
+    assert results == ["é"]
+
+
+def test_an_endless_match_of_argosy_s_dialect_ends_with_its_statement(monkeypatch):
+    monkeypatch.setattr(slow_matches, "MATCH_SECONDS_MAX", 3_600)
     core = Core()
 
     def statement():
-        yield patterns._time_limited(patterns._matches)("a" * 60 + "b", "^(a|aa)+$")
+        yield patterns._time_limited(patterns._matches)(*ENDLESS_MATCH)
 
-    with core.preemption.timer(), pytest.raises(SqlError, match="took too long"):
-        next(core.wrap(statement()))
+    with core.preemption.timer():
+        worker = core.wrap(statement())
+        assert type(next(worker)) is Sleep
+        waiters = [each for each in threading.enumerate() if each.name == "argosy-slow-match"]
+        worker.close()
+    waiters[-1].join(60)
+    assert not waiters[-1].is_alive()
+
+
+@pytest.mark.parametrize(("arguments", "message"), [(ENDLESS_MATCH, "took more than"), (("a", "("), "not a valid")])
+def test_the_error_of_a_match_in_a_child_reaches_its_statement(monkeypatch, arguments, message):
+    monkeypatch.setattr(slow_matches, "MATCH_SECONDS_MAX", 0.2)
+    with pytest.raises(SqlError, match=message):
+        slow_matches.match_in_child("_matches", arguments)
 
 
 IMPORT_ALL = """

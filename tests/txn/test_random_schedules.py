@@ -81,7 +81,7 @@ RULES = {
     "F3: an abort needs a transaction record": (
         TxnCoordinator,
         "_abort",
-        "return (yield from self._finalize(txn, 0))",
+        "outcome = yield from self._finalize(txn, 0)",
         "yield from ()\n    return TxnAborted()",
     ),
 }

@@ -63,12 +63,13 @@ b: SELECT id, v FROM t WHERE v < 20 => 1|11"""
 
 @pytest.mark.parametrize("nested", ["", "INSERT INTO child VALUES (1);"])
 def test_a_statement_that_began_before_a_build_maintains_the_index(connect, level, nested):
-    """The subquery runs before the write locks its table."""
+    """The WITH query runs before the write locks its table."""
     script = f"""-
 c: CREATE TABLE gate (n int); CREATE FUNCTION slow() RETURNS int LANGUAGE sql AS 'LOCK gate; {nested} SELECT 30'
+c: CREATE TABLE source (n int)
 c: BEGIN; LOCK gate
 a: BEGIN ISOLATION LEVEL {level}; SELECT count(*) FROM t
-a: INSERT INTO t VALUES (3, (SELECT slow())) => waits
+a: WITH s AS (INSERT INTO source VALUES (slow()) RETURNING n) INSERT INTO t SELECT 3, n FROM s => waits
 b: CREATE INDEX ON t (v) => CREATE INDEX
 c: ROLLBACK
 a: => INSERT 0 1

@@ -147,7 +147,9 @@ def test_rolling_upgrade_with_a_rollback(tmp_path, new):
         cluster.cli("split", "m")
         with argosy.connect(cluster.address()) as db, transfers(db) as check_progress:
             assert "held" in cluster.cli("upgrade", "hold")
-            assert cluster.run_new_client(new).startswith(f"{CURRENT} a node runs an older release of Argosy than")
+            assert cluster.run_new_client(new).startswith(
+                f"{CURRENT} SetSplitLoad needs cluster version {NEXT}; upgrade"
+            )
             for slot in (1, 2, 3):
                 assert ("mixed releases" in cluster.healthy_status()) == (slot > 1)
                 cluster.roll(slot, new)

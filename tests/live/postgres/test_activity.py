@@ -68,6 +68,9 @@ def assert_fails(future, error_class):
 
 
 def test_forgotten_transaction_is_found_and_ended(scene):
+    def listed_blockers():
+        return [each["blocked_by"] for each in json.loads(scene.cli("--json").stdout)["sessions"]]
+
     scene.create_table()
     before, holder = scene.value("n FROM watched"), scene.connect(1)
     holder.execute(f"BEGIN; {LOCK_ROW}")
@@ -79,7 +82,8 @@ def test_forgotten_transaction_is_found_and_ended(scene):
     assert row.backend_start < row.xact_start == row.query_start == row.state_change == scene.row().query_start
     assert (held.state, held.wait_event, held.query) == ("idle in transaction", "ClientRead", f"BEGIN; {LOCK_ROW}")
     assert scene.value(f"pg_blocking_pids({scene.pid})") == [pid] and scene.value(f"pg_blocking_pids({pid})") == []
-    assert [each["blocked_by"] for each in json.loads(scene.cli("--json").stdout)["sessions"][:2]] == [[], [pid]]
+    # Each gateway measures the ages when it answers, so a late answer can swap two sessions of nearly the same age.
+    wait_for("the holder to be listed before its waiter", lambda: listed_blockers()[:2] == [[], [pid]])
     assert scene.value(f"pg_terminate_backend({pid}, 60000)") is True and scene.row(pid) is None
     waiting.result(START_SECONDS_MAX)
     assert scene.value("n FROM watched") == before + 1

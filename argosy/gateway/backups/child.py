@@ -15,8 +15,9 @@ from argosy.gateway.base.context import NodeConnection
 from argosy.gateway.base.log import node_log
 from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.clock import wall_time
+from argosy.node.base.errors import AddressError
 from argosy.runtime.remote import connect_blocking
-from argosy.txn.protocol.errors import Unavailable
+from argosy.txn.protocol.errors import OPERATION_ERRORS
 
 REPORT_SECONDS: Final = 0.5
 
@@ -41,7 +42,8 @@ def main(config: GatewayConfig, heartbeats: int) -> None:
         threading.Thread(target=_report, args=(scheduler, config.node_pid, heartbeats), daemon=True).start()
         while True:
             pause = REPORT_SECONDS
-            with suppress(Unavailable), connect_blocking(partial(NodeConnection, config)) as db:
+            # A paused or starved node does not answer at all. The age of the last backup shows a lasting failure.
+            with suppress(AddressError, *OPERATION_ERRORS), connect_blocking(partial(NodeConnection, config)) as db:
                 pause = scheduler.step(db)
             time.sleep(pause)
 

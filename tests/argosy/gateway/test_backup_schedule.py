@@ -7,6 +7,7 @@ import pytest
 
 import argosy
 from argosy.backup import create
+from argosy.gateway.backups import child
 from argosy.gateway.backups.scheduler import RETRY_SECONDS, Scheduler
 from argosy.gateway.base.config import BackupSchedule
 
@@ -102,3 +103,13 @@ def test_a_cluster_with_a_schedule_can_still_be_restored_into(site, tmp_path):
     with argosy.open(":memory:") as db:
         db.restore(site.path)
         assert db["key"] == b"value"
+
+
+def test_the_backup_process_connects_again_after_each_failure(monkeypatch):
+    failures = [argosy.AddressError(""), argosy.Unavailable(""), argosy.InternalError(""), KeyboardInterrupt()]
+    connect = Mock(side_effect=failures)
+    monkeypatch.setattr(child, "connect_blocking", connect)
+    for name in ("os", "signal", "threading", "time", "exit_with_parent"):
+        monkeypatch.setattr(child, name, Mock())
+    child.main(Mock(log_json=False, store=0), heartbeats=-1)
+    assert connect.call_count == len(failures)

@@ -1,4 +1,4 @@
-"""What a statement leaves behind, and what of that must agree with PostgreSQL."""
+"""The comparison of a statement's errors, calls and written rows with those of PostgreSQL."""
 
 import re
 

@@ -8,8 +8,9 @@ import argosy
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Gather, Send
 from argosy.node.protocol.access import ActAs
+from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.events import REQUESTS
-from argosy.node.protocol.messages import Refused
+from argosy.node.protocol.messages import Busy, Refused
 from argosy.node.protocol.versions import Unsupported, VersionRange
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.placement.protocol.messages import SetPdVoters
@@ -88,3 +89,19 @@ def test_monitored_node_refuses_and_counts_an_invalid_request(mixed):
     mixed.admin_client.client._gate.older.clear()
     assert type(execute(mixed, send(GetRequest(())))) is Refused
     assert ("other", "error", 1) in execute(mixed, send(GetNodeMetrics(True))).requests
+
+
+def test_request_stays_withheld_while_the_cluster_version_cannot_be_learned(mixed):
+    assert reply_types(mixed, 1, GetNodeReport()) == {Unsupported}
+    for node in mixed.cluster.nodes[1:]:
+        node.crash()
+    mixed.world.run(5.0)
+    assert reply_types(mixed, 1, GetNodeReport()) == {Busy}
+
+
+def test_older_node_is_told_to_retry_after_an_internal_error(mixed, monkeypatch, internal_errors):
+    mixed.world.contains_errors = True
+    monkeypatch.setitem(mixed.cluster.nodes[2].store.dispatcher._services, GetNodeMetrics, lambda request: 1 / 0)
+    query = GetNodeMetrics(False)
+    assert reply_types(mixed, 3, query) == {Denied}
+    assert reply_types(mixed, 2, ProxyRequest(3, 0, 0, encode(query))) == {Busy}

@@ -33,6 +33,7 @@ DEADLINES_VERSION: Final = 14  # the one that stores the deadlines of TTL leases
 TRIGRAMS_VERSION: Final = 14  # the one whose trigram indexes have entries
 PLANES_VERSION: Final = 14  # the one whose placement driver grows, and whose nodes answer while that is down
 SHARING_VERSION: Final = 14  # the one that has size limits, maximum timeouts and built-in roles
+CONDITIONS_VERSION: Final = 15  # the one whose heartbeats report disk space, sync times and round trips
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments
@@ -54,7 +55,7 @@ class VersionRange(NamedTuple):
 
 # Each range must include the highest version of the previous release.
 WIRE_VERSIONS: Final = VersionRange(1, 2)
-CLUSTER_VERSIONS: Final = VersionRange(1, 14)
+CLUSTER_VERSIONS: Final = VersionRange(1, 15)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

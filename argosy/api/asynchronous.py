@@ -38,7 +38,7 @@ Row = tuple[bytes, bytes]
 
 
 class AsyncKeyValueBase:
-    """The read operations that databases and transactions share."""
+    """The reads and the calls on TTLs that databases and transactions share."""
 
     _runner: AsyncRunner
     _reader: KvDatabase | KvTransaction  # serves point reads
@@ -72,6 +72,31 @@ class AsyncKeyValueBase:
         The version is the commit timestamp of the key's last write. It is -1 for a transaction's own write.
         """
         return await self._runner.run(self._reader.get_versioned(as_bytes(key)))
+
+    async def ttl(self, key: BytesOrStr) -> float | None:
+        """Return the seconds until `key` expires, `math.inf` if it is permanent, or None if it does not exist."""
+        from argosy.api.coordination.leases import read_ttl
+
+        return await self._runner.run(read_ttl(self._reader, key))
+
+    @checked_at_commit(calls_of_reader)
+    async def expire(self, key: BytesOrStr, ttl: Duration) -> bool:
+        """Delete `key` after `ttl` seconds, in place of any earlier TTL or lease. Returns whether the key exists."""
+        from argosy.api.coordination.leases import set_ttl
+
+        return await self._runner.run(set_ttl(self._reader, key, ttl))
+
+    @checked_at_commit(calls_of_reader)
+    async def persist(self, key: BytesOrStr) -> bool:
+        """Remove any TTL or lease from `key`. Returns whether the key exists."""
+        from argosy.api.coordination.leases import remove_ttl
+
+        return await self._runner.run(remove_ttl(self._reader, key))
+
+    async def _put_keeping(self, key: bytes, value: bytes, ttl: Duration | None) -> None:
+        from argosy.api.coordination.leases import keep_put
+
+        await self._runner.run(keep_put(self._reader, key, value, ttl))
 
     async def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
         """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
@@ -240,8 +265,8 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
 
         A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. Raises `NotACounter` otherwise.
 
-        A plain add never conflicts, and makes the key permanent. With `ttl` or `keep_ttl`, the add is a transaction
-        that keeps an existing key's TTL. Only a new key gets `ttl`.
+        A plain add never conflicts, and makes the key permanent. With `ttl` or `keep_ttl`, it keeps an existing key's
+        TTL. Only a new key gets `ttl`.
         """
         if ttl is not None or keep_ttl:
             from argosy.api.coordination.leases import commit_add

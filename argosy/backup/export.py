@@ -13,16 +13,19 @@ from argosy.backup.scope import LEASE_RECORDS, NOT_BACKED_UP, spans_without
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span
 from argosy.node.protocol.messages import Refused
-from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SYSTEM_SPACE
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
+from argosy.ranges.base.keys import COORDINATION_SPACE, MAX_KEY, MIN_KEY, SYSTEM_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.admin import ListRanges
 from argosy.ranges.placement.protocol.backup import GetTimeline
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.evaluation.export import Version
 from argosy.txn.gc.holds import HOLDS_START, Hold
 from argosy.txn.gc.safe_point import read_samples
+from argosy.txn.leases.records import attachment_key
 from argosy.txn.protocol.errors import (
     QUORUM_HINT,
     Aborted,
@@ -31,7 +34,7 @@ from argosy.txn.protocol.errors import (
     Unavailable,
 )
 from argosy.txn.protocol.replies import BelowSafePoint
-from argosy.txn.requests.export import ExportResponse, ExportVersions
+from argosy.txn.requests.export import ExportResponse, ExportVersions, ExportWithLeases
 
 HOLD_SECONDS: Final = 120
 RENEW_SECONDS: Final = 15.0
@@ -152,6 +155,9 @@ class SpanReader:
         """Read the next page, which may be empty. Raises HistoryCollected or Unavailable."""
         request, timeout = self._requests[0], PAGE_TIMEOUT_FACTOR * self._database.timeout
         result = yield from self._database.router.call(request.start, request, timeout)
+        if type(result.reply) is Refused and (yield from has_cluster_version(self._database, LEASE_NAMES_VERSION, 0.0)):
+            request = ExportWithLeases(request.start, request.end, request.after, request.read_ts, request.start_ts)
+            result = yield from self._database.router.call(request.start, request, timeout)
         page = result.reply
         if type(page) is BelowSafePoint:
             raise HistoryCollected(page.safe_point)
@@ -165,11 +171,17 @@ class SpanReader:
         return page
 
 
+def _attachment_rows(page: ExportResponse) -> tuple[Version, ...]:
+    """Return the rows that would attach the kept versions of a page."""
+    return tuple([(COORDINATION_SPACE + attachment_key(lease_id, key), ts, key) for key, ts, lease_id in page.kept])
+
+
 class Exporter:
     """The pages of one backup. With `throttle`, it reads one page at a time and pauses while other clients work.
 
     One more stream follows `streams`. It has every lease record that exists at some time from `after` to `read_ts`, so
-    that a restore needs no records from earlier backups, which may be of format 1.
+    that a restore needs no records from earlier backups, which may be of format 1. It also gets an attachment row for
+    each kept version (rule E11).
     """
 
     def __init__(
@@ -207,7 +219,8 @@ class Exporter:
         indexes = indexes[:1] if self._is_busy else indexes
         pages = yield from Gather(tuple([self._readers[index].next_page(self._dropped) for index in indexes]))
         self.bytes_read += sum(page.size for page in pages)
-        return [(index, page.versions) for index, page in zip(indexes, pages, strict=True)]
+        streams = [(index, page.versions) for index, page in zip(indexes, pages, strict=True)]
+        return streams + [(len(self._readers) - 1, _attachment_rows(page)) for page in pages if page.kept]
 
     def _pause(self) -> Coro[None]:
         """Sleep in proportion to the work since the last pause, and to the activity of other clients."""

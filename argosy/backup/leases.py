@@ -1,7 +1,7 @@
 """The restore of keys that expire: those with a TTL, and those attached to a client's lease.
 
-The stored rows do not tell the two apart. Each lease of the source is replaced by a new one with the same TTL, which
-nothing renews. Its id is new, because an id says which user may revoke the lease, and a restore renumbers the users.
+Each lease of the source is replaced by a new one of the same kind and with the same TTL, which nothing renews. Its id
+is new, because an id says which user may revoke the lease, and a restore renumbers the users.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -11,7 +11,7 @@ from itertools import islice
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.ranges.base.keys import ETCD_SPACE
+from argosy.ranges.base.keys import ATTACHMENT_PREFIX, ETCD_SPACE
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.etcd.rows import restored_row
@@ -20,6 +20,7 @@ from argosy.txn.leases.attachments import put_expiring
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import ID_BYTES, record_id, unpack_record
 from argosy.txn.protocol.errors import LeaseExpired
+from argosy.txn.protocol.lease_names import is_window
 
 TRANSACTION_KEYS: Final = 1_000
 TRANSACTION_BYTES: Final = 1 << 20
@@ -32,11 +33,12 @@ def live_ttls(records: Iterable[Version], after: int, read_ts: int) -> dict[int,
     """Return the TTL in seconds of each lease that is live at `read_ts`, by id.
 
     `records` is the lease file of a backup: the records at `after`, and then their later versions, newest first.
+    Attachment rows may lie between them.
     """
     ttls: dict[int, float] = {}
     decided = b""
     for key, commit_ts, value in records:
-        if commit_ts > read_ts or key == decided:
+        if commit_ts > read_ts or key == decided or key.startswith(ATTACHMENT_PREFIX):
             continue
         decided = key if commit_ts > after else b""
         record, lease_id = unpack_record(value), record_id(key[1:])
@@ -77,7 +79,8 @@ class LeaseLoader:
     def _replacement(self, source_id: int) -> Coro[int]:
         if source_id in self._new_ids:
             return self._new_ids[source_id]
-        return (yield from lease_client(self._database).grant(self._ttls[source_id], keep_alive=False)).id
+        client = lease_client(self._database)
+        return (yield from client.grant(self._ttls[source_id], keep_alive=False, for_window=is_window(source_id))).id
 
     def _write_group(self, source_id: int, versions: list[Version]) -> Coro[int]:
         with suppress(LeaseExpired):

@@ -46,6 +46,7 @@ from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.evaluation.export import Version
 from argosy.txn.leases.records import attachment_lease_id
 from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.lease_names import LEASE_ROWS_END
 from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
 
 CHUNK_BYTES: Final = 32 << 20  # The memory of one chunk. The pipeline of writes drains after each.
@@ -142,7 +143,8 @@ class Restore:
         (versions, size), (start, end) = next(blocks, ([], 0)), ATTACHMENTS
         if versions and not self._has_etcd_keys and versions[-1][0] >= ETCD_SPACE:
             self._has_etcd_keys = any(key[:1] == ETCD_SPACE for key, _, _ in versions)
-        if versions and versions[0][0] < end and start <= versions[-1][0]:
+        # Only the blocks of a data file are sorted.
+        if versions and versions[0][0] < LEASE_ROWS_END and start <= versions[-1][0]:
             with file_errors("write", "a temporary file"):
                 for key, commit_ts, value in versions:
                     if start <= key < end and value is not None and is_valid_key(value):

@@ -8,7 +8,7 @@ from argosy.backup.repository import Repository, Secret
 from argosy.backup.scope import LEASE_RECORDS
 from argosy.backup.storage.base import StrPath
 from argosy.ranges.base.config import VALUE_BYTES_MAX
-from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, is_valid_key
+from argosy.ranges.base.keys import ATTACHMENT_PREFIX, MAX_KEY, MIN_KEY, is_valid_key
 from argosy.txn.evaluation.export import Version
 from argosy.txn.protocol.errors import BadType
 
@@ -55,7 +55,8 @@ def checked_blocks(repository: Repository, manifests: Sequence[Manifest]) -> Ite
         yield from checked_row_blocks(repository, manifest)
         for versions, size in repository.lease_blocks(manifest):
             for key, commit_ts, _ in versions:
-                if not (LEASE_RECORDS[0] <= key < LEASE_RECORDS[1] and 0 < commit_ts <= manifest.timestamp):
+                is_lease_row = LEASE_RECORDS[0] <= key < LEASE_RECORDS[1] or key.startswith(ATTACHMENT_PREFIX)
+                if not (is_lease_row and 0 < commit_ts <= manifest.timestamp):
                     raise damaged(repository.directory(manifest.number), f"the lease record {key[:60]!r} is invalid")
             yield versions, size
 

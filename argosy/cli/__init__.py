@@ -7,7 +7,7 @@ Each command family is one module, which holds its click declarations and its im
     cores/           the supervisor of start --cores
     store.py         the program of one of its stores
     dev/             dev: runs a local cluster in one terminal
-    keys.py          get, put, add, delete, scan, watch and outcome
+    keys.py          get, put, add, ttl, delete, scan, watch and outcome
     leases.py        leases: lists, shows and revokes leases with a time to live
     locks.py         lock and elect: hold a lock or a leadership while a command runs
     queues.py        queues: lists work queues, shows their items, and requeues dead letters
@@ -51,6 +51,7 @@ COMMANDS = {
         "get": "Print the value of a key.",
         "put": "Set a key to a value.",
         "add": "Add to a counter.",
+        "ttl": "Print, set or remove the time that a key has left.",
         "delete": "Delete a key, or all keys with a prefix.",
         "scan": "List keys and values in key order.",
         "mappings": "List the mappings of the Python API, or the items of one.",

@@ -1,4 +1,4 @@
-"""The commands `argosy get`, `put`, `add`, `delete`, `scan`, `mappings`, `watch` and `outcome`.
+"""The commands `argosy get`, `put`, `add`, `ttl`, `delete`, `scan`, `mappings`, `watch` and `outcome`.
 
 Arguments are validated before the database is opened, so that a mistake creates no data directory.
 `argosy/cli/support/notation.py` defines how keys and values are written.
@@ -7,6 +7,7 @@ Arguments are validated before the database is opened, so that a mistake creates
 import sys
 from collections.abc import Iterable
 from contextlib import suppress
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -197,6 +198,35 @@ def add_command(target: Target, key: str, amount: int, ttl: float | None, text: 
     with target.open_database(create=True) as db:
         total = db.add(key_bytes, amount, ttl=ttl)
     _print_lines([notation.format_json(key=key_bytes, value=total) if as_json else str(total)])
+
+
+@click.command("ttl", cls=KeyCommand)
+@click.argument("key")
+@click.argument("seconds", type=TTL_TYPE, required=False)
+@click.option("--remove", is_flag=True, help="Make the key permanent.")
+@format_options
+@read_only_option
+@target_options(OPEN_DATA_HELP)
+def ttl_command(target: Target, key: str, seconds: float | None, remove: bool, text: bool, as_json: bool) -> None:
+    """Print the seconds until KEY expires, or "permanent". With SECONDS, first give the key that TTL.
+
+    The exit status is 1 if the key does not exist.
+    """
+    key_bytes = _parse_key(key, "KEY", text)
+    if remove and seconds is not None:
+        raise InvalidArgument("pass either SECONDS or --remove, not both")
+    with target.open_database(collect=remove or seconds is not None) as db:
+        if remove:
+            db.persist(key_bytes)
+        elif seconds is not None:
+            db.expire(key_bytes, seconds)
+        remaining = db.ttl(key_bytes)
+    if remaining is None:
+        raise click.ClickException(f"key not found: {notation.format_key(key_bytes)}; `argosy scan` lists the keys")
+    if as_json:
+        _print_lines([notation.format_json(key=key_bytes, remaining_seconds=None if remaining == inf else remaining)])
+    else:
+        _print_lines(["permanent" if remaining == inf else f"{remaining:.1f}"])
 
 
 @click.command("delete", cls=KeyCommand)

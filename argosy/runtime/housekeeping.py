@@ -45,11 +45,13 @@ class Housekeeping:
     def catch_up(self, read_only: bool, may_postpone: bool) -> Coro[None]:
         """Do a share of what has come due since the last run. Start this before the node's first step."""
         self.collector.is_held = True
+        self.leases.is_held = True
         if not (yield from self._await_leaders()):
             self.collector.is_held = read_only
+            self.leases.is_held = False
             return
         yield from _until(self.store, self._is_upgraded, UPGRADE_SECONDS_MAX)
-        if not (yield from self.leases.settle()):
+        if not (yield from self.leases.settle(lambda: led_ranges(self.store))):
             _log.warning("some expired keys could not be deleted, and are still readable; check the disk's space")
         if read_only:
             return

@@ -145,8 +145,8 @@ def build_store(
         catalog = ClusterCatalog(view, state, _leader_task(controller, tracker, router), identity.node, wall_clock)
         return _configure_catalog(catalog, lambda: store, router, retention, silent_seconds, cold_seconds, relay_limits)
 
-    services = {**TxnCoordinator(router, resolver, scale).services(), **controller.services, **locks.services()}
-    services |= HoldService(router, retention, wall_clock).services() | outage.services()
+    services = {**TxnCoordinator(router, resolver, scale, versions).services(), **controller.services}
+    services |= HoldService(router, retention, wall_clock).services() | outage.services() | locks.services()
     collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds)
     sources = MetricSources(log_store, router, gc_worker, collector, tracker.dropped_tables, lease_keeper, busy_seconds)
     services[PollWatches] = WatchEndpoint(lambda: store, resolver.resolve, watch_limits or limits_for(retention, scale))

@@ -90,6 +90,8 @@ class DeferredHandler:
 
         Such a signal would reach an unrelated handler or terminate the program.
         """
+        if self.pending is None:  # The exception has been raised meanwhile.
+            return
         if signum not in TIMER_SIGNALS or _get_handler(signum) is self:
             signal.pthread_kill(thread, signum)
         else:
@@ -101,6 +103,14 @@ _deferred_int_handler = DeferredHandler(DEFAULT_INT_HANDLER)
 _NOT_DEFERRED = (DeferredHandler, int, type(None))
 # The handlers of `DEFERRED_SIGNALS` when they last needed no wrapping. Comparing is much faster than examining them.
 _settled_handlers: list[object] = []
+
+
+def raise_deferred_interrupt() -> None:
+    """Raise a Ctrl-C that is being deferred. Long uninterruptible work calls this where it can stop safely."""
+    error = _deferred_int_handler.pending
+    if error is not None and _is_main_thread():
+        _deferred_int_handler.pending = None
+        raise error
 
 
 def defer_signals() -> None:

@@ -18,6 +18,7 @@ from typing import Any, Protocol
 from argosy.node.base.clock import ClockPort
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import CorruptionError, NodeError, UnknownMessage
+from argosy.node.base.interrupts import raise_deferred_interrupt
 from argosy.node.protocol.events import DiskFailed, Effects, LogRecord, LogSynced
 from argosy.node.protocol.ports import LocalStorePort, LogStorePort, StateStorePort
 from argosy.node.transport.readiness import READ, WRITE
@@ -27,6 +28,7 @@ POLLS_MAX = 8  # The limit of polls before a step. Polling stops earlier when a 
 # The interval for registering the writer's pipes again, since a restarted writer may reuse their descriptor numbers.
 REWATCH_SECONDS = 0.5
 PUMP_SECONDS = 0.025  # A busy loop pumps the state store this often even if it has no work, for its periodic checks.
+UNINTERRUPTED_SECONDS = 0.5
 ALONE_PAUSE_SECONDS = 0.0005
 CLOSED_MESSAGE = "the database was closed"  # The `stop_reason` of a normal shutdown.
 
@@ -193,11 +195,17 @@ class EventLoop:
         return self._guarded_step(list)
 
     def run_alone(self, coroutine: Coro[None]) -> None:
-        """Run a coroutine to its end while no driver runs. No socket is served meanwhile."""
+        """Run a coroutine to its end while no driver runs. No socket is served meanwhile.
+
+        If that takes long, Ctrl-C stops the node between two steps.
+        """
         errors: list[BaseException | None] = []
         self.write_inline = True
         self.spawn(coroutine, lambda _, error: errors.append(error))
+        interruptible_from = self.clock.now() + UNINTERRUPTED_SECONDS
         while not errors or self._has_staged:
+            if self.clock.now() >= interruptible_from:
+                raise_deferred_interrupt()
             if self._has_staged:
                 self._write_staged()
             if not self.run_without_poll():

@@ -253,6 +253,27 @@ class Tag:
     CHECKPOINT_LEASES: Final = 560
     RESUME_LEASES: Final = 561
     STORE_DEADLINES: Final = 900
+    INSPECT_WINDOWS: Final = 910
+
+    # the requests that write and read the lease names of versions, in txn/requests/ and txn/leases/
+    NAMING_PREWRITE: Final = 911
+    LARGE_NAMING_PREWRITE: Final = 912
+    KEEPING_PUT: Final = 913
+    KEEPING_ADD: Final = 914
+    NEEDS_TRANSACTION: Final = 915
+    READ_LEASES: Final = 916
+    KEY_LEASES: Final = 917
+    DELETE_ATTACHED: Final = 918
+    NAME_ATTACHED: Final = 919
+    FIND_UNNAMED: Final = 920
+    UNNAMED_ROWS: Final = 921
+    READ_CONVERSION: Final = 922
+    CONVERSION_POSITION: Final = 923
+    ADVANCE_CONVERSION: Final = 924
+    ADD_ENDING: Final = 925
+    FORGET_ENDINGS: Final = 926
+    EXPORT_WITH_LEASES: Final = 927
+    KEEPING_BATCH: Final = 928
 
     # txn/watch/messages.py
     CHANGES_REQUEST: Final = 230

@@ -34,6 +34,7 @@ TRIGRAMS_VERSION: Final = 14  # the one whose trigram indexes have entries
 PLANES_VERSION: Final = 14  # the one whose placement driver grows, and whose nodes answer while that is down
 SHARING_VERSION: Final = 14  # the one that has size limits, maximum timeouts and built-in roles
 CONDITIONS_VERSION: Final = 15  # the one whose heartbeats report disk space, sync times and round trips
+LEASE_NAMES_VERSION: Final = 15  # the one in which the version of a key names its TTL lease
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments

@@ -28,6 +28,9 @@ SQL_SPACE: Final = b"\x20"
 COORDINATION_SPACE: Final = b"\x30"
 ETCD_SPACE: Final = b"\x40"
 LOCK_MARKS: Final = COORDINATION_SPACE + b"mark/"  # Only deletes are written here (txn/client/locks/user_keys.py).
+# The rows of TTL leases have these prefixes (txn/leases/records.py).
+ATTACHMENT_PREFIX: Final = COORDINATION_SPACE + b"attached/"
+LEASE_RECORD_PREFIX: Final = COORDINATION_SPACE + b"lease/"
 NOTIFICATIONS: Final = SQL_SPACE + part_key(CatalogPart.NOTIFICATIONS)  # Each delete here is part of a NOTIFY.
 POSTGRES_DEFAULTS: Final = SQL_SPACE + part_key(CatalogPart.POSTGRES_DEFAULTS)  # the setting `--postgres-defaults`
 POSTGRES_DEFAULTS_ON: Final = b""  # the value of that key while the setting is on

@@ -3,6 +3,8 @@
 - `state_machine`: `RangeStateMachine`, which checks routing and leadership before it runs a request.
 - `requests`: the base classes of range commands and queries.
 - `footprints`: the rows that a request is expected to read.
+- `version_rows`: the stored form of a version.
+- `endings`: the deletion of all keys of expired leases at once, and the view that shows it.
 - `mvcc`: versions, intents, transaction records and rollback records in storage.
 - `statistics`: the size, garbage, intents and newest write of a range, which follow its writes.
 - `span_cache`: the deleted spans that scans can skip, and the unchanged ones that refreshes can skip.

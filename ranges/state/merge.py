@@ -23,6 +23,9 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import SUMMARY_FORMAT, unpack_summary
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 
+# An ending holds for the span that the range had when it was added (rule E14).
+_HAS_ENDINGS = "expired keys await garbage collection; try again after the retention period"
+
 
 class _MergeCommand(RangeWide, RangeCommand):
     """The base of the four merge commands. Each blocks membership changes from its proposal until it is applied."""
@@ -75,6 +78,8 @@ class PrepareMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=
                 return ApplyResult(
                     Refused(f"range {machine.group_id} is changing its replicas; merge it when that has finished")
                 )
+            if machine.mvcc.endings:
+                return ApplyResult(Refused(f"range {machine.group_id} cannot be merged: {_HAS_ENDINGS}"))
             wake_tokens = machine.prepare_merge(self.merge_id, self.merge_target)
         response = PrepareMergeResponse(
             machine.descriptor, machine.min_start_ts, machine.safe_point, machine.size, machine.stored_summary()
@@ -141,6 +146,8 @@ class CommitMerge(_MergeCommand, Message, frozen=True, tag=Tag.COMMIT_MERGE):
         configuration, right = machine.configuration, self.right
         if self.merge_id <= machine.finished_merge_id:
             return f"merge {self.merge_id} has ended"
+        if machine.mvcc.endings:
+            return _HAS_ENDINGS
         if machine.end != right.start:
             return "the ranges are not adjacent"
         if configuration.version != self.configuration_version or configuration.outgoing or configuration.learners:

@@ -38,10 +38,23 @@ from argosy.ranges.base.keys import (
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.blocks import BlockCache, RangeBlocks
+from argosy.ranges.state.endings import EndedView, Ending, ending_txn_id
 from argosy.ranges.state.large_txns import REMEMBERED_TXNS_MAX, CommitBound
 from argosy.ranges.state.observer import WriteObserver
 from argosy.ranges.state.span_cache import CachedSpan, SpanCache
-from argosy.ranges.state.statistics import RangeStatistics
+from argosy.ranges.state.statistics import NEVER, RangeStatistics
+from argosy.ranges.state.version_rows import (
+    ATTACHED,
+    KEPT,
+    LEASE_ID_BYTES,
+    PLAIN,
+    TOMBSTONE,
+    VALUE_BY_KIND,
+    VERSION_TXN_ID,
+    version_lease,
+    version_value,
+    with_lease,
+)
 
 # Transaction id, start_ts, priority, commit_ts, flags, length of the primary key, and number of write keys. The primary
 # key, the length-prefixed write keys and the value follow.
@@ -55,10 +68,9 @@ _INTENT_FLAGS: Final = 40
 _FLAG_DELETED: Final = 1
 _FLAG_READS_IN_WRITE_SET: Final = 2
 _FLAG_LARGE: Final = 4
-_LIVE: Final = b"\x00"  # a version is _LIVE or _TOMBSTONE, then the transaction id and the value
-_TOMBSTONE: Final = b"\x01"
-VERSION_TXN_ID: Final = slice(1, 1 + TXN_ID_BYTES)
-VERSION_VALUE: Final = slice(1 + TXN_ID_BYTES, None)
+_FLAG_NAMED: Final = 8  # A lease id precedes the value.
+_LIVE: Final = bytes((PLAIN,))
+_TOMBSTONE: Final = bytes((TOMBSTONE,))
 _NEVER_EXPIRES: Final = TIMESTAMP_MAX.to_bytes(8, "big")  # in the place of a record's start timestamp
 _VERSION_SUFFIX_BYTES: Final = len(version_suffix(0))
 ROWS_BEFORE_SEEK: Final = 8  # rows of one key that the search for garbage steps over before it starts a new scan
@@ -126,7 +138,15 @@ def _intent_value(row: bytes) -> bytes | None:
     offset = _INTENT_HEADER.size + length
     for _ in range(count):
         offset += 2 + _KEY_LENGTH.unpack_from(row, offset)[0]
-    return row[offset:]
+    return row[offset + LEASE_ID_BYTES :] if flags & _FLAG_NAMED else row[offset:]
+
+
+def intent_lease(row: bytes) -> int:
+    """Return the lease that an intent row names, or 0."""
+    if not row[_INTENT_FLAGS] & _FLAG_NAMED:
+        return 0
+    end = len(row) - len(_intent_value(row) or b"")
+    return int.from_bytes(row[end - LEASE_ID_BYTES : end], "big")
 
 
 def _is_expired_record(suffix: bytes, row: bytes, safe_point: int) -> bool:
@@ -162,6 +182,7 @@ class MvccStorage:
     - A key has at most one intent, and its versions have distinct timestamps.
     - `statistics` hears of every row that is written or deleted. A value counts as garbage from the moment that a
       version or an intent is written over it.
+    - `ended` is None unless the range has endings, and is then also `view`. `packed_endings` is their stored form.
     - `observer` is None unless this replica leads and the range is watched. It hears of every version and intent.
     - `_unchanged` holds spans that long scans have read, and `_deleted` those in which no key has a value. `_blocks`
       holds the counts and the decoded columns of spans. Each is None until it is needed, and `_caches` lists the
@@ -178,13 +199,17 @@ class MvccStorage:
         "_refreshed",
         "_unchanged",
         "commit_bounds",
+        "ended",
         "observer",
+        "packed_endings",
         "statistics",
         "view",
     )
 
     def __init__(self, view: StateView) -> None:
         self.view = view
+        self.ended: EndedView | None = None
+        self.packed_endings = b""
         self.statistics = RangeStatistics()
         self.observer: WriteObserver | None = None
         self._deleted: SpanCache | None = None
@@ -226,7 +251,8 @@ class MvccStorage:
             # inlined, because every write passes here
             commit_ts = TIMESTAMP_MAX - int.from_bytes(first[0][1:], "big")
             if commit_ts < min_ts:
-                return 0, False, None, commit_ts, 0 if first[1][0] else len(prefix) + len(first[0]) + len(first[1])
+                size = 0 if first[1][0] == TOMBSTONE else len(prefix) + len(first[0]) + len(first[1])
+                return 0, False, None, commit_ts, size
             start, intent, rolled_back = b"", None, False
         else:
             start, intent = VERSION_SUFFIX, first[1] if first[0][0] == INTENT_KIND else None
@@ -252,7 +278,7 @@ class MvccStorage:
     def settled_presence(self, keys: Sequence[bytes], ts: int) -> list[bool | None]:
         """Return for each key whether it has a value, or None if it is one of those of `touched_after`."""
         heads, bound = self.view.first_heads(encode_keys(keys)), version_suffix(ts)
-        return [(None if head < bound else not head[HEAD_FIRST_BYTE]) if head else False for head in heads]
+        return [(None if head < bound else head[HEAD_FIRST_BYTE] != TOMBSTONE) if head else False for head in heads]
 
     def writers_since(self, prefix: bytes, min_ts: int) -> dict[bytes, int]:
         """Map the id of each transaction that wrote the key at or above `min_ts` to its commit timestamp."""
@@ -304,11 +330,11 @@ class MvccStorage:
             return None, None
         suffix, row = first
         if suffix[0] == VERSION_KIND and suffix >= seek:  # the common case needs no second lookup
-            return None, (None if row[0] else row[VERSION_VALUE])
+            return None, (None if row[0] == TOMBSTONE else row[VALUE_BY_KIND[row[0]]])
         if suffix[0] == INTENT_KIND and (visible_ts := self.visible_ts(row, read_ts)):
-            return (row, None) if visible_ts == BLOCKED else (None, _intent_value(row))
+            return (row, None) if visible_ts == BLOCKED else (None, self.committed_intent(prefix, read_ts)[0])
         for _, row in self.view.rows(prefix, seek):
-            return None, (None if row[0] else row[VERSION_VALUE])
+            return None, (None if row[0] == TOMBSTONE else row[VALUE_BY_KIND[row[0]]])
         return None, None
 
     def visible_ts(self, row: bytes, read_ts: int) -> int:
@@ -332,6 +358,10 @@ class MvccStorage:
         row = None if self.commit_bounds is None else self.view.get(prefix, INTENT_SUFFIX)
         if row is None or (commit_ts := self.visible_ts(row, read_ts)) <= 0:
             return None, 0
+        if self.ended is not None:
+            ended_at = self.ended.ended_at(prefix, commit_ts, intent_lease(row))
+            if ended_at != NEVER and ended_at <= read_ts:
+                return None, ended_at
         return _intent_value(row), commit_ts
 
     def visible_version(self, prefix: bytes, read_ts: int) -> int:
@@ -340,6 +370,28 @@ class MvccStorage:
         if intent_ts:
             return 0 if value is None else intent_ts
         return self.get_versioned(prefix, read_ts)[1]
+
+    def visible_lease(self, prefix: bytes, read_ts: int) -> tuple[int, int]:
+        """Return the result of `visible_version`, and the lease that this version names or else 0."""
+        value, intent_ts = self.committed_intent(prefix, read_ts)
+        if intent_ts:
+            return (0, 0) if value is None else (intent_ts, intent_lease(self.view.get(prefix, INTENT_SUFFIX) or b""))
+        return self.get_lease(prefix, read_ts)
+
+    def get_lease(self, prefix: bytes, read_ts: int) -> tuple[int, int]:
+        """Return the committed version at `read_ts` and the lease that it names. Each is 0 if there is none."""
+        seek = version_suffix(read_ts)
+        found = self.view.first_row(prefix)
+        if found is not None and found[0] < seek:
+            found = next(self.view.rows(prefix, seek), None)
+        if found is None or found[1][0] == TOMBSTONE:
+            return 0, 0
+        return version_commit_ts(found[0]), version_lease(found[1])
+
+    def is_kept(self, prefix: bytes, version: int) -> bool:
+        """Return whether a version has a lease without an attachment row of the same timestamp (rule E11)."""
+        row = self.view.get(prefix, version_suffix(version))
+        return row is not None and row[0] == KEPT
 
     def note_commit_bound(self, txn_id: bytes, bound: CommitBound) -> None:
         """Let queries pass or read the intents of a large transaction."""
@@ -351,7 +403,7 @@ class MvccStorage:
     def get_versioned(self, prefix: bytes, read_ts: int) -> tuple[bytes | None, int]:
         """Return the committed value at `read_ts` and its timestamp, or (None, 0) if the key is absent (rule K1)."""
         for suffix, row in self.view.rows(prefix, version_suffix(read_ts)):
-            return (None, 0) if row[0] else (row[VERSION_VALUE], version_commit_ts(suffix))
+            return (None, 0) if row[0] == TOMBSTONE else (row[VALUE_BY_KIND[row[0]]], version_commit_ts(suffix))
         return None, 0
 
     # -- span scans --------------------------------------------------------------------------------------------------
@@ -557,7 +609,7 @@ class MvccStorage:
         """
         for prefix, suffix, row in self.view.first_rows(first, last):
             if suffix[0] == VERSION_KIND:
-                yield prefix, version_commit_ts(suffix), None if row[0] else row[VERSION_VALUE], False
+                yield prefix, version_commit_ts(suffix), version_value(row), False
             elif suffix[0] == INTENT_KIND:
                 yield prefix, intent_commit_ts(row), _intent_value(row), True
             else:
@@ -596,8 +648,14 @@ class MvccStorage:
     def put_versions(self, writes: Sequence[tuple[bytes, bytes | None]], commit_ts: int, txn_id: bytes) -> None:
         """Write a version of each of the ascending range keys, as `put_version` would, but in one call of the store."""
         prefixes = encode_keys([write[0] for write in writes])
-        self._count_all_replaced(prefixes, commit_ts)
+        self._count_all_replaced(prefixes, self.view.first_heads(prefixes), commit_ts)
         self._write_versions(prefixes, [write[1] for write in writes], commit_ts, txn_id)
+
+    def put_tombstones(self, head_by_prefix: dict[bytes, bytes], commit_ts: int, txn_id: bytes) -> None:
+        """Delete ascending keys like `put_versions`, for a caller that has just looked up their `first_heads`."""
+        prefixes = list(head_by_prefix)
+        self._count_all_replaced(prefixes, list(head_by_prefix.values()), commit_ts)
+        self._write_versions(prefixes, [None] * len(prefixes), commit_ts, txn_id)
 
     def _write_versions(self, prefixes: list[bytes], values: list[bytes | None], commit_ts: int, txn_id: bytes) -> None:
         live, tombstone = _LIVE + txn_id, _TOMBSTONE + txn_id
@@ -618,16 +676,15 @@ class MvccStorage:
         latest = self.view.first_row(prefix)
         if latest is not None and latest[0][0] != VERSION_KIND:
             latest = next(self.view.rows(prefix, VERSION_SUFFIX), None)
-        if latest is not None and not latest[1][0]:
+        if latest is not None and latest[1][0] != TOMBSTONE:
             self.statistics.add_garbage(len(prefix) + _VERSION_SUFFIX_BYTES + len(latest[1]), commit_ts)
 
-    def _count_all_replaced(self, prefixes: list[bytes], commit_ts: int) -> None:
-        heads = self.view.first_heads(prefixes)
+    def _count_all_replaced(self, prefixes: list[bytes], heads: list[bytes], commit_ts: int) -> None:
         size = 0
         for prefix, head in compress(zip(prefixes, heads, strict=True), heads):
             if head[0] != VERSION_KIND:
                 self._count_replaced(prefix, commit_ts)
-            elif not head[HEAD_FIRST_BYTE]:
+            elif head[HEAD_FIRST_BYTE] != TOMBSTONE:
                 size += len(prefix) + _VERSION_SUFFIX_BYTES + int.from_bytes(head[HEAD_VALUE_SIZE], "big")
         if size:
             self.statistics.add_garbage(size, commit_ts)
@@ -650,7 +707,7 @@ class MvccStorage:
         """Write an intent like `first` on each of the ascending keys, none of which is the primary."""
         live, deletion = _encode_intent(first, b""), _encode_intent(first, None)
         prefixes = encode_keys(keys)
-        self._count_all_replaced(prefixes, first.commit_ts)
+        self._count_all_replaced(prefixes, self.view.first_heads(prefixes), first.commit_ts)
         self.statistics.add_intents(first.txn_id, first.start_ts, len(keys))
         self._put_many(prefixes, INTENT_SUFFIX, [deletion if each is None else live + each for each in values])
         if self.observer is not None:
@@ -669,6 +726,8 @@ class MvccStorage:
             self.observer.on_intent_removed(key, txn_id)
         if commit_ts:
             self._write_version(prefix, commit_ts, txn_id, _intent_value(row))
+            if row[_INTENT_FLAGS] & _FLAG_NAMED:
+                self.name_version(prefix, commit_ts, intent_lease(row))
         return True
 
     def commit_intents(self, keys: Sequence[bytes], txn_id: bytes, commit_ts: int) -> list[bytes]:
@@ -676,6 +735,7 @@ class MvccStorage:
         size = 0
         committed: list[bytes] = []
         values: list[bytes | None] = []
+        named: list[tuple[bytes, int]] = []
         header, is_deletion = b"", False  # Most intents of a transaction differ only in their values.
         for key, row in zip(keys, self.view.get_many(encode_keys(keys), INTENT_SUFFIX), strict=True):
             if row is None or not row.startswith(txn_id):
@@ -684,6 +744,8 @@ class MvccStorage:
                 value = _intent_value(row)
                 header, is_deletion = row[: len(row) - len(value or b"")], value is None
             committed.append(key)
+            if row[_INTENT_FLAGS] & _FLAG_NAMED:
+                named.append((key, intent_lease(row)))
             values.append(None if is_deletion else row[len(header) :])
             size += len(INTENT_SUFFIX) + len(row)
             if self.observer is not None:
@@ -694,7 +756,54 @@ class MvccStorage:
             self.statistics.added_bytes -= size + sum(map(len, prefixes))
             self.statistics.remove_intents(intent_start_ts(header), len(committed))
             self._write_versions(prefixes, values, commit_ts, txn_id)
+        for key, lease_id in named:
+            self.name_version(encode_key(key), commit_ts, lease_id)
         return committed
+
+    def name_version(self, prefix: bytes, commit_ts: int, lease_id: int, kind: int = ATTACHED) -> None:
+        """Let the key's newest version, which is at `commit_ts`, name a lease unless it does already (rule E10).
+
+        The only tombstone that is named is that of the lease's record. It erases the checkpoint instead (rule E15).
+        """
+        suffix = version_suffix(commit_ts)
+        row = self.view.get(prefix, suffix)
+        assert row is not None, "only a stored version can name a lease"
+        if row[0] == TOMBSTONE:
+            self.set_deadline(decode_key(prefix), None)
+        elif row[0] == PLAIN:
+            self.view.put(prefix, suffix, with_lease(row, kind, lease_id))
+            self.statistics.added_bytes += LEASE_ID_BYTES
+            # An intent of a killed run can be resolved below an ending.
+            if self.ended is not None and (ended_at := self.ended.ended_at(prefix, commit_ts, lease_id)) != NEVER:
+                self.statistics.add_garbage(len(prefix) + len(suffix) + len(row) + LEASE_ID_BYTES, ended_at)
+                if self.observer is not None:
+                    self.observer.on_version(prefix, ended_at, ending_txn_id(ended_at), None)
+
+    def name_intent(self, prefix: bytes, txn_id: bytes, lease_id: int) -> None:
+        """Let the transaction's intent, if the key has it, name the lease of the version that it will become."""
+        row = self.view.get(prefix, INTENT_SUFFIX)
+        if row is None or not row.startswith(txn_id) or row[_INTENT_FLAGS] & _FLAG_NAMED:
+            return
+        value = _intent_value(row) or b""
+        flags = bytes((row[_INTENT_FLAGS] | _FLAG_NAMED,))
+        header = row[:_INTENT_FLAGS] + flags + row[_INTENT_FLAGS + 1 : len(row) - len(value)]
+        self.view.put(prefix, INTENT_SUFFIX, header + lease_id.to_bytes(LEASE_ID_BYTES, "big") + value)
+        self.statistics.added_bytes += LEASE_ID_BYTES
+
+    @property
+    def endings(self) -> Sequence[Ending]:
+        """The range's endings, in ascending order (rule E14)."""
+        return () if self.ended is None else self.ended.endings
+
+    def set_endings(self, endings: Sequence[Ending]) -> None:
+        """Replace the endings, and let `statistics` cover their timestamps."""
+        stored = self.view if self.ended is None else self.ended.stored
+        self.ended = EndedView(stored, endings) if endings else None
+        self.view = stored if self.ended is None else self.ended
+        self.packed_endings = b"".join([each.pack() for each in endings])
+        if endings:
+            self.statistics.add_garbage(0, endings[0].ts)
+            self.statistics.newest_write = max(self.statistics.newest_write, endings[-1].ts)
 
     def get_txn_record(self, primary: bytes, txn_id: bytes) -> int | None:
         """Return the commit timestamp in the transaction record, 0 if it is aborted, or None if there is no record."""
@@ -759,12 +868,14 @@ class MvccStorage:
         """Delete about `limit` of a key's expired rows at most (rule F5). Returns (rows deleted, whether it is done).
 
         The newest version at or below `safe_point` is kept, unless it is a tombstone and all older versions are gone.
+        A version that an ending has deleted by then counts as that tombstone.
         """
         garbage = list(islice(self._expired_records(prefix, safe_point), limit))
         latest: list[tuple[bytes, bytes]] = []
         more = len(garbage) == limit
         if not more:
-            for suffix, row in self.view.rows(prefix, version_suffix(safe_point)):
+            stored = self.view if self.ended is None else self.ended.stored
+            for suffix, row in stored.rows(prefix, version_suffix(safe_point)):
                 if not latest:
                     latest.append((suffix, row))
                 elif len(garbage) < limit:
@@ -772,7 +883,7 @@ class MvccStorage:
                 else:
                     more = True
                     break
-            if latest and latest[0][1][0] and not more:
+            if latest and not more and self.deleted_at(prefix, latest[0][0], latest[0][1]) <= safe_point:
                 garbage += latest
         size = 0
         for suffix, row in garbage:
@@ -780,6 +891,14 @@ class MvccStorage:
             size += len(prefix) + len(suffix) + len(row)
         self.statistics.remove_garbage(size)
         return len(garbage), not more
+
+    def deleted_at(self, prefix: bytes, suffix: bytes, row: bytes) -> int:
+        """Return the timestamp of a stored tombstone, or that of the ending which covers a version, or NEVER."""
+        if row[0] == TOMBSTONE:
+            return version_commit_ts(suffix)
+        if self.ended is None:
+            return NEVER
+        return self.ended.ended_at(prefix, version_commit_ts(suffix), version_lease(row))
 
     def _expired_records(self, prefix: bytes, safe_point: int) -> Iterator[tuple[bytes, bytes]]:
         """Yield the key's records of all three kinds whose `start_ts` is at or below `safe_point`."""

@@ -44,6 +44,7 @@ from argosy.ranges.base.keys import PINNABLE_END, PINNABLE_START, encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.blocks import BlockCache, RangeBlocks
+from argosy.ranges.state.endings import unpack_endings
 from argosy.ranges.state.footprints import row_footprint
 from argosy.ranges.state.large_txns import NO_AGENT, LargeTxnAgent
 from argosy.ranges.state.mvcc import MvccStorage
@@ -60,6 +61,7 @@ class RangeState(NamedTuple):
     """The durable state of a range apart from its rows.
 
     Four fields describe merges, and are 0 for none. `summary` is an encoded `RangeSummary`, or empty if it is unknown.
+    Only a state with a summary can have `endings` (`ranges/state/endings.py`).
     """
 
     start: bytes
@@ -73,11 +75,12 @@ class RangeState(NamedTuple):
     finished_merge_id: int = 0
     committed_merge_id: int = 0
     summary: bytes = b""
+    endings: bytes = b""
 
     def pack(self) -> bytes:
         """Encode the state for storage."""
-        start, end, *numbers, summary = self
-        return _RANGE_STATE_FORMAT.pack(*numbers, len(start), len(end)) + start + end + summary
+        start, end, *numbers, summary, endings = self
+        return _RANGE_STATE_FORMAT.pack(*numbers, len(start), len(end)) + start + end + summary + endings
 
 
 def unpack_range_state(data: bytes) -> RangeState:
@@ -85,8 +88,9 @@ def unpack_range_state(data: bytes) -> RangeState:
     *fields, start_length, end_length = _RANGE_STATE_FORMAT.unpack_from(data)
     keys_end = _RANGE_STATE_FORMAT.size + start_length + end_length
     keys = data[_RANGE_STATE_FORMAT.size : keys_end]
-    fields.append(data[keys_end:])
-    assert len(data) in (keys_end, keys_end + SUMMARY_FORMAT.size), (
+    summary_end = keys_end + SUMMARY_FORMAT.size
+    fields += data[keys_end:summary_end], data[summary_end:]
+    assert len(data) == keys_end or len(data) >= summary_end, (
         f"the stored range state has an unexpected length of {len(data)} bytes"
     )
     return RangeState(keys[:start_length], keys[start_length:], *fields)
@@ -228,6 +232,7 @@ class RangeStateMachine:
         self.min_start_ts = self.write_floor = state.min_start_ts
         self.safe_point = self.read_floor = state.safe_point
         self.mvcc.statistics = RangeStatistics(unpack_summary(state.summary, state.size))
+        self.mvcc.set_endings(unpack_endings(state.endings))
         self.frozen_merge_id, self.merge_target, self.finished_merge_id, self.committed_merge_id = (
             state.frozen_merge_id,
             state.merge_target,
@@ -282,11 +287,12 @@ class RangeStateMachine:
             len(self.start),
             len(self.end),
         )
-        return numbers + self.start + self.end + self.stored_summary()
+        return numbers + self.start + self.end + self.stored_summary() + self.mvcc.packed_endings
 
     def stored_summary(self) -> bytes:
         """Return the encoded summary, or no bytes while a node may run a release that does not maintain it."""
-        return self.mvcc.statistics.pack() if self._cluster.versions.version >= SUMMARIES_VERSION else b""
+        is_maintained = self._cluster.versions.version >= SUMMARIES_VERSION or self.mvcc.ended is not None
+        return self.mvcc.statistics.pack() if is_maintained else b""
 
     @property
     def cluster_version(self) -> int:
@@ -613,10 +619,12 @@ class RangeStateMachine:
             self.safe_point,
             right.size,
             summary=right.pack() if self.stored_summary() else b"",
+            endings=self.mvcc.packed_endings,
         )
         sibling = self.descriptor.replace(group_id=group_id, start=split_key)
         self.end = split_key
         self.mvcc.statistics = RangeStatistics(left)
+        self.mvcc.set_endings(self.mvcc.endings)
         self._on_span_changed()
         self._split_sibling = sibling  # included in later routing errors
         return sibling, right_state.pack(), self._wake_intent_waiters()

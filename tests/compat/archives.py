@@ -20,6 +20,7 @@ from tests.compat import (
     dataset13,
     dataset14,
     dataset16,
+    dataset18,
 )
 from tests.compat.cluster import NODES, Cluster
 
@@ -75,6 +76,7 @@ def _write_embedded(folder: Path, killed: bool) -> None:
 
 
 def _embedded_session(folder: Path, killed: bool) -> None:
+    dataset18.write_expired(folder)
     correct_time = time.time
     ahead_seconds = 3
     time.time = lambda: correct_time() + ahead_seconds
@@ -89,6 +91,7 @@ def _embedded_session(folder: Path, killed: bool) -> None:
         dataset13.write(db)
         dataset14.write(db)
         dataset16.write(db)
+        dataset18.write(db)
         dataset.write(db)
         if killed:
             os.kill(os.getpid(), signal.SIGKILL)
@@ -113,6 +116,7 @@ def _write_cluster(folder: Path, killed: bool) -> None:
             dataset13.write(db)
             dataset14.write(db)
             dataset16.write(db)
+            dataset18.write(db)
             dataset.write(db)
             statuses = cluster.stop(*NODES, how=signal.SIGKILL if killed else signal.SIGTERM)
         assert statuses == [-signal.SIGKILL if killed else 0] * len(NODES)

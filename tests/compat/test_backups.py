@@ -53,6 +53,14 @@ def test_format_3_restores(tmp_path):
         assert ttls_in_hours(db) == {b"year": 365 * 24}
 
 
+@pytest.mark.parametrize(("name", "passphrase"), [("backup4", None), ("backup4_encrypted", PASSPHRASE)])
+def test_format_4_restores(tmp_path, name, passphrase):
+    argosy.restore(FIXTURE.with_name(name), tmp_path, passphrase=passphrase)
+    with argosy.open(tmp_path) as db:
+        assert dict(db.scan()) == {b"permanent": b"1", b"day": b"2", b"week": b"1", b"year": b"3"}
+        assert ttls_in_hours(db) == {b"day": 24, b"week": 7 * 24, b"year": 365 * 24}
+
+
 def test_copies_come_from_every_format():
     with argosy.open(":memory:") as db:
         assert db.restore_copy(table="fruit", to="fruit", source=FIXTURE).rows == 2

@@ -10,9 +10,9 @@ from argosy.node.base.coroutine import Signal
 from argosy.ranges.routing.batching import BATCH_BYTES_MAX, KEY_COST_BYTES
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest, ExactCommitRequest
 from argosy.txn.protocol.replies import Locked, ReadConflict, TxnAborted
-from argosy.txn.requests.large import LargePrewrite, LargeRefresh
+from argosy.txn.requests.large import LargeNamingPrewrite, LargePrewrite, LargeRefresh
 from argosy.txn.requests.read import Refresh
-from argosy.txn.requests.write import Prewrite
+from argosy.txn.requests.write import NamingPrewrite, Prewrite
 
 SMALL_TXN_KEYS = 64  # Up to this many keys can each have their own message in flight at once.
 
@@ -47,6 +47,7 @@ class CommitState:
     ambiguous: bool = False
     can_proceed: Signal = field(default_factory=Signal)  # set when all prewrites have ended, or one has lost a conflict
     final_ts: int | None = None  # the outcome, once the intents are queued for resolution
+    lease_by_key: dict[bytes, int] | None = None  # the leases that the intents name (rule E10)
 
     @property
     def is_small(self) -> bool:
@@ -56,13 +57,15 @@ class CommitState:
     def prewrite(self, writes: PrewriteItems, min_commit_ts: int) -> Prewrite:
         """Return the Prewrite for some of the writes. Only the message with the primary lists the write set."""
         min_commit_ts = max(min_commit_ts, self.min_commit_ts)
-        if primary := self.large_primary:
-            return LargePrewrite(self.txn_id, self.start_ts, self.priority, min_commit_ts, writes, primary, (), False)
-        primary = self.keys[0]
-        keys = self.keys if writes[0][0] == primary else ()
-        return Prewrite(
-            self.txn_id, self.start_ts, self.priority, min_commit_ts, writes, primary, keys, self.reads_in_write_set
-        )
+        primary = self.large_primary or self.keys[0]
+        keys = self.keys if writes[0][0] == primary and not self.large_primary else ()
+        is_implicit = self.reads_in_write_set and not self.large_primary
+        fields = self.txn_id, self.start_ts, self.priority, min_commit_ts, writes, primary, keys, is_implicit
+        if self.lease_by_key:
+            lease_ids = tuple([self.lease_by_key.get(write[0], 0) for write in writes])
+            if any(lease_ids):
+                return (LargeNamingPrewrite if self.large_primary else NamingPrewrite)(*fields, lease_ids)
+        return (LargePrewrite if self.large_primary else Prewrite)(*fields)
 
     def refresh(self, commit_ts: int, keys: tuple[bytes, ...], spans: tuple[tuple[bytes, bytes], ...]) -> Refresh:
         """Return the Refresh for a part of the read set."""

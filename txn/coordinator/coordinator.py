@@ -23,7 +23,8 @@ from argosy.node.protocol.denials import Denied, internal_error_reply
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
-from argosy.ranges.base.keys import key_weight
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION, VersionGate
+from argosy.ranges.base.keys import ATTACHMENT_PREFIX, key_weight
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.batching import batch_timeout, run_in_batches
 from argosy.ranges.routing.range_cache import KeyRoute
@@ -45,6 +46,7 @@ from argosy.txn.protocol.commit_request import (
     ExactCommitRequest,
     GetConflictKey,
 )
+from argosy.txn.protocol.lease_names import leases_named_by
 from argosy.txn.protocol.replies import (
     Committed,
     Locked,
@@ -79,7 +81,10 @@ class TxnCoordinator:
     4. Once an aborted record has been requested, only the reply to that request decides the outcome (rule F3).
     """
 
-    def __init__(self, router: Router, resolver: IntentResolver, memory_scale: float = 1.0) -> None:
+    def __init__(
+        self, router: Router, resolver: IntentResolver, memory_scale: float = 1.0, versions: VersionGate | None = None
+    ) -> None:
+        self._versions = versions or VersionGate()
         self._router = router
         self._resolver = resolver
         self._resolve_queue: list[tuple[FinalizedTxn, int]] = []  # each with its remaining attempts
@@ -117,6 +122,8 @@ class TxnCoordinator:
 
     def commit(self, txn: CommitState) -> Coro[Any]:
         """Run a two-phase commit and return the reply for the client."""
+        if txn.keys[-1] > ATTACHMENT_PREFIX and self._versions.version >= LEASE_NAMES_VERSION:
+            txn.lease_by_key = leases_named_by(txn.writes)
         if txn.is_small:
             yield Spawn(self._prewrite_small(txn))
             yield from Wait(txn.can_proceed)

@@ -65,14 +65,14 @@ def apply_conditional_put(
 
 
 def apply_add(
-    machine: RangeStateMachine, command: Any, commit_ts: int, request_ts: int, writers: Writers
+    machine: RangeStateMachine, command: Any, commit_ts: int, request_ts: int, writers: Writers, refusal: object = None
 ) -> ApplyResult:
-    """Write the sum if the key holds a counter and the sum is one too."""
+    """Write the sum if the key holds a counter and the sum is one too. `refusal` is as in `evaluate_put`."""
     key, prefix = command.key, encode_key(command.key)
     current, version = machine.mvcc.get_versioned(prefix, commit_ts)
     number = parse_counter(current)
-    total, refusal = (number or 0) + command.amount, None
-    if number is None or not COUNTER_MIN <= total <= COUNTER_MAX:
+    total = (number or 0) + command.amount
+    if refusal is None and (number is None or not COUNTER_MIN <= total <= COUNTER_MAX):
         refusal = ConditionFailed(commit_ts, current and current[:REFUSED_VALUE_BYTES], version)
     outcome = evaluate_put(machine, command.txn_id, command.created_ts, key, b"%d" % total, commit_ts, writers, refusal)
     if not isinstance(outcome, int):

@@ -17,7 +17,14 @@ from argosy.ranges.base.keys import (
     version_suffix,
 )
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.mvcc import BLOCKED, VERSION_VALUE, MvccStorage, decode_intent
+from argosy.ranges.state.mvcc import BLOCKED, MvccStorage, decode_intent
+from argosy.ranges.state.version_rows import (
+    KEPT,
+    TOMBSTONE,
+    VALUE_BY_KIND,
+    version_lease,
+    version_value,
+)
 
 Version = tuple[bytes, int, bytes | None]  # The range key, the commit timestamp, and the value or None for a deletion.
 _OLDEST_SUFFIX: Final = int.from_bytes(version_suffix(0), "big")
@@ -33,6 +40,7 @@ class ExportPage:
     def __init__(self, mvcc: MvccStorage, after: int, read_ts: int) -> None:
         self._mvcc, self._after, self._read_ts = mvcc, after, read_ts
         self.versions: list[Version] = []
+        self.kept: list[tuple[bytes, int, int]] = []  # the key, timestamp and lease of each kept version (rule E11)
         self.size = self.keys_scanned = self.resume_ts = 0
         self.covered_end = self.resume_key = b""
         self.intent: Intent | None = None
@@ -47,7 +55,7 @@ class ExportPage:
         from argosy.txn.evaluation.stored import scan_stored  # It loads LMDB, which a client does not need.
 
         stored = scan_stored(self._mvcc, first, last, self._read_ts, SCAN_ROWS_MAX, SCAN_BYTES_MAX)
-        if stored is None:
+        if stored is None or stored.has_kept:
             return False
         keys = stored.keys()
         count = len(keys)
@@ -74,9 +82,12 @@ class ExportPage:
             keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
             # Versions sort after all other rows, so this holds if the key's first row is a version that is old enough.
             if suffix >= settled_suffix:
-                if is_full_backup and not row[0]:  # The decoding is inlined because every row passes here.
+                if is_full_backup and row[0] != TOMBSTONE:  # The decoding is inlined because every row passes here.
                     commit_ts = _OLDEST_SUFFIX - from_bytes(suffix, "big")
-                    versions.append((prefix[:-2].replace(ESCAPED_ZERO, b"\x00"), commit_ts, row[VERSION_VALUE]))
+                    key = prefix[:-2].replace(ESCAPED_ZERO, b"\x00")
+                    versions.append((key, commit_ts, row[VALUE_BY_KIND[row[0]]]))
+                    if row[0] == KEPT:
+                        self.kept.append((key, commit_ts, version_lease(row)))
                     size += len(prefix) + len(row)
                 continue
             key = decode_key(prefix)
@@ -107,8 +118,10 @@ class ExportPage:
             if len(self.versions) >= SCAN_ROWS_MAX or self.size >= SCAN_BYTES_MAX:
                 self.resume_ts = commit_ts
                 return
-            if self._after or not row[0]:
-                self.versions.append((key, commit_ts, None if row[0] else row[VERSION_VALUE]))
+            if self._after or row[0] != TOMBSTONE:
+                self.versions.append((key, commit_ts, version_value(row)))
+                if row[0] == KEPT:
+                    self.kept.append((key, commit_ts, version_lease(row)))
                 self.size += len(prefix) + len(row)
             if not self._after:
                 return

@@ -20,10 +20,14 @@ from argosy.ranges.base.keys import (
 )
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
-from argosy.ranges.state.mvcc import VERSION_VALUE, MvccStorage, decode_intent
+from argosy.ranges.state.mvcc import MvccStorage, decode_intent
 from argosy.ranges.state.owed_reads import OwedReads
 from argosy.ranges.state.span_cache import RUN_KEYS_MIN, UNCHANGED_KEYS_MIN, CachedSpan
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.version_rows import (
+    TOMBSTONE,
+    VALUE_BY_KIND,
+)
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse
 
 HEAD_ROWS: Final = 64  # A forward scan reads in bulk once it has found this many rows, if it may return many more.
@@ -180,7 +184,7 @@ def _scan_each(
         key = prefix[:-2].replace(ESCAPED_ZERO, b"\x00")  # `decode_key`, inlined for every row
         # Versions sort after all other rows, so this holds if the key's first row is the visible version.
         if suffix >= read_suffix:
-            value, is_latest = None if row[0] else row[VERSION_VALUE], True
+            value, is_latest = None if row[0] == TOMBSTONE else row[VALUE_BY_KIND[row[0]]], True
         else:
             intent, value = mvcc.get(prefix, read_ts)
             if intent is not None:

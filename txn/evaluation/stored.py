@@ -15,8 +15,9 @@ from argosy.node.storage.state.reader import StateReader
 from argosy.ranges.base.config import SCAN_BYTES_MAX, TXN_ID_BYTES
 from argosy.ranges.base.keys import ESCAPED_ZERO, INTENT_SUFFIX, KEY_TERMINATOR, decode_key, encode_key, version_suffix
 from argosy.ranges.state.mvcc import MvccStorage
+from argosy.ranges.state.version_rows import ATTACHED, KEPT, PLAIN, TOMBSTONE, without_lease
 
-# A stored version is the length of its suffix, the tombstone flag, the transaction id, the value and the checksum.
+# A stored version is the length of its suffix, the row of `ranges/state/version_rows.py`, and the checksum.
 _VERSION_SUFFIX_BYTES: Final = len(version_suffix(0))
 _PREFIX: Final = slice(None, -_VERSION_SUFFIX_BYTES)
 _SUFFIX: Final = slice(-_VERSION_SUFFIX_BYTES, None)
@@ -25,6 +26,7 @@ _INVERSION: Final = bytes(range(255, -1, -1))
 _KEY: Final = slice(None, -_VERSION_SUFFIX_BYTES - len(KEY_TERMINATOR))
 _VALUE: Final = slice(2 + TXN_ID_BYTES, -CHECKSUM_BYTES)
 _LIVE_VERSION: Final = bytes((_VERSION_SUFFIX_BYTES, 0))
+_VERSIONS_WITH_VALUES: Final = tuple([bytes((_VERSION_SUFFIX_BYTES, kind)) for kind in (PLAIN, ATTACHED, KEPT)])
 _TAIL_BYTES: Final = 16  # the end of a row's key: the last bytes of its prefix, and its suffix
 # Positions in the second half of a bulk read. They are uneven, so that they cannot fall in step with a pattern of rows.
 _SAMPLED_FRACTIONS: Final = [(1 + (number**0.5 * 1.618) % 1) / 2 for number in range(24)]
@@ -34,7 +36,8 @@ _SAMPLED_FRACTIONS: Final = [(1 + (number**0.5 * 1.618) % 1) / 2 for number in r
 class StoredScan:
     """The visible versions that a scan found, in their stored form, and the key at which to resume.
 
-    `is_unchanged` means that the covered keys have no later version.
+    `is_unchanged` means that the covered keys have no later version. `rows` lack the names of leases; `has_names` says
+    that a scanned version has one, and `has_kept` that one of them is kept (rule E11).
     """
 
     full_keys: list[bytes]
@@ -42,6 +45,8 @@ class StoredScan:
     resume_key: bytes | None
     keys_scanned: int
     is_unchanged: bool = True
+    has_names: bool = False
+    has_kept: bool = False
 
     def keys(self) -> list[bytes]:
         """Return the range keys."""
@@ -65,7 +70,7 @@ def scan_stored(
     mvcc: MvccStorage, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int
 ) -> StoredScan | None:
     """Scan about `limit` rows or `bytes_max` bytes on disk. Returns None if that would cover too few values."""
-    view = mvcc.view
+    view = mvcc.view if mvcc.ended is None else mvcc.ended.stored
     if not isinstance(view, StateReader):
         return None
     read_suffix = version_suffix(read_ts)
@@ -77,6 +82,8 @@ def scan_stored(
     scan = StoredScan(keys, rows, None if resume_prefix is None else decode_key(resume_prefix), len(keys))
     if not (keys and _are_all_visible(keys, rows, read_suffix)) and not _keep_visible(scan, read_suffix):
         return None
+    if scan.has_names and mvcc.ended is not None:  # The general scan sees the tombstones of endings.
+        return None
     return scan if scan.rows or scan.resume_key is None else None
 
 
@@ -85,7 +92,7 @@ def _finds_values(read_suffix: bytes, keys: list[bytes], rows: list[bytes]) -> b
     for fraction in _SAMPLED_FRACTIONS:
         index = int(fraction * len(keys))
         if (
-            rows[index].startswith(_LIVE_VERSION)
+            rows[index].startswith(_VERSIONS_WITH_VALUES)
             and keys[index - 1] < keys[index][_PREFIX] + read_suffix <= keys[index]
         ):
             return True
@@ -107,6 +114,11 @@ def _keep_visible(scan: StoredScan, read_suffix: bytes) -> bool:
                 if not stored[1]:
                     keys.append(key)
                     rows.append(stored)
+                elif stored[1] != TOMBSTONE:
+                    keys.append(key)
+                    rows.append(stored[:1] + without_lease(stored[1:]))
+                    scan.has_names = True
+                    scan.has_kept = scan.has_kept or stored[1] == KEPT
         elif stored[0] == len(INTENT_SUFFIX):
             return False
     scan.full_keys, scan.rows = keys, rows

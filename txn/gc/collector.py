@@ -14,7 +14,7 @@ from argosy.ranges.state.statistics import RangeSummary
 from argosy.txn.gc.survey import Survey, random_prefix
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.replies import GcResponse, SurveyBegun
-from argosy.txn.requests.gc import BeginSurvey, EndSurvey, GcCommand, RemoveGarbage
+from argosy.txn.requests.gc import BeginSurvey, EndSurvey, ForgetEndings, GcCommand, RemoveGarbage
 
 CHECK_SECONDS: Final = 5.0  # between two looks at the summaries, unless the safe point rises
 SMALL_RANGE_BYTES: Final = 1 << 20  # A range up to this size is scanned for any garbage, and for nothing else.
@@ -193,6 +193,9 @@ class NodeCollector:
                 return
             if not (yield from self._remove(machine, survey.next_page(), waiting)):
                 return
+        has_spent_endings = not first and any(each.ts <= survey.safe_point for each in machine.mvcc.endings)
+        if has_spent_endings and not isinstance((yield from _propose(machine, ForgetEndings(survey.safe_point))), Done):
+            return
         if not first and isinstance((yield from _propose(machine, EndSurvey(survey_id, survey.found.pack()))), Done):
             self._backlog.pop(machine.group_id, None)
 

@@ -9,6 +9,7 @@ from argosy.ranges.state.mvcc import intent_commit_ts, intent_start_ts, record_s
 from argosy.ranges.state.split_finder import rows_from
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import NEVER, RangeSummary
+from argosy.ranges.state.version_rows import PLAIN
 
 BISECTIONS_MAX: Final = 16
 PAGE_BYTES: Final = 1 << 20
@@ -23,14 +24,16 @@ class Survey:
     """
 
     def __init__(self, machine: RangeStateMachine, newest_write: int, first: bytes = b"") -> None:
-        self._view = machine.mvcc.view
-        self._safe_point = machine.safe_point
+        self._mvcc = mvcc = machine.mvcc
+        self._view = mvcc.view if mvcc.ended is None else mvcc.ended.stored
+        self.safe_point = machine.safe_point
         self._counted_ts = newest_write
         self._prefix, self._end = machine.span()
         self._prefix = max(self._prefix, first)
         self._suffix = b""
         self._replaced_at = NEVER  # the timestamp of the last version or intent seen of the key `_prefix`
-        self.found = RangeSummary()
+        pending = [each.ts for each in mvcc.endings if each.ts > self.safe_point]
+        self.found = RangeSummary(oldest_garbage=min(pending, default=NEVER), newest_write=max(pending, default=0))
         self.is_done = False
 
     def next_footprint(self) -> Footprint:
@@ -53,7 +56,9 @@ class Survey:
             bytes_left -= row_bytes + ROW_COST_BYTES
             if suffix[0] == VERSION_KIND:
                 commit_ts = version_commit_ts(suffix)
-                expires_at = commit_ts if row[0] else self._replaced_at
+                expires_at = self._replaced_at
+                if row[0] != PLAIN:
+                    expires_at = min(expires_at, self._mvcc.deleted_at(prefix, suffix, row))
                 self._replaced_at = commit_ts
                 if commit_ts > self._counted_ts:
                     continue
@@ -61,11 +66,11 @@ class Survey:
                     newest_write = commit_ts
             elif suffix[0] == INTENT_KIND:
                 expires_at = NEVER
-                self._replaced_at = max(intent_commit_ts(row), self._safe_point + 1)
+                self._replaced_at = max(intent_commit_ts(row), self.safe_point + 1)
                 oldest_intent = min(oldest_intent, intent_start_ts(row))
             else:
                 expires_at = record_start_ts(row)
-            if expires_at <= self._safe_point:
+            if expires_at <= self.safe_point:
                 expired[prefix] = None
                 continue
             size += row_bytes

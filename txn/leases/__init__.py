@@ -1,7 +1,7 @@
 """Leases with a time to live (TTL), and the keys that are deleted with them.
 
 These are the leases of applications. They are unrelated to the leader leases in `node/raft/lease.py`, apart from
-relying on them as every read does. `docs/internals/ttl-leases.md` states the rules E1 to E9 that comments cite.
+relying on them as every read does. `docs/internals/ttl-leases.md` states the rules E1 to E15 that comments cite.
 
 - `records`: the stored rows, and the limits.
 - `table`: the deadlines in the memory of a range's leader.
@@ -9,8 +9,10 @@ relying on them as every read does. `docs/internals/ttl-leases.md` states the ru
 - `requests`: the commands and queries that grant, renew, inspect and expire leases.
 - `reaper`: the leader's task that expires leases and cleans up after them.
 - `cleanup`: the transactions that find and delete attached keys.
+- `naming/`: the batches that ranges delete or convert, and the endings of an open.
 - `client`: `LeaseClient`, a connection's entry point.
 - `renewal`: `KvLease`, and the keep-alives in the background.
 - `attachments`: the writes of keys with a lease or a TTL.
-- `keeping`: the writes that keep those of a key.
+- `keeping`: the writes that keep those of a key, and its remaining time.
+- `legacy_search`: the lookup of a lease until an upgraded cluster has converted its keys.
 """

@@ -5,6 +5,7 @@ A transaction writes its attachment rows only when it commits, because the last 
 
 from collections import Counter
 from functools import partial
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import COORDINATION_SPACE
@@ -24,6 +25,13 @@ from argosy.txn.leases.records import (
 from argosy.txn.leases.renewal import expired_error
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import Aborted, BadInput, VersionMismatch
+
+
+class Lifetime(NamedTuple):
+    """The lease or the TTL of a key. Without either, the key is permanent."""
+
+    lease_id: int = 0
+    ttl: float = 0.0
 
 
 class _Attachments(CommitHook):
@@ -101,6 +109,12 @@ def _attachments_of(transaction: KvTransaction) -> _Attachments:
         hook = _Attachments()
         transaction.set_commit_hook(hook)
     return hook
+
+
+def buffered_lifetime(transaction: KvTransaction, key: bytes) -> Lifetime:
+    """Return the lease or the TTL with which the transaction has written a key."""
+    attachments, range_key = _attachments_of(transaction), transaction.range_key(key)
+    return Lifetime(attachments.lease_by_key.get(range_key, 0), attachments.ttl_by_key.get(range_key, 0.0))
 
 
 def is_lease_live(transaction: KvTransaction, lease_id: int) -> Coro[bool]:

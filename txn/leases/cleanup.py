@@ -1,31 +1,85 @@
-"""The transactions that find the keys attached to a lease, and delete them after it has expired (rules E5 and E6).
+"""The transactions that find the keys attached to a lease, and delete them after it has expired (E5, E6 and E12).
 
 A `database` or `transaction` given to these functions must be on the coordination key space.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from argosy.node.base.coroutine import Coro, Gather
-from argosy.ranges.base.keys import count_fitting
+from argosy.node.base.coroutine import Coro, Gather, Sleep
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
+from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, count_fitting
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.leases.naming.batches import BATCH_KEYS, DeleteAttached, send_batches
 from argosy.txn.leases.records import (
     ATTACHMENTS_END,
     ATTACHMENTS_START,
+    attachment_lease_id,
     attachment_span,
     cleanup_marker_key,
     is_attachable,
     record_key,
     unpack_record,
 )
+from argosy.txn.protocol.errors import PermissionDenied
+from argosy.txn.protocol.lease_names import is_window
+from argosy.txn.requests.read import ReadRequest
+from argosy.txn.requests.versioned import ReadLeases
 
 ATOMIC_CLEANUP_KEYS_MAX: Final = 10_000
 PAGE_ROWS: Final = 1_000
 CONCURRENT_READS: Final = 32
+FIRST_SWEEP_KEYS: Final = 32  # A window with fewer keys needs no turn.
+SWEEP_PAUSE_SECONDS: Final = 0.002
+TURN_SECONDS_MAX: Final = 0.25
 
 AttachmentRow = tuple[bytes, bytes, int]  # the row's key, the attached range key, and the row's version
+
+
+class Pacer:
+    """The turns of a node's sweeps. One page is deleted at a time, and requests go first in the pause before each."""
+
+    def __init__(self) -> None:
+        self._busy_until = 0.0
+
+    def run(self, now: Callable[[], float], page: Coro[bytes | None]) -> Coro[bytes | None]:
+        """Wait for a turn, and delete a page in it. A page that waits for an unavailable range loses its turn."""
+        yield Sleep(SWEEP_PAUSE_SECONDS)
+        while now() < self._busy_until:
+            yield Sleep(SWEEP_PAUSE_SECONDS)
+        self._busy_until = now() + TURN_SECONDS_MAX
+        try:
+            return (yield from page)
+        finally:
+            self._busy_until = now() + SWEEP_PAUSE_SECONDS
+
+
+def read_leases(transaction: KvTransaction, range_keys: Sequence[bytes]) -> Coro[list[tuple[int, int]]]:
+    """Return the stored version and the named lease of each of the ascending keys, which join the read set."""
+    state = transaction.state
+    state.require_open()
+    found: list[tuple[int, int]] = []
+    while part := range_keys[len(found) : len(found) + PAGE_ROWS]:
+        keys = tuple(part[: count_fitting(part, PAGE_ROWS)])
+        found += (yield from state.query(keys[0], partial(_lease_query, keys))).found
+    if not state.read_only:
+        state.reads.update(dict.fromkeys(range_keys))
+    return found
+
+
+def _lease_query(keys: tuple[bytes, ...], read_ts: int) -> ReadLeases:
+    return ReadLeases(ReadRequest(keys, read_ts))
+
+
+def may_see_names(transaction: KvTransaction) -> Coro[bool]:
+    """Return whether the cluster names leases. If not, no version in the transaction's snapshot has a name."""
+    if transaction.database.context.cluster_version < LEASE_NAMES_VERSION:
+        yield from transaction.ensure_start_ts()
+    return (yield from has_cluster_version(transaction.database, LEASE_NAMES_VERSION, 0.0))
 
 
 def attached_keys(transaction: KvTransaction, lease_id: int | None = None) -> Coro[list[bytes]]:
@@ -57,16 +111,52 @@ def prune(database: KvDatabase, lease_id: int) -> Coro[int]:
         start = rows[-1][0] + b"\x00"
 
 
-def clean_up(database: KvDatabase, lease_id: int) -> Coro[None]:
+def clean_up(database: KvDatabase, lease_id: int, pacer: Pacer | None = None) -> Coro[None]:
     """Delete an expired lease with its attached keys. A lease that is live or already gone is left alone."""
-    yield from prune(database, lease_id)
+    if is_window(lease_id) and (yield from has_cluster_version(database, LEASE_NAMES_VERSION)):
+        yield from _sweep(database, lease_id, pacer or Pacer())
+    else:
+        yield from prune(database, lease_id)
     while not (yield from database.run(partial(_delete_attached, lease_id))):
         pass
 
 
+def delete_with_only_key(transaction: KvTransaction, lease_id: int, key: bytes) -> Coro[None]:
+    """Delete a key, and in the same commit its lease unless that has any other key (rule E15)."""
+    rows: list[tuple[bytes, bytes]] = []
+    if (yield from has_cluster_version(transaction.database, LEASE_NAMES_VERSION)):
+        with suppress(PermissionDenied):  # The transaction is another user's. The lease then expires by itself.
+            rows = yield from transaction.scan(*attachment_span(lease_id), limit=2)
+    transaction.delete(key)
+    if [attached for _, attached in rows] == [transaction.range_key(key)]:
+        transaction.write_many(dict.fromkeys([rows[0][0], cleanup_marker_key(lease_id), record_key(lease_id)]))
+
+
+def _sweep(database: KvDatabase, lease_id: int, pacer: Pacer) -> Coro[None]:
+    """Have the ranges delete the keys of an expired window lease, which no writer can starve (rule E12)."""
+    start = yield from _sweep_page(database, lease_id, attachment_span(lease_id)[0], FIRST_SWEEP_KEYS)
+    while start is not None:
+        start = yield from pacer.run(database.router.now, _sweep_page(database, lease_id, start, BATCH_KEYS))
+
+
+def _sweep_page(database: KvDatabase, lease_id: int, start: bytes, limit: int) -> Coro[bytes | None]:
+    """Delete some keys and then their attachment rows. Returns the start of the next page, if there is one."""
+    snapshot = database.begin()
+    record = unpack_record((yield from snapshot.get(record_key(lease_id))))
+    if record is None or not record.expired:
+        return None
+    page = yield from snapshot.scan_versioned(start, attachment_span(lease_id)[1], limit)
+    rows = [row for row in page if is_attachable(row[1]) and row[1] < ETCD_SPACE]
+    keys = {key: (key, version, lease_id) for _, key, version in rows}
+    yield from send_batches(database, DeleteAttached, keys.values())
+    unchanged_rows = [(COORDINATION_SPACE + row_key, version, 0) for row_key, _, version in rows]
+    yield from send_batches(database, DeleteAttached, unchanged_rows)
+    return page[-1][0] + b"\x00" if len(page) == limit else None
+
+
 def _delete_unchanged(rows: Sequence[AttachmentRow], transaction: KvTransaction) -> Coro[None]:
-    versions = yield from _versions([(transaction, row[0]) for row in rows])
-    for row, version in zip(rows, versions, strict=True):
+    versions = yield from _versions(transaction, [COORDINATION_SPACE + row[0] for row in rows])
+    for row, (version, _) in zip(rows, versions, strict=True):
         if version == row[2]:
             transaction.delete(row[0])
 
@@ -92,19 +182,23 @@ def _delete_attached(lease_id: int, transaction: KvTransaction) -> Coro[bool]:
 
 
 def _are_attached(transaction: KvTransaction, rows: Sequence[AttachmentRow]) -> Coro[list[bool]]:
-    """Return for each attachment row whether its key has the same version as the row itself (rule E5)."""
-    keys = [row[1] for row in rows if is_attachable(row[1])]
-    versions = yield from _versions([(transaction.in_keyspace(key[:1]), key[1:]) for key in keys])
-    version_by_key = dict(zip(keys, versions, strict=True))
-    return [version_by_key.get(range_key) == version for _, range_key, version in rows]
+    """Return for each attachment row whether its key has the row's version or names its lease (rules E5 and E10)."""
+    keys = sorted({row[1] for row in rows if is_attachable(row[1])})
+    found = dict(zip(keys, (yield from _versions(transaction, keys)), strict=True))
+    attached = []
+    for row_key, range_key, row_version in rows:
+        version, lease_id = found.get(range_key, (0, 0))
+        attached.append(version == row_version or 0 < lease_id == attachment_lease_id(row_key))
+    return attached
 
 
-def _versions(reads: Sequence[tuple[KvTransaction, bytes]]) -> Coro[list[int]]:
-    """Return the version of each key, read through its view of one transaction."""
-    versions: list[int] = []
-    for offset in range(0, len(reads), CONCURRENT_READS):
-        part = reads[offset : offset + CONCURRENT_READS]
-        yield from part[0][0].ensure_start_ts()
-        results = yield from Gather(tuple([view.get_versioned(key) for view, key in part]))
-        versions += [version for _, version in results]
-    return versions
+def _versions(transaction: KvTransaction, range_keys: Sequence[bytes]) -> Coro[list[tuple[int, int]]]:
+    """Return the result of `read_leases` at any cluster version."""
+    if range_keys and (yield from may_see_names(transaction)):
+        return (yield from read_leases(transaction, range_keys))
+    found: list[tuple[int, int]] = []
+    for offset in range(0, len(range_keys), CONCURRENT_READS):
+        part = range_keys[offset : offset + CONCURRENT_READS]
+        results = yield from Gather(tuple([transaction.in_keyspace(key[:1]).get_versioned(key[1:]) for key in part]))
+        found += [(version, 0) for _, version in results]
+    return found

@@ -10,9 +10,11 @@ from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
 from argosy.node.protocol.denials import LeaseIdDenied
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done, Refused
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.routing.router import SendResult
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.committer import TxnIdGenerator, read_error
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.timestamps import fresh_timestamp
@@ -28,7 +30,15 @@ from argosy.txn.leases.records import (
     record_range_key,
 )
 from argosy.txn.leases.renewal import KvLease, Renewer, query_leases, renewal_period
-from argosy.txn.leases.requests import ExpireLeases, GrantLease, LeaseExists, LeaseGranted, LeaseIdInUse, LeaseStatus
+from argosy.txn.leases.requests import (
+    ExpireLeases,
+    GrantLease,
+    InspectWindows,
+    LeaseExists,
+    LeaseGranted,
+    LeaseIdInUse,
+    LeaseStatus,
+)
 from argosy.txn.protocol.config import TTL_SECONDS_MAX
 from argosy.txn.protocol.errors import (
     OPERATION_ERRORS,
@@ -39,6 +49,7 @@ from argosy.txn.protocol.errors import (
     RequestRejected,
     Unavailable,
 )
+from argosy.txn.protocol.lease_names import as_window, is_window
 from argosy.txn.protocol.replies import StartTsTooOld, TxnAborted
 
 SHARED_TTL_SECONDS: Final = 10.0
@@ -51,7 +62,9 @@ WINDOW_FRACTION: Final = 1 / 20
 WINDOW_SECONDS_MIN: Final = 0.25
 WINDOW_SECONDS_MAX: Final = 64.0
 WINDOWS_MAX: Final = 4_096  # windows whose lease is remembered
-WINDOW_KEYS_MAX: Final = 1_000  # keys after which a window gets a further lease, to keep each cleanup short
+# The keys after which a window gets a further lease. An open ends each lease, and a cleanup scans all rows of one.
+WINDOW_KEYS_MAX: Final = 50_000
+LEGACY_WINDOW_KEYS_MAX: Final = 1_000  # below LEASE_NAMES_VERSION, where one transaction deletes them
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,11 +97,14 @@ class LeaseClient:
         self._shared_failure: Exception = Unavailable("the shared lease was not granted")
         self.first_id = 0  # Access control gives a user with limited roles its own range of ids.
         self._attachments_until_prune: dict[int, int] = {}
-        self._windows: dict[float, tuple[int, int]] = {}  # the end of a window -> its lease id and number of keys
+        self.is_converted = False  # Every attached key is known to name its lease (rule E13).
+        self._windows: dict[tuple[float, float], tuple[int, int]] = {}  # (end, rounded TTL) -> (lease id, key count)
 
     # -- Granting ----------------------------------------------------------------------------------------------------
 
-    def grant(self, ttl: object, keep_alive: object = True, lease_id: int = 0) -> Coro[KvLease]:
+    def grant(
+        self, ttl: object, keep_alive: object = True, lease_id: int = 0, for_window: bool = False
+    ) -> Coro[KvLease]:
         """Grant a lease, and with `keep_alive` renew it in the background until it ends or the connection closes.
 
         A caller that chooses `lease_id` may get LeaseIdInUse. After any failure the lease may exist all the same, but
@@ -100,6 +116,7 @@ class LeaseClient:
         while True:
             created_ts = yield from fresh_timestamp(router, deadline - router.now())
             lease_id, sent_at = chosen_id or self.first_id + (created_ts >> LOGICAL_BITS), router.now()
+            lease_id = as_window(lease_id) if for_window else lease_id
             message = GrantLease(self._txn_ids.next(), created_ts, lease_id, ceil(seconds * 1000))
             try:
                 reply = yield from self._send_grant(message, deadline, attempts)
@@ -175,15 +192,20 @@ class LeaseClient:
         """Return the id of a lease for `key_count` more keys, which expires shortly after `ttl` seconds from now.
 
         Nothing renews that lease. Keys with about the same deadline share it, which saves a grant and a cleanup each.
+        They must also have about the same TTL, because a restore or a new leader starts that of the lease again.
         """
+        has_names = yield from has_cluster_version(self._database, LEASE_NAMES_VERSION)
         now = self._router.now()
-        width = 2.0 ** floor(log2(min(max(ttl * WINDOW_FRACTION, WINDOW_SECONDS_MIN), WINDOW_SECONDS_MAX)))
+        ttl_step = 2.0 ** floor(log2(max(ttl * WINDOW_FRACTION, WINDOW_SECONDS_MIN)))
+        width = min(ttl_step, WINDOW_SECONDS_MAX)
         end = ceil((now + ttl) / width) * width
-        lease_id, used = self._windows.get(end, (0, 0))
-        if not lease_id or used + key_count > WINDOW_KEYS_MAX:
-            lease = yield from self.grant(min(max(end - now, ttl), float(TTL_SECONDS_MAX)), keep_alive=False)
+        window = end, ttl - ttl % ttl_step
+        lease_id, used = self._windows.get(window, (0, 0))
+        if not lease_id or used + key_count > (WINDOW_KEYS_MAX if is_window(lease_id) else LEGACY_WINDOW_KEYS_MAX):
+            seconds = min(max(end - now, ttl), float(TTL_SECONDS_MAX))
+            lease = yield from self.grant(seconds, keep_alive=False, for_window=has_names)
             lease_id, used = lease.id, 0
-        self._windows[end] = lease_id, used + key_count
+        self._windows[window] = lease_id, used + key_count
         if len(self._windows) > WINDOWS_MAX:
             del self._windows[next(iter(self._windows))]
         return lease_id
@@ -195,7 +217,7 @@ class LeaseClient:
             lease.abandon()
         self._attachments_until_prune.pop(lease_id, None)
         if self._windows:
-            self._windows = {end: window for end, window in self._windows.items() if window[0] != lease_id}
+            self._windows = {name: window for name, window in self._windows.items() if window[0] != lease_id}
 
     # -- Any lease, by id --------------------------------------------------------------------------------------------
 
@@ -206,6 +228,17 @@ class LeaseClient:
     def inspect(self, lease_ids: Sequence[int]) -> Coro[dict[int, LeaseInfo]]:
         """Return those of the leases that are live, without renewing them."""
         return self._query(lease_ids, False)
+
+    def remaining(self, lease_id: int) -> Coro[float]:
+        """Return the seconds until the deadline of a key's lease, or 0 if it has ended."""
+        if is_window(lease_id) and self._database.context.cluster_version >= LEASE_NAMES_VERSION:
+            query = InspectWindows((lease_id,), False)
+            result = yield from self._router.call(record_range_key(lease_id), query, self._database.timeout)
+            if type(result.reply) is not LeaseStatus:
+                raise read_error(result)
+            return result.reply.remaining_ms[0] / 1000
+        live = yield from self.inspect([lease_id])
+        return live[lease_id].remaining if live else 0.0
 
     def _query(self, lease_ids: Sequence[int], renew: bool) -> Coro[dict[int, LeaseInfo]]:
         live: dict[int, LeaseInfo] = {}

@@ -1,138 +1,160 @@
-"""Writes that keep the lease or the TTL that a key has.
-
-No row leads from a key to its lease, so that a plain write need not maintain one. The leases are searched instead,
-starting with those that were granted just before the key's last write.
-"""
+"""The operations on the lease or the TTL that a key has: keeping, reading and replacing it (rule E11)."""
 
 from collections.abc import Callable
-from typing import Final, NamedTuple
+from functools import partial
+from math import inf
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.spans import Span
-from argosy.ranges.base.keys import COORDINATION_SPACE
-from argosy.ranges.base.timestamp import LOGICAL_BITS
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.autocommit import check_amount, check_version, counter_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.keyspace import check_value
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN, REFUSED_VALUE_BYTES, parse_counter
-from argosy.txn.leases.attachments import is_lease_live, put_expiring
+from argosy.txn.leases.attachments import Lifetime, buffered_lifetime, is_lease_live, put_expiring
+from argosy.txn.leases.cleanup import may_see_names, read_leases
 from argosy.txn.leases.client import lease_client
-from argosy.txn.leases.records import (
-    LEASE_OWNER_SHIFT,
-    RECORDS_END,
-    RECORDS_START,
-    attachment_key,
-    record_id,
-    record_key,
-)
-from argosy.txn.protocol.config import TTL_SECONDS_MIN
-from argosy.txn.protocol.errors import PermissionDenied, VersionMismatch
+from argosy.txn.leases.legacy_search import search_lease
+from argosy.txn.leases.naming.conversion import conversion_position
+from argosy.txn.leases.records import CONVERTED
+from argosy.txn.protocol.errors import Aborted, VersionMismatch
+from argosy.txn.protocol.lease_names import is_window
+from argosy.txn.protocol.replies import Added, Committed, ConditionFailed
+from argosy.txn.requests.conditional import KeepingAdd, KeepingPut
 
-FIRST_PAGE_LEASES: Final = 32
-PAGE_LEASES_MAX: Final = 1_024
-
-
-class Lifetime(NamedTuple):
-    """The lease or the TTL of a key that a write creates. Without either, the key is permanent."""
-
-    lease_id: int = 0
-    ttl: float = 0.0
+Change = Callable[[bytes | None], bytes]  # from a key's value, or None, to its new value
 
 
 def put_keeping(database: KvDatabase, key: bytes, value: bytes, if_new: Lifetime, if_version: object) -> Coro[int]:
     """Write a key, and return its version. Raises VersionMismatch unless it has `if_version`."""
+    check_value(value)
     expected = None if if_version is None else check_version(if_version)
-
-    def put(transaction: KvTransaction) -> Coro[KvTransaction]:
-        yield from _replace(transaction, key, lambda _: value, if_new, expected)
-        return transaction
-
-    return (yield from database.run(put)).timestamp
+    command = KeepingPut(
+        b"", 0, database.keyspace.range_key(key), value, expected or 0, expected is not None, not any(if_new), False
+    )
+    while True:
+        reply = yield from _send(database, command)
+        if type(reply) is Committed:
+            return reply.commit_ts
+        if type(reply) is ConditionFailed:
+            raise VersionMismatch(reply.value, reply.version)
+        if written := (yield from database.run(partial(_replace, key, lambda _: value, if_new, expected))):
+            return written.transaction.timestamp
 
 
 def add_keeping(database: KvDatabase, key: bytes, amount: object, if_new: Lifetime) -> Coro[int]:
     """Add to a counter, and return its new value. Raises NotACounter."""
     step = check_amount(amount)
+    command = KeepingAdd(b"", 0, database.keyspace.range_key(key), step, not any(if_new), False)
+    while True:
+        reply = yield from _send(database, command)
+        if type(reply) is Added:
+            return reply.total
+        if type(reply) is ConditionFailed:
+            raise counter_error(key, reply.value, step)
+        if written := (yield from database.run(partial(_replace, key, partial(_add, key, step), if_new, None))):
+            return int(written.value)
 
-    def add(current: bytes | None) -> bytes:
-        number = parse_counter(current)
-        if number is None or not COUNTER_MIN <= number + step <= COUNTER_MAX:
-            raise counter_error(key, current and current[:REFUSED_VALUE_BYTES], step)
-        return b"%d" % (number + step)
 
-    return int((yield from database.run(lambda transaction: _replace(transaction, key, add, if_new))))
+def buffer_keeping(transaction: KvTransaction, key: bytes, value: bytes, if_new: Lifetime) -> Coro[None]:
+    """Write a key in a transaction. Raises Aborted if the key only awaits its deletion, which a retry will see."""
+    lifetime = yield from _lifetime_of(transaction, key)
+    if lifetime is not None and lifetime.lease_id and not (yield from is_lease_live(transaction, lifetime.lease_id)):
+        raise Aborted("transaction aborted because a key whose TTL it keeps has just expired; retry the transaction")
+    _put(transaction, key, value, if_new if lifetime is None else lifetime)
+
+
+def remaining_time(transaction: KvTransaction, key: bytes) -> Coro[float | None]:
+    """Return the seconds until a key expires, infinity if it is permanent, or None if it is missing."""
+    lifetime = yield from _lifetime_of(transaction, key)
+    if lifetime is None:
+        return None
+    if lifetime.lease_id:
+        return (yield from lease_client(transaction.database).remaining(lifetime.lease_id))
+    return lifetime.ttl or inf
+
+
+def set_lifetime(transaction: KvTransaction, key: bytes, lifetime: Lifetime) -> Coro[bool]:
+    """Write a key again with its present value and a new lifetime. Returns whether it exists."""
+    value = yield from transaction.get(key)
+    if value is not None:
+        _put(transaction, key, value, lifetime)
+    return value is not None
+
+
+class _Written(NamedTuple):
+    transaction: KvTransaction
+    value: bytes
+
+
+def _send(database: KvDatabase, command: KeepingPut | KeepingAdd) -> Coro[object]:
+    """Give the command its id, and return its final reply. Returns None if the cluster is too old for it."""
+    if not (yield from has_cluster_version(database, LEASE_NAMES_VERSION)):
+        return None
+    is_converted = lease_client(database).is_converted
+    return (
+        yield from database.write_conditionally(
+            lambda txn_id, created_ts: command.replace(txn_id=txn_id, created_ts=created_ts, is_converted=is_converted)
+        )
+    )
+
+
+def _add(key: bytes, step: int, current: bytes | None) -> bytes:
+    number = parse_counter(current)
+    if number is None or not COUNTER_MIN <= number + step <= COUNTER_MAX:
+        raise counter_error(key, current and current[:REFUSED_VALUE_BYTES], step)
+    return b"%d" % (number + step)
 
 
 def _replace(
-    transaction: KvTransaction,
-    key: bytes,
-    change: Callable[[bytes | None], bytes],
-    if_new: Lifetime,
-    if_version: int | None = None,
-) -> Coro[bytes]:
-    """Write and return the changed value. A key that only awaits the cleanup of its lease counts as missing."""
-    current, version = yield from transaction.get_versioned(key)
+    key: bytes, change: Change, if_new: Lifetime, if_version: int | None, transaction: KvTransaction
+) -> Coro[_Written | None]:
+    """Write the changed value. A key that only awaits the cleanup of its lease counts as missing.
+
+    Returns None, and writes nothing, if the key's range can do that by now. Other writers cannot abort that.
+    """
+    version, lease_id = yield from _named_lease(transaction, key)
+    if version and lease_id is not None and (not lease_id or is_window(lease_id)):
+        return None
+    current = (yield from transaction.get(key)) if version else None
     if if_version not in (None, version):
         raise VersionMismatch(current, version)
-    lease_id = 0 if current is None else (yield from _find_lease(transaction, key, version))
+    if version and lease_id is None:
+        lease_id = yield from search_lease(transaction, key, version)
     if lease_id and not (yield from is_lease_live(transaction, lease_id)):
         if if_version:
             raise VersionMismatch(None, 0)
         current = None
     value = change(current)
-    lifetime = if_new if current is None else Lifetime(lease_id)
+    _put(transaction, key, value, if_new if current is None else Lifetime(lease_id or 0))
+    return _Written(transaction, value)
+
+
+def _put(transaction: KvTransaction, key: bytes, value: bytes, lifetime: Lifetime) -> None:
     if any(lifetime):
         put_expiring(transaction, key, value, *lifetime)
     else:
         transaction.put(key, value)
-    return value
 
 
-def _find_lease(transaction: KvTransaction, key: bytes, version: int) -> Coro[int]:
-    """Return the lease of a key's version, or 0. Raises PermissionDenied if it may be another user's.
-
-    The search has a later snapshot of its own. If the key has changed by then, the result does not matter, because the
-    transaction cannot commit.
-    """
-    client, range_key = lease_client(transaction.database), transaction.range_key(key)
-    rows = transaction.database.with_keyspace(COORDINATION_SPACE).begin()
-    first_id = client.first_id
-    start = record_key(first_id)
-    middle = record_key(first_id + (version >> LOGICAL_BITS))
-    end = record_key(first_id + (1 << LEASE_OWNER_SHIFT) - 1)
-    try:
-        _, latest_version = yield from rows.in_keyspace(range_key[:1]).get_versioned(range_key[1:])
-        if latest_version != version:
-            return 0
-        for span in (start, middle), (middle, end), (end, RECORDS_END), (RECORDS_START, start):
-            if lease_id := (yield from _search(rows, span, range_key, version)):
-                return lease_id
-    except PermissionDenied as denial:
-        if not first_id:  # A limited user learns its ids at its first grant.
-            yield from client.grant(TTL_SECONDS_MIN, keep_alive=False)
-        if client.first_id == first_id:
-            raise PermissionDenied(
-                f"cannot keep the TTL of key {key!r}, because it has none that user {denial.user!r} has set; write it "
-                "with a new TTL first",
-                denial.user,
-            ) from None
-    else:
-        return 0
-    finally:
-        rows.rollback()
-    return (yield from _find_lease(transaction, key, version))
+def _lifetime_of(transaction: KvTransaction, key: bytes) -> Coro[Lifetime | None]:
+    """Return the lifetime of a key as the transaction sees it, or None if the key is missing."""
+    if transaction.range_key(key) in transaction.state.writes:
+        return None if (yield from transaction.get(key)) is None else buffered_lifetime(transaction, key)
+    version, lease_id = yield from _named_lease(transaction, key)
+    if version and lease_id is None:
+        lease_id = yield from search_lease(transaction, key, version)
+    return Lifetime(lease_id or 0) if version else None
 
 
-def _search(rows: KvTransaction, span: Span, range_key: bytes, version: int) -> Coro[int]:
-    """Return the lease of a key's version if its record is in a span, or else 0 (rule E5)."""
-    start, end = span
-    page_size = FIRST_PAGE_LEASES
-    while records := (yield from rows.scan(start, end, page_size, reverse=True)):
-        candidates = {attachment_key(record_id(record), range_key): record_id(record) for record, _ in records}
-        values = yield from rows.get_many(candidates)
-        for (row_key, lease_id), value in zip(candidates.items(), values, strict=True):
-            if value == range_key and (yield from rows.get_versioned(row_key))[1] == version:
-                return lease_id
-        end = records[-1][0]
-        page_size = min(2 * page_size, PAGE_LEASES_MAX)
-    return 0
+def _named_lease(transaction: KvTransaction, key: bytes) -> Coro[tuple[int, int | None]]:
+    """Return the stored version of a key, and its lease: 0 if it has none, or None if only a search can tell."""
+    if not (yield from may_see_names(transaction)):
+        return (yield from transaction.get_versioned(key))[1], None
+    client = lease_client(transaction.database)
+    is_converted = client.is_converted or (yield from conversion_position(transaction.database)) == CONVERTED
+    client.is_converted |= is_converted
+    ((version, lease_id),) = yield from read_leases(transaction, [transaction.range_key(key)])
+    return version, lease_id if lease_id or is_converted else None

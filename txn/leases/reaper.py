@@ -1,19 +1,24 @@
 """The background work of a leader that holds lease records: finding, expiring and cleaning up (E1, E4, E6, E8)."""
 
 from collections import deque
-from collections.abc import Iterator
-from itertools import islice
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import chain, islice
 from math import inf
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, decode_key, encode_key
 from argosy.ranges.routing.router import Router
+from argosy.ranges.state.endings import ENDED_LEASES_MAX
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.checkpoints import LeaseClocks
-from argosy.txn.leases.cleanup import clean_up
-from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, record_id
+from argosy.txn.leases.cleanup import Pacer, clean_up
+from argosy.txn.leases.naming.conversion import convert_page
+from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
+from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, LeaseRecord, record_id
 from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
 from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseCounters, LeaseEntry, LeaseTable, stored_record
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
@@ -26,6 +31,9 @@ RETRY_SECONDS: Final = 0.5
 SETTLE_POLL_SECONDS: Final = 0.001
 STALL_SECONDS: Final = 10.0
 CLEANUPS_MAX: Final = 16  # concurrent cleanups per range
+CONVERTED_PAGES_AT_OPEN: Final = 4
+CONVERSION_PAUSE_SECONDS: Final = 0.02  # between two pages
+CONVERSION_RETRY_SECONDS: Final = 5.0
 
 
 class LeaseKeeper(LeaderObserver):
@@ -39,7 +47,11 @@ class LeaseKeeper(LeaderObserver):
         self._router = router
         self._clocks = clocks
         self._rate_error = rate_error
+        self.is_held = False  # No cleanup begins, because an open may give the leases an ending instead.
         self._database: KvDatabase | None = None
+        self.pacer = Pacer()
+        self._is_converting = False
+        self._is_converted = False
         self._tables: list[LeaseTable] = []
 
     @property
@@ -47,29 +59,58 @@ class LeaseKeeper(LeaderObserver):
         """The number of leases in the ranges that this node leads, including those that await cleanup."""
         return sum([len(table.entries) for table in self._tables if table.is_current])
 
-    def settle(self) -> Coro[bool]:
-        """Wait until the leases that have ended are cleaned up, and the others have checkpoints (rule E9).
+    @property
+    def database(self) -> KvDatabase:
+        """The node's own client, which a node without leases never creates."""
+        if self._database is None:
+            self._database = KvDatabase(self._router, COORDINATION_SPACE)
+        return self._database
 
-        Returns False if that has stalled, as on a full disk.
+    def settle(self, led_ranges: Callable[[], Iterable[RangeStateMachine]]) -> Coro[bool]:
+        """Wait until the keys of the leases that have ended are gone, and the others have checkpoints (E9 and E14).
+
+        Set `is_held` before the node's first step. Returns False if the work has stalled, as on a full disk.
         """
+        ended: dict[LeaseTable, list[int]] = {}
         for table in self._tables:
-            while table.is_loading and table.is_current:
-                yield Sleep(0.0)
-            now = table.now()
-            ended = [lease_id for lease_id, entry in table.entries.items() if entry.expired or entry.deadline <= now]
-            unstored = sorted(
-                [
-                    each
-                    for each, entry in table.entries.items()
-                    if entry.stored_until == inf or entry.checkpoint_at <= now
-                ]
-            )
-            while unstored and table.machine.cluster_version >= StoreDeadlines.since:
-                yield send_to(table.machine, StoreDeadlines(tuple(unstored[:LEASES_PER_MESSAGE_MAX])))
-                del unstored[:LEASES_PER_MESSAGE_MAX]
-            if not (yield from _await_cleanups(table, ended)):
+            ended[table] = yield from _store_checkpoints(table)
+        if any(table.entries and table.machine.cluster_version >= LEASE_NAMES_VERSION for table in ended):
+            with suppress(*OPERATION_ERRORS):  # The ordinary cleanup takes over.
+                yield from self._end_many(ended, led_ranges)
+        self.is_held = False
+        for table, lease_ids in ended.items():
+            if not (yield from _await_records(table, lease_ids, lambda record: record is None)):
                 return False
         return True
+
+    def _end_many(
+        self, ended: dict[LeaseTable, list[int]], led_ranges: Callable[[], Iterable[RangeStateMachine]]
+    ) -> Coro[None]:
+        """Do a share of the conversion. If that is complete, and the leases have many keys, give them an ending."""
+        for _ in range(CONVERTED_PAGES_AT_OPEN):
+            self._is_converted = self._is_converted or (yield from convert_page(self.database))
+        lease_ids = sorted(chain.from_iterable(ended.values()))[:ENDED_LEASES_MAX]
+        if not self._is_converted or not is_worth_an_ending(list(led_ranges()), lease_ids):
+            return
+        for table, own_ids in ended.items():
+            if not (yield from _await_records(table, own_ids, lambda record: record is None or record.expired)):
+                return
+        yield from end_leases(self.database, list(led_ranges()), lease_ids)
+
+    def start_conversion(self, machine: RangeStateMachine) -> Coro[None]:
+        """Start the conversion in the background, if the cluster version allows it and it has not ended (rule E13)."""
+        is_due = not (self._is_converted or self._is_converting or self.is_held)
+        if is_due and machine.cluster_version >= LEASE_NAMES_VERSION:
+            self._is_converting = True
+            yield Spawn(self._convert())
+
+    def _convert(self) -> Coro[None]:
+        while not self._is_converted:
+            pause = CONVERSION_RETRY_SECONDS
+            with suppress(*OPERATION_ERRORS):
+                self._is_converted = yield from convert_page(self.database)
+                pause = CONVERSION_PAUSE_SECONDS
+            yield Sleep(pause)
 
     def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
         """Remember the reading, by which this node can tell the age of that clock's checkpoints (rule E9)."""
@@ -94,10 +135,8 @@ class LeaseKeeper(LeaderObserver):
             machine.start_leader_task(_load_records(table))
 
     def _start_reaper(self, table: LeaseTable) -> None:
-        if self._database is None:
-            self._database = KvDatabase(self._router, COORDINATION_SPACE)
         table.has_reaper = True
-        table.machine.start_leader_task(Reaper(table, self._database).run())
+        table.machine.start_leader_task(Reaper(table, self).run())
 
 
 def _record_span(machine: RangeStateMachine) -> tuple[bytes, bytes]:
@@ -109,11 +148,31 @@ def _record_keys(machine: RangeStateMachine, first: bytes, last: bytes) -> Itera
         yield decode_key(prefix)
 
 
-def _await_cleanups(table: LeaseTable, lease_ids: list[int]) -> Coro[bool]:
-    """Wait until the records of leases are gone. Returns False if the node has stopped cleaning up."""
+def _store_checkpoints(table: LeaseTable) -> Coro[list[int]]:
+    """Wait for the table, and store the checkpoints that are missing. Returns the leases that have ended."""
+    while table.is_loading and table.is_current:
+        yield Sleep(0.0)
+    now = table.now()
+    ended, unstored = [], []
+    for lease_id, entry in sorted(table.entries.items()):
+        if entry.expired or entry.deadline <= now:
+            ended.append(lease_id)
+        elif entry.stored_until == inf or entry.checkpoint_at <= now:
+            unstored.append(lease_id)
+    while unstored and table.machine.cluster_version >= StoreDeadlines.since:
+        yield send_to(table.machine, StoreDeadlines(tuple(unstored[:LEASES_PER_MESSAGE_MAX])))
+        del unstored[:LEASES_PER_MESSAGE_MAX]
+    return ended
+
+
+def _await_records(
+    table: LeaseTable, awaited: Sequence[int], condition: Callable[[LeaseRecord | None], bool]
+) -> Coro[bool]:
+    """Wait until the records of leases meet a condition. Returns False if the node has stopped writing."""
+    lease_ids = list(awaited)
     progress, deadline = -1, inf
     while lease_ids:
-        if stored_record(table.machine, lease_ids[-1])[0] is None:
+        if condition(stored_record(table.machine, lease_ids[-1])[0]):
             lease_ids.pop()
             continue
         if progress != table.machine.mvcc.statistics.newest_write:
@@ -147,15 +206,16 @@ def _load_records(table: LeaseTable) -> Coro[None]:
 class Reaper:
     """The task that expires the leases of one table and cleans up after them. It ends when the table is empty."""
 
-    def __init__(self, table: LeaseTable, database: KvDatabase) -> None:
+    def __init__(self, table: LeaseTable, keeper: LeaseKeeper) -> None:
         self._table = table
-        self._database = database
+        self._keeper = keeper
         self._awaiting_cleanup: deque[tuple[int, LeaseEntry]] = deque()
         self._cleaner_count = 0
 
     def run(self) -> Coro[None]:
         """Handle each lease when it is due."""
         table = self._table
+        yield from self._keeper.start_conversion(table.machine)
         while table.is_current and table.entries:
             due = table.pop_due(LEASES_PER_MESSAGE_MAX)
             versions = self._triage(due)
@@ -167,6 +227,7 @@ class Reaper:
                 yield Sleep(0.0)
             else:  # A lease that is granted meanwhile cannot be due before the shortest TTL has passed.
                 yield Sleep(min(max(table.next_due_at - table.now(), REAP_INTERVAL_SECONDS), TTL_SECONDS_MIN))
+                yield from self._keeper.start_conversion(table.machine)
         table.has_reaper = False
         table.clear()
 
@@ -208,12 +269,13 @@ class Reaper:
     def _clean(self) -> Coro[None]:
         table = self._table
         self._cleaner_count += 1
+        while self._keeper.is_held:
+            yield Sleep(SETTLE_POLL_SECONDS)
         while self._awaiting_cleanup and table.is_current:
             lease_id, entry = self._awaiting_cleanup.popleft()
-            try:
-                yield from clean_up(self._database, lease_id)
-            except OPERATION_ERRORS:
-                pass
+            if stored_record(table.machine, lease_id)[0] is not None:
+                with suppress(*OPERATION_ERRORS):
+                    yield from clean_up(self._keeper.database, lease_id, self._keeper.pacer)
             if not table.is_current or table.entries.get(lease_id) is not entry:
                 continue
             if stored_record(table.machine, lease_id)[0] is None:

@@ -12,7 +12,14 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from argosy.node.base.clock import to_seconds
-from argosy.ranges.base.keys import COORDINATION_SPACE, MAX_KEY, MIN_KEY, is_valid_key
+from argosy.ranges.base.keys import (
+    ATTACHMENT_PREFIX,
+    COORDINATION_SPACE,
+    LEASE_RECORD_PREFIX,
+    MAX_KEY,
+    MIN_KEY,
+    is_valid_key,
+)
 from argosy.txn.protocol.config import TTL_SECONDS_MAX, TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import BadInput, BadType
 
@@ -23,10 +30,13 @@ LEASE_OWNER_SHIFT: Final = 48
 LEASES_PER_MESSAGE_MAX: Final = 1_000
 LEASES_PER_RANGE_MAX: Final = 500_000  # Each takes about 300 bytes of the leader's memory.
 
-RECORDS_START: Final = b"lease/"
+RECORDS_START: Final = LEASE_RECORD_PREFIX.removeprefix(COORDINATION_SPACE)
 RECORDS_END: Final = b"lease0"
-ATTACHMENTS_START: Final = b"attached/"
+ATTACHMENTS_START: Final = ATTACHMENT_PREFIX.removeprefix(COORDINATION_SPACE)
 ATTACHMENTS_END: Final = b"attached0"
+# The deadline row of this range key says up to which attachment row all are converted (rule E13).
+CONVERSION_KEY: Final = LEASE_RECORD_PREFIX
+CONVERTED: Final = COORDINATION_SPACE + ATTACHMENTS_END
 ID_BYTES: Final = 8
 KEY_HASH_BYTES: Final = 16
 

@@ -11,7 +11,7 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import DEADLINES_VERSION
+from argosy.node.protocol.versions import DEADLINES_VERSION, LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.routing.router import write_timeout
 from argosy.ranges.state.mvcc import decode_intent
@@ -30,6 +30,7 @@ from argosy.txn.leases.records import (
 )
 from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseEntry, LeaseTable, stored_record, table_of
 from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.lease_names import is_window
 from argosy.txn.protocol.replies import Committed
 from argosy.txn.protocol.validation import is_valid_txn_id, require
 from argosy.txn.requests.put import batch_puts
@@ -198,7 +199,7 @@ class KeepLeasesAlive(_AtLeases, RangeQuery, Message, frozen=True, tag=Tag.KEEP_
         The renewal comes first, so that one lease that is being expired does not endanger the others.
         """
         table, in_flight = _active_table(machine), machine.active_leader_state.in_flight
-        live = [None if entry is None or entry.expired else entry for entry in map(table.find, self.lease_ids)]
+        live = list(map(table.find_live, self.lease_ids))
         if self.renew:
             entries = {lease_id: entry for lease_id, entry in zip(self.lease_ids, live, strict=True) if entry}
             if held := _renew(table, entries, request.arrived_at, now):
@@ -213,6 +214,18 @@ class KeepLeasesAlive(_AtLeases, RangeQuery, Message, frozen=True, tag=Tag.KEEP_
             return Answer(LeaseStatus(ttl_ms, (), table.rate_error))
         remaining_ms = [0 if entry is None else max(0, int((entry.deadline - now) * 1000)) for entry in live]
         return Answer(LeaseStatus(ttl_ms, tuple(remaining_ms), table.rate_error))
+
+
+class InspectWindows(KeepLeasesAlive, Message, frozen=True, tag=Tag.INSPECT_WINDOWS):
+    """A query for the deadlines of window leases. Any user that reads a key may know its remaining time."""
+
+    permission: ClassVar[Permission] = "user"
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        _require_valid_ids(self.lease_ids)
+        require(not self.renew and all(map(is_window, self.lease_ids)), "this query only inspects window leases")
 
 
 class ExpireLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.EXPIRE_LEASES):

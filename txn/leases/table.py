@@ -7,8 +7,10 @@ from math import inf
 from typing import Final
 
 from argosy.ranges.base.keys import VERSION_SUFFIX, encode_key, version_commit_ts
-from argosy.ranges.state.mvcc import VERSION_VALUE
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.version_rows import (
+    version_value,
+)
 from argosy.txn.leases.checkpoints import LeaseClocks, stored_checkpoint
 from argosy.txn.leases.records import LeaseRecord, record_range_key, unpack_record
 
@@ -63,7 +65,8 @@ class LeaseEntry:
 class LeaseTable:
     """The leases of one range, for one leadership term and one span.
 
-    1. An entry is live only if the record is. The commands that write records update the table when they are applied.
+    1. An entry is live only if the record is, or if a transaction has deleted that (rule E15). The commands that
+       write records update the table when they are applied.
     2. A record may lack an entry, until the reaper's scan or a request finds it. It then gets a full TTL (rule E2),
        or what its checkpoint has left of that (rule E8).
     3. A keep-alive rarely touches the heap. That is ordered by `due_at`, which is corrected when it is reached, so
@@ -115,6 +118,13 @@ class LeaseTable:
         record, _ = stored_record(self.machine, lease_id)
         return None if record is None else self._inherit(lease_id, record)
 
+    def find_live(self, lease_id: int) -> LeaseEntry | None:
+        """Return the entry of a lease whose record is live."""
+        entry = self.find(lease_id)
+        if entry is None or entry.expired or stored_record(self.machine, lease_id)[0] is None:
+            return None
+        return entry
+
     def _inherit(self, lease_id: int, record: LeaseRecord) -> LeaseEntry:
         now, is_alone = self.now(), self.clocks.is_alone()
         entry = self.entries[lease_id] = LeaseEntry(record, now + record.ttl_ms / 1000)
@@ -136,6 +146,10 @@ class LeaseTable:
             heapify(self._heap)
         entry.due_at = at
         heappush(self._heap, (at, lease_id))
+        self.ensure_reaper()
+
+    def ensure_reaper(self) -> None:
+        """Start the reaper unless it is running."""
         if not self.has_reaper:
             self._wake_reaper(self)
 
@@ -171,9 +185,9 @@ def table_of(machine: RangeStateMachine) -> LeaseTable | None:
 def stored_record(machine: RangeStateMachine, lease_id: int) -> tuple[LeaseRecord | None, int]:
     """Return the newest applied record of a lease and its version, or (None, 0).
 
-    An intent is ignored. The only transaction that writes a record is the cleanup, which deletes an expired one.
+    An intent is ignored. A transaction only ever deletes a record, together with its keys (rules E6 and E15).
     """
     for suffix, row in machine.mvcc.view.rows(encode_key(record_range_key(lease_id)), VERSION_SUFFIX):
-        record = None if row[0] else unpack_record(row[VERSION_VALUE])
+        record = unpack_record(version_value(row))
         return record, 0 if record is None else version_commit_ts(suffix)
     return None, 0

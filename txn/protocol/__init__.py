@@ -10,5 +10,6 @@
 - `validation`: checks on the fields of incoming messages.
 - `drop_markers`: the keys that name dropped SQL storage.
 - `catalog_log`: the keys in which two versions of a SQL catalog differ.
+- `lease_names`: the leases that writes name, and the ids of window leases.
 - `reclaiming`: the writes that a full disk must still accept.
 """

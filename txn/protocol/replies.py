@@ -9,7 +9,7 @@ from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import PLANS_VERSION, SUMMARIES_VERSION
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION, PLANS_VERSION, SUMMARIES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.messages import Intent
 from argosy.txn.protocol.config import LOCKS_VERSION
@@ -74,6 +74,20 @@ class ConditionFailed(Message, frozen=True, tag=Tag.CONDITION_FAILED):
     value: bytes | None
     version: int
     holds_rows: ClassVar[bool] = True
+
+
+class NeedsTransaction(Message, frozen=True, tag=Tag.NEEDS_TRANSACTION):
+    """A write that keeps a TTL wrote nothing, because it may have to write an attachment row too (rule E11)."""
+
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+
+class KeyLeases(Message, frozen=True, tag=Tag.KEY_LEASES):
+    """The version and the named lease of each of the first requested keys. Either is 0 if there is none."""
+
+    read_ts: int
+    found: tuple[tuple[int, int], ...]
+    since: ClassVar[int] = LEASE_NAMES_VERSION
 
 
 class Added(Message, frozen=True, tag=Tag.ADDED):
@@ -253,4 +267,12 @@ def is_lock(intent: Intent) -> bool:
 
 
 # The replies of successful reads. Each has a `read_ts`.
-READ_RESPONSES = (ReadResponse, ScanResponse, SpansResponse, CountResponse, ComputeResponse, VersionedResponse)
+READ_RESPONSES = (
+    ReadResponse,
+    ScanResponse,
+    SpansResponse,
+    CountResponse,
+    ComputeResponse,
+    VersionedResponse,
+    KeyLeases,
+)

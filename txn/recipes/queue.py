@@ -16,6 +16,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import check_value
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.attachments import attach
+from argosy.txn.leases.cleanup import delete_with_only_key
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import check_ttl
 from argosy.txn.leases.renewal import KvLease
@@ -171,6 +172,7 @@ class Claim:
         self._key = b""
         self._attempt: KvTransaction | None = None
         self._abandoned = False
+        self._has_acknowledged = False  # in a transaction that may not have committed
         self._deliveries = 0
         self._delay = 0.0  # the time for which a release hides the item
 
@@ -201,6 +203,8 @@ class Claim:
         backlog.busy.add(key)
         try:
             if self._lease is None or self._lease.remaining() < FRESH_LEASE_FRACTION * self._visibility:
+                if self._lease is not None:
+                    yield from self._lease.revoke()
                 self._lease = yield from lease_client(self._database).grant(self._visibility, keep_alive=False)
             lease_id = self._lease.id
             return (yield from self._database.run(lambda transaction: self._claim(transaction, key, lease_id)))
@@ -235,8 +239,10 @@ class Claim:
 
     def _delete(self, transaction: KvTransaction, check_guard: Coro[None]) -> Coro[None]:
         yield from check_guard
+        assert self._lease is not None, "only an item that was taken can be acknowledged"
+        yield from delete_with_only_key(transaction, self._lease.id, self._key + CLAIM_SUFFIX)
         self._queue.delete(transaction, self._key)
-        transaction.delete(self._key + CLAIM_SUFFIX)
+        self._has_acknowledged = True
 
     def extend(self) -> Coro[None]:
         """Restart the visibility timeout. Raises LockLost if it has run out."""
@@ -244,6 +250,9 @@ class Claim:
         try:
             yield from self._lease.keep_alive()
         except LeaseExpired:
+            # A thread that extends the claim may not know yet that the job has finished.
+            if self._has_acknowledged and (yield from self._database.get(self._queue.value_key(self._key))) is None:
+                return
             raise LockLost(f"{self._description} has ended, so another consumer may have taken the item") from None
 
     def delay_release(self, delay: Duration | None = None) -> None:

@@ -8,10 +8,15 @@ from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.config import VALUE_BYTES_MAX
-from argosy.ranges.base.keys import is_valid_key
+from argosy.ranges.base.keys import encode_key, is_valid_key
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
+from argosy.ranges.state.version_rows import (
+    KEPT,
+)
 from argosy.txn.evaluation.conditional import (
     COUNTER_MAX,
     COUNTER_MIN,
@@ -21,8 +26,9 @@ from argosy.txn.evaluation.conditional import (
     apply_conditional_put,
     proposed_commit_ts,
 )
-from argosy.txn.evaluation.put import prefetch_writers
-from argosy.txn.protocol.replies import StartTsTooOld
+from argosy.txn.evaluation.put import evaluate_put, prefetch_writers
+from argosy.txn.protocol.lease_names import is_window
+from argosy.txn.protocol.replies import Added, Committed, NeedsTransaction, StartTsTooOld
 from argosy.txn.protocol.validation import is_valid_txn_id, require
 from argosy.txn.requests.shapes import KeyWrite
 
@@ -118,6 +124,82 @@ class Add(ConditionalCommand, Message, frozen=True, tag=Tag.ADD):
         return apply_add(machine, self, commit_ts, request_ts, writers)
 
 
+class KeepingCommand(ConditionalCommand):
+    """The base class of writes whose version takes the window lease of the one before it (rule E11).
+
+    With `may_create`, a missing key is written as a permanent one. `is_converted` says that a version without a name
+    is permanent (rule E13). In all other cases the reply is NeedsTransaction.
+    """
+
+    __slots__ = ()
+    may_create: bool
+    is_converted: bool
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Admit the write, unless it is clear already that it would waste a log entry."""
+        if self._kept_lease(machine) is None and machine.mvcc.get_intent(self.key) is None:
+            return Answer(NeedsTransaction())
+        return ConditionalCommand.admit(self, machine, request, now)
+
+    def _kept_lease(self, machine: RangeStateMachine) -> int | None:
+        """Return the lease of the new version, 0 for none, or None if only a transaction can write it."""
+        version, lease_id = machine.mvcc.get_lease(encode_key(self.key), TIMESTAMP_MAX)
+        if lease_id:
+            return lease_id if is_window(lease_id) else None
+        return 0 if (self.is_converted if version else self.may_create) else None
+
+    def evaluate(self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers) -> ApplyResult:
+        """Write, and name the lease unless an earlier attempt has written the version."""
+        lease_id = self._kept_lease(machine)
+        result = self.write(machine, commit_ts, request_ts, writers, NeedsTransaction() if lease_id is None else None)
+        if lease_id and isinstance(result.reply, Committed | Added) and result.reply.commit_ts == commit_ts:
+            machine.mvcc.name_version(encode_key(self.key), commit_ts, lease_id, KEPT)
+        return result
+
+    def write(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers, refusal: Message | None
+    ) -> ApplyResult:
+        """Write a version without a name. `refusal` is as in `evaluate_put`."""
+        raise NotImplementedError
+
+
+class KeepingPut(KeepingCommand, ConditionalPut, Message, frozen=True, tag=Tag.KEEPING_PUT):
+    """A put that keeps the key's TTL. `version` is ignored unless the put `is_conditional`."""
+
+    value: bytes
+    is_conditional: bool
+    may_create: bool
+    is_converted: bool
+    permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+    def write(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers, refusal: Message | None
+    ) -> ApplyResult:
+        """Write the value."""
+        if self.is_conditional and refusal is None:
+            return apply_conditional_put(machine, self, commit_ts, request_ts, writers)
+        outcome = evaluate_put(machine, self.txn_id, self.created_ts, self.key, self.value, commit_ts, writers, refusal)
+        if isinstance(outcome, int):
+            return ApplyResult(Committed(outcome) if outcome else StartTsTooOld(request_ts))
+        return outcome
+
+
+class KeepingAdd(KeepingCommand, Add, Message, frozen=True, tag=Tag.KEEPING_ADD):
+    """An add that keeps the counter's TTL."""
+
+    may_create: bool
+    is_converted: bool
+    permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+    def write(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers, refusal: Message | None
+    ) -> ApplyResult:
+        """Write the sum."""
+        return apply_add(machine, self, commit_ts, request_ts, writers, refusal)
+
+
 class ConditionalBatch(Message, frozen=True, tag=Tag.CONDITIONAL_BATCH):
     """The log entry for several conditional puts and adds of one step, which are applied independently and in order.
 
@@ -166,8 +248,16 @@ class ConditionalBatch(Message, frozen=True, tag=Tag.CONDITIONAL_BATCH):
         ]
 
 
+class KeepingBatch(ConditionalBatch, Message, frozen=True, tag=Tag.KEEPING_BATCH):
+    """A `ConditionalBatch` in which some commands keep a TTL."""
+
+    commands: tuple[ConditionalPut | Add | KeepingPut | KeepingAdd, ...]
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+
 def batch_conditionals(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, ConditionalBatch]:
     """Combine admitted commands, and return the encoded log entry and its message."""
     commands: list[ConditionalPut | Add] = [request.message for _, request in admitted]  # type: ignore[misc]
-    batch = ConditionalBatch(tuple([proposed_commit_ts(proposal) for proposal, _ in admitted]), tuple(commands))
+    kind = ConditionalBatch if {ConditionalPut, Add}.issuperset(map(type, commands)) else KeepingBatch
+    batch = kind(tuple([proposed_commit_ts(proposal) for proposal, _ in admitted]), tuple(commands))
     return pack_entry_header(admitted[0][1].range_version) + encode(batch), batch

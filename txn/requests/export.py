@@ -5,8 +5,10 @@ from typing import ClassVar
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import Permission
+from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.export import ExportPage
@@ -18,13 +20,15 @@ from argosy.txn.requests.shapes import AtSpanStart
 class ExportResponse(Message, frozen=True, tag=Tag.EXPORT_RESPONSE):
     """One page of (range key, commit timestamp, value or None), by key and then newest first.
 
-    `size` is about their number of bytes. The next request takes the last two fields as `start` and `start_ts`.
+    `size` is about their number of bytes. The next request takes the resume fields as `start` and `start_ts`. `kept`
+    has the key, the timestamp and the lease of each version that has no attachment row of its own (rule E11).
     """
 
     versions: tuple[tuple[bytes, int, bytes | None], ...]
     size: int
     resume_key: bytes
     resume_ts: int
+    kept: tuple[tuple[bytes, int, int], ...] = ()
     holds_rows: ClassVar[bool] = True
 
 
@@ -33,7 +37,7 @@ class ExportVersions(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.EXPO
 
     A nonzero `start_ts` skips the newer versions of the key `start`, because one key's history may need several pages.
 
-    Replies: ExportResponse or BelowSafePoint.
+    Replies: ExportResponse, BelowSafePoint, or Refused if the page has a kept version.
     """
 
     start: bytes
@@ -70,4 +74,15 @@ class ExportVersions(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.EXPO
         leader_state.record_span_read(self.start, page.covered_end, self.read_ts)
         if page.intent is not None:
             return machine.wait_to_read(page.intent, self.read_ts)
-        return Answer(ExportResponse(tuple(page.versions), page.size, page.resume_key, page.resume_ts))
+        if page.kept and not isinstance(self, ExportWithLeases):
+            return Answer(Refused("this client is too old to back up the TTLs of some keys; upgrade this client"))
+        return Answer(
+            ExportResponse(tuple(page.versions), page.size, page.resume_key, page.resume_ts, tuple(page.kept))
+        )
+
+
+class ExportWithLeases(ExportVersions, Message, frozen=True, tag=Tag.EXPORT_WITH_LEASES):
+    """An export by a client that reads `ExportResponse.kept`."""
+
+    permission: ClassVar[Permission] = "inspect"
+    since: ClassVar[int] = LEASE_NAMES_VERSION

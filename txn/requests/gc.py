@@ -8,7 +8,7 @@ from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import SUMMARIES_VERSION
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION, SUMMARIES_VERSION
 from argosy.ranges.base.keys import decode_key, encode_key, encode_keys, is_valid_bound, key_weight
 from argosy.ranges.state.requests import RangeCommand, RangeQuery, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -224,4 +224,18 @@ class EndSurvey(GcCommand, Message, frozen=True, tag=Tag.END_SURVEY):
     ) -> ApplyResult:
         """Combine the summary with the changes since the survey began."""
         machine.mvcc.statistics.end_survey(self.survey_id, unpack_summary(self.summary))
+        return ApplyResult(Done())
+
+
+class ForgetEndings(GcCommand, Message, frozen=True, tag=Tag.FORGET_ENDINGS):
+    """A command that drops the endings whose keys a whole survey at `safe_point` has removed. The reply is Done."""
+
+    safe_point: UInt
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Keep only the later endings (rule E14)."""
+        machine.mvcc.set_endings([each for each in machine.mvcc.endings if each.ts > self.safe_point])
         return ApplyResult(Done())

@@ -10,8 +10,17 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION, Unsupported
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SIZES_VERSION
-from argosy.ranges.base.keys import ETCD_SPACE, INTENT_KIND, decode_key, decode_keys, encode_key, is_valid_key
+from argosy.ranges.base.keys import (
+    ATTACHMENT_PREFIX,
+    ETCD_SPACE,
+    INTENT_KIND,
+    decode_key,
+    decode_keys,
+    encode_key,
+    is_valid_key,
+)
 from argosy.ranges.state.large_txns import REMEMBERED_TXNS_MAX, Liveness, push_key
 from argosy.ranges.state.mvcc import RefreshResult
 from argosy.ranges.state.requests import RangeCommand, RangeQuery
@@ -36,7 +45,7 @@ from argosy.txn.protocol.validation import are_valid_spans, is_valid_txn_id, req
 from argosy.txn.requests.read import Refresh
 from argosy.txn.requests.resolve import ResolutionCommand
 from argosy.txn.requests.shapes import AtSpanStart
-from argosy.txn.requests.write import Prewrite, prewrite_fields, to_prewrite_response
+from argosy.txn.requests.write import NamesLeases, Prewrite, prewrite_fields, to_prewrite_response
 
 Span = tuple[bytes, bytes]
 PREWRITE_KEYS_MAX: Final = 4_096  # in one LargePrewrite
@@ -157,6 +166,9 @@ class LargePrewrite(Prewrite, Message, frozen=True, tag=Tag.LARGE_PREWRITE):
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Admit it like any prewrite, but with a log entry of its own."""
+        if self.writes[-1][0] > ATTACHMENT_PREFIX and self.lacks_names(machine):
+            reason = "the cluster was upgraded; repeat this large transaction with expiring keys from a current client"
+            return Answer(Unsupported(reason))
         return intents.admit_prewrite(machine, request, now, prewrite_fields(self), None)
 
     def apply(
@@ -165,6 +177,31 @@ class LargePrewrite(Prewrite, Message, frozen=True, tag=Tag.LARGE_PREWRITE):
         """Apply it like any prewrite, and mark its intents."""
         applied = intents.apply_prewrite(machine, prewrite_fields(self), key_commit_ts, True)
         return ApplyResult(to_prewrite_response(applied.reply), wait=applied.wait)
+
+
+class LargeNamingPrewrite(NamesLeases, LargePrewrite, Message, frozen=True, tag=Tag.LARGE_NAMING_PREWRITE):
+    """A prewrite of a large transaction whose intents name leases."""
+
+    lease_ids: tuple[int, ...]
+    permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        LargePrewrite.check(self)
+        self.check_names()
+
+    def lacks_names(self, machine: RangeStateMachine) -> bool:
+        """Return False, because it has them."""
+        return False
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Apply it like any large prewrite, and name the leases."""
+        result = LargePrewrite.apply(self, machine, commit_ts, request_ts, key_commit_ts)
+        self.name_intents(machine)
+        return result
 
 
 class HeartbeatTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.HEARTBEAT_TXN):

@@ -15,6 +15,7 @@ from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.version_rows import TOMBSTONE
 from argosy.txn.protocol.validation import are_valid_spans, require
 from argosy.txn.requests.shapes import ReadsSpan
 
@@ -64,7 +65,7 @@ class CountSkipped(ReadsSpan, RangeQuery, Message, frozen=True, tag=Tag.COUNT_SK
             work += 1 + len(row) // ROW_BYTES
             if suffix[0] == VERSION_KIND:
                 old_versions += prefix == counted
-                deleted_keys += prefix != counted and bool(row[0])
+                deleted_keys += prefix != counted and row[0] == TOMBSTONE
                 counted = prefix
         request.keys_scanned = work
         return Answer(SkippedCounts(old_versions, deleted_keys, end))

@@ -1,27 +1,36 @@
 """Point reads and scans that also return the version of each key (rule K1), and scans without whole values."""
 
+from bisect import bisect_left
 from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
+from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SIZES_VERSION
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import HEAD_BYTES_MAX, SKIMMED_BYTES_MAX, SKIMMED_BYTES_PER_KEY
-from argosy.txn.protocol.replies import ReadResponse, ScanResponse, VersionedResponse
-from argosy.txn.protocol.validation import require
+from argosy.txn.protocol.replies import KeyLeases, ReadResponse, ScanResponse, VersionedResponse
+from argosy.txn.protocol.validation import are_valid_keys, require
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.shapes import WrappingQuery
+
+# Releases up to 0.5.0 find a key's lease by comparing the version of a point read with that of an attachment row. They
+# would take a kept version for a permanent one (rule E11). Later clients repeat the read as a scan.
+_KEPT_REFUSAL = Refused(
+    "a newer client has kept the TTL of this key, which this client would lose; upgrade this client"
+)
 
 
 class VersionedRead(WrappingQuery, KeyedRequest, Message, frozen=True, tag=Tag.VERSIONED_READ):
     """A point read or scan whose reply includes versions. The wrapped query applies rules R1 to R4.
 
-    Replies: VersionedResponse or BelowSafePoint.
+    Replies: VersionedResponse, BelowSafePoint, or Refused for a point read of a kept version.
     """
 
     query: ReadRequest | ScanRequest
@@ -73,6 +82,36 @@ class ScanHeads(VersionedRead, Message, frozen=True, tag=Tag.SCAN_HEADS):
         return Answer(VersionedResponse(heads, outcome.reply.versions, sizes))
 
 
+class ReadLeases(WrappingQuery, Message, frozen=True, tag=Tag.READ_LEASES):
+    """A read on the leader of the versions and leases of ascending keys, as far as they are in the first one's range.
+
+    Replies: KeyLeases or BelowSafePoint.
+    """
+
+    query: ReadRequest
+    permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+    def check(self) -> None:
+        """Validate the wrapped query."""
+        self.query.check()
+        require(are_valid_keys(self.query.keys, ascending=True), "a read of leases needs its keys in ascending order")
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether the first key is in [start, end)."""
+        return start <= self.query.keys[0] < end
+
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
+        """Evaluate the wrapped query, and replace its values in the same step."""
+        keys = self.query.keys[: bisect_left(self.query.keys, machine.end)]
+        outcome = self.query.replace(keys=keys).read(machine, request, now)
+        if not isinstance(outcome, Answer) or type(outcome.reply) is not ReadResponse:
+            return outcome
+        read_ts = outcome.reply.read_ts
+        found = [machine.mvcc.visible_lease(encode_key(key), read_ts) for key in keys[: len(outcome.reply.values)]]
+        return Answer(KeyLeases(read_ts, tuple(found)))
+
+
 def _scan_with_versions(
     machine: RangeStateMachine, request: Request, scan: ScanRequest, bytes_max: int
 ) -> Answer | Wait:
@@ -92,4 +131,6 @@ def with_versions(machine: Any, query: Any, reply: Any) -> Any:
     else:
         return reply
     versions = [machine.mvcc.visible_version(encode_key(key), reply.read_ts or TIMESTAMP_MAX) for key in keys]
+    if type(query) is ReadRequest and any(map(machine.mvcc.is_kept, map(encode_key, keys), versions)):
+        return _KEPT_REFUSAL
     return VersionedResponse(reply, tuple(versions))

@@ -16,9 +16,15 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import PLANES_VERSION
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION, PLANES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
-from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key, encode_keys, is_valid_key
+from argosy.ranges.base.keys import (
+    ATTACHMENT_PREFIX,
+    INTENT_SUFFIX,
+    encode_key,
+    encode_keys,
+    is_valid_key,
+)
 from argosy.ranges.state.mvcc import BLOCKED, RefreshResult, decode_intent
 from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.split_finder import KeyedRequest
@@ -29,6 +35,7 @@ from argosy.txn.evaluation.intents import locked_result
 from argosy.txn.evaluation.pauses import wait_for_pauses
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_of, keys_to_admit, keys_to_check
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
+from argosy.txn.protocol.lease_names import LEASE_ROWS_END, leases_named_by
 from argosy.txn.protocol.reclaiming import only_deletes
 from argosy.txn.protocol.replies import (
     Committed,
@@ -143,8 +150,11 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         return txn_commit_ts
 
     def propose(self, machine: RangeStateMachine, request: Request, commit_ts: int) -> Proposal:
-        """Register the in-flight writes, and return the proposal."""
+        """Register the in-flight writes, and return the proposal. Its header may have each write's lease (E10)."""
         machine.active_leader_state.register_writes(keys_of(self.writes), commit_ts)
+        may_name = self.writes[0][0] < LEASE_ROWS_END and self.writes[-1][0] > ATTACHMENT_PREFIX
+        if may_name and machine.cluster_version >= LEASE_NAMES_VERSION and (leases := leases_named_by(self.writes)):
+            return machine.propose(request, commit_ts, [leases.get(key, 0) for key, _ in self.writes])
         return machine.propose(request, commit_ts)
 
     def _reads_within(self, start: bytes, end: bytes) -> bool:
@@ -196,6 +206,10 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         else:
             for (_, value), prefix, replaced in zip(self.writes, prefixes, replaced_bytes, strict=True):
                 mvcc.put_version(prefix, commit_ts, txn_id, value, replaced)
+        if key_commit_ts:
+            for (key, _), lease_id in zip(self.writes, key_commit_ts, strict=True):
+                if lease_id:
+                    mvcc.name_version(encode_key(key), commit_ts, lease_id)
         if machine.leader_state is not None and machine.leader_state.write_gate is not None:
             machine.leader_state.write_gate.on_written(self.writes, self.priority)
         return ApplyResult(Committed(commit_ts))
@@ -346,7 +360,13 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Check the GC bound, apply wait-die to existing intents, and choose each key's commit timestamp."""
+        if self.writes[-1][0] > ATTACHMENT_PREFIX and self.lacks_names(machine):
+            return Answer(StartTsTooOld(0))  # The coordinator has yet to learn the cluster version.
         return intents.admit_prewrite(machine, request, now, prewrite_fields(self), batch_intents)
+
+    def lacks_names(self, machine: RangeStateMachine) -> bool:
+        """Return whether only a `NamingPrewrite` may carry these writes (rule E10)."""
+        return machine.cluster_version >= LEASE_NAMES_VERSION and bool(leases_named_by(self.writes))
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
@@ -358,6 +378,50 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight writes, and return the keys that have waiters."""
         return intents.release_prewrites(leader_state, (prewrite_fields(self),), key_commit_ts)
+
+
+class NamesLeases:
+    """A mixin for a prewrite with the lease of each write, or 0 (rule E10). It must come first in the bases."""
+
+    __slots__ = ()
+    txn_id: bytes
+    writes: tuple[tuple[bytes, bytes | None, bool], ...]
+    lease_ids: tuple[int, ...]
+
+    def check_names(self) -> None:
+        """Validate the leases."""
+        require(len(self.lease_ids) == len(self.writes), "a prewrite needs one lease id for each write")
+        require(min(self.lease_ids) >= 0 and not max(self.lease_ids) >> 64, "a prewrite has an invalid lease id")
+
+    def name_intents(self, machine: RangeStateMachine) -> None:
+        """Add the leases to those intents that have been written."""
+        for (key, _, _), lease_id in zip(self.writes, self.lease_ids, strict=True):
+            if lease_id:
+                machine.mvcc.name_intent(encode_key(key), self.txn_id, lease_id)
+
+
+class NamingPrewrite(NamesLeases, Prewrite, Message, frozen=True, tag=Tag.NAMING_PREWRITE):
+    """A prewrite whose intents name leases."""
+
+    lease_ids: tuple[int, ...]
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        Prewrite.check(self)
+        self.check_names()
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Admit it like any prewrite, but with a log entry of its own."""
+        return intents.admit_prewrite(machine, request, now, prewrite_fields(self), None)
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Apply it like any prewrite, and name the leases."""
+        result = Prewrite.apply(self, machine, commit_ts, request_ts, key_commit_ts)
+        self.name_intents(machine)
+        return result
 
 
 prewrite_fields: Callable[[Prewrite], intents.PrewriteFields] = attrgetter(*Prewrite.__struct_fields__)

@@ -4,7 +4,11 @@ from bisect import bisect_left
 
 from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, key_weight, version_commit_ts, version_suffix
 from argosy.ranges.base.timestamp import LOGICAL_MAX
-from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE, MvccStorage
+from argosy.ranges.state.mvcc import MvccStorage
+from argosy.ranges.state.version_rows import (
+    VERSION_TXN_ID,
+    version_value,
+)
 from argosy.txn.watch.limits import WatchLimits, change_size
 from argosy.txn.watch.messages import ChangeRow, ChangesRequest, ChangesResponse
 from argosy.txn.watch.tracker import RangeTrackers, Tracker
@@ -116,7 +120,7 @@ def _key_history(
             break
         if size >= bytes_max:
             return rows, False
-        value = None if row[0] else row[VERSION_VALUE]
+        value = version_value(row)
         previous = _value_before(mvcc, prefix, commit_ts) if request.previous else None
         rows.append((commit_ts, key, value, previous, row[VERSION_TXN_ID]))
         size += change_size(key, value, previous)
@@ -126,5 +130,5 @@ def _key_history(
 def _value_before(mvcc: MvccStorage, prefix: bytes, commit_ts: int) -> bytes | None:
     """Return the value that a version replaced. It is not collected while the version is above the safe point."""
     for _, row in mvcc.view.rows(prefix, version_suffix(commit_ts - 1)):
-        return None if row[0] else row[VERSION_VALUE]
+        return version_value(row)
     return None

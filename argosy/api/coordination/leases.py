@@ -1,9 +1,10 @@
-"""Leases with a time to live in the sync and async APIs, and the `lease` and `ttl` arguments of `put`."""
+"""Leases with a time to live in the sync and async APIs, and the calls on the TTL of a key."""
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import suppress
+from functools import partial
 from types import TracebackType
-from typing import Any, NoReturn, Self
+from typing import Any, NoReturn, Self, TypeVar
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.runners import AsyncRunner, Runner
@@ -12,13 +13,15 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.leases.attachments import commit_expiring, put_expiring
+from argosy.txn.leases.attachments import Lifetime, commit_expiring, put_expiring
 from argosy.txn.leases.client import LeaseInfo as LeaseInfo
 from argosy.txn.leases.client import lease_client as lease_client
-from argosy.txn.leases.keeping import Lifetime, add_keeping, put_keeping
+from argosy.txn.leases.keeping import add_keeping, buffer_keeping, put_keeping, remaining_time, set_lifetime
 from argosy.txn.leases.records import check_lease_id, check_ttl
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.protocol.errors import BadInput, BadType, Unavailable
+
+T = TypeVar("T")
 
 # The end of a block ignores these failures of its revocation. Nothing renews the lease any more, so it expires.
 REVOKE_FAILURES = (Unavailable, NodeError)
@@ -195,3 +198,29 @@ def commit_put(
 def commit_add(database: KvDatabase, key: BytesOrStr, amount: int, ttl: Duration | None) -> Coro[int]:
     """Return the coroutine of an add that keeps the counter's TTL, or gives a new counter this one."""
     return add_keeping(database, as_bytes(key), amount, _lifetime(None, ttl))
+
+
+def keep_put(reader: KvDatabase | KvTransaction, key: bytes, value: bytes, ttl: Duration | None) -> Coro[object]:
+    """Return the coroutine of a mapping's put that keeps the item's TTL, or gives a new item this one."""
+    if isinstance(reader, KvDatabase):
+        return put_keeping(reader, key, value, _lifetime(None, ttl), None)
+    return buffer_keeping(reader, key, value, _lifetime(None, ttl))
+
+
+def read_ttl(reader: KvDatabase | KvTransaction, key: BytesOrStr) -> Coro[float | None]:
+    """Return the coroutine of `ttl`."""
+    return _in_transaction(reader, partial(remaining_time, key=as_bytes(key)))
+
+
+def set_ttl(reader: KvDatabase | KvTransaction, key: BytesOrStr, ttl: Duration) -> Coro[bool]:
+    """Return the coroutine of `expire`."""
+    return _in_transaction(reader, partial(set_lifetime, key=as_bytes(key), lifetime=Lifetime(ttl=check_ttl(ttl))))
+
+
+def remove_ttl(reader: KvDatabase | KvTransaction, key: BytesOrStr) -> Coro[bool]:
+    """Return the coroutine of `persist`."""
+    return _in_transaction(reader, partial(set_lifetime, key=as_bytes(key), lifetime=Lifetime()))
+
+
+def _in_transaction(reader: KvDatabase | KvTransaction, body: Callable[[KvTransaction], Coro[T]]) -> Coro[T]:
+    return reader.run(body) if isinstance(reader, KvDatabase) else body(reader)

@@ -124,9 +124,27 @@ class AsyncObjectMapping(Generic[K, V]):
     # -- Writes ------------------------------------------------------------------------------------------------------
 
     @checked_at_commit(calls_of_reader)
-    async def put(self, key: K, value: V, *, ttl: Duration | None = None) -> None:
-        """Set `key` to `value`. With `ttl`, the item is deleted after that many seconds, unless it is written again."""
-        await self._owner._write(self._format.encode_key(key), self._format.encode_value(key, value), ttl)
+    async def put(self, key: K, value: V, *, ttl: Duration | None = None, keep_ttl: bool = False) -> None:
+        """Set `key` to `value`. With `ttl`, the item is deleted after that many seconds, unless it is written again.
+
+        With `keep_ttl`, an existing item keeps its TTL, and only a new one gets `ttl`.
+        """
+        write = self._owner._put_keeping if keep_ttl else self._owner._write
+        await write(self._format.encode_key(key), self._format.encode_value(key, value), ttl=ttl)
+
+    async def ttl(self, key: K) -> float | None:
+        """Return the seconds until `key` expires, `math.inf` if it is permanent, or None if it does not exist."""
+        return await self._owner.ttl(self._format.encode_key(key))
+
+    @checked_at_commit(calls_of_reader)
+    async def expire(self, key: K, ttl: Duration) -> bool:
+        """Delete `key` after `ttl` seconds, in place of any earlier TTL or lease. Returns whether the key exists."""
+        return await self._owner.expire(self._format.encode_key(key), ttl)
+
+    @checked_at_commit(calls_of_reader)
+    async def persist(self, key: K) -> bool:
+        """Remove any TTL or lease from `key`. Returns whether the key exists."""
+        return await self._owner.persist(self._format.encode_key(key))
 
     @checked_at_commit(calls_of_reader)
     async def delete(self, key: K) -> None:

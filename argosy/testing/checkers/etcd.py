@@ -7,7 +7,10 @@ from itertools import zip_longest
 
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_MAX
-from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE
+from argosy.ranges.state.version_rows import (
+    VERSION_TXN_ID,
+    VERSION_VALUE,
+)
 from argosy.testing.checkers.history import Operation, Violation
 from argosy.txn.etcd.model import DELETE, PUT, Event, KeyValue, WatchResponse
 from argosy.txn.etcd.rows import revision_of, unpack

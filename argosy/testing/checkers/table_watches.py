@@ -6,7 +6,9 @@ from collections.abc import Iterable, Mapping
 from itertools import groupby
 
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.ranges.state.mvcc import VERSION_VALUE
+from argosy.ranges.state.version_rows import (
+    VERSION_VALUE,
+)
 from argosy.sql.storage.catalog import decode_table
 from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.watch.changes import NamedRow, RowFormat, TableBatch

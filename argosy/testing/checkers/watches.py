@@ -5,7 +5,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise, zip_longest
 
-from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE
+from argosy.ranges.state.version_rows import (
+    VERSION_TXN_ID,
+    VERSION_VALUE,
+)
 from argosy.testing.checkers.history import Violation
 from argosy.txn.watch.buffer import Batch
 from argosy.txn.watch.messages import ChangeRow

@@ -16,11 +16,13 @@ from argosy.ranges.base.keys import (
     SQL_SPACE,
     USER_SPACE,
     VERSION_KIND,
+    encode_key,
     version_commit_ts,
 )
 from argosy.ranges.placement.protocol.admin import ListRanges, ListRangesResponse
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.version_rows import TOMBSTONE
 from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.queue_bounds import leaked_containers
 from argosy.testing.sim.cluster import SimNode
@@ -31,6 +33,7 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.collector import SCANNED_BYTES_PER_DEAD_BYTE, SMALL_RANGE_BYTES, led_ranges
 from argosy.txn.gc.worker import GcWorker
+from argosy.txn.leases.records import CONVERSION_KEY
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
 RECOVERY_TIMEOUT_SECONDS = 30.0  # from the last fault to a write in every range
@@ -189,9 +192,9 @@ def check_garbage_collected(nodes: Iterable[SimNode], gc_ts: int) -> None:
 
 def _check_rows(node: SimNode, group_id: int, rows: list[tuple[bytes, bytes, bytes]], gc_ts: int) -> None:
     visible_prefix = b""
-    with_values = {prefix for prefix, suffix, row in rows if suffix[0] == VERSION_KIND and not row[0]}
+    with_values = {prefix for prefix, suffix, row in rows if suffix[0] == VERSION_KIND and row[0] != TOMBSTONE}
     for prefix, suffix, _ in rows:
-        if suffix == DEADLINE_SUFFIX and prefix in with_values:
+        if suffix == DEADLINE_SUFFIX and (prefix in with_values or prefix == encode_key(CONVERSION_KEY)):
             continue
         leftover = {INTENT_KIND: "an intent", RECORD_KIND: "a transaction or rollback record"}.get(suffix[0], "")
         if leftover or prefix == visible_prefix:

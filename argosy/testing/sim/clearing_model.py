@@ -4,7 +4,9 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
-from argosy.ranges.state.mvcc import VERSION_VALUE
+from argosy.ranges.state.version_rows import (
+    VERSION_VALUE,
+)
 from argosy.testing.checkers.history import Violation
 from argosy.txn.protocol.drop_markers import DROP_MARKERS, prefix_span
 

@@ -27,7 +27,12 @@ from argosy.ranges.base.config import READ_BYTES_MAX
 from argosy.ranges.base.keys import INTENT_SUFFIX, SQL_SPACE, VERSION_SUFFIX, decode_key, version_commit_ts
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.messages import RaiseGcBounds
-from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE, decode_intent
+from argosy.ranges.state.mvcc import decode_intent
+from argosy.ranges.state.version_rows import (
+    VERSION_TXN_ID,
+    VERSION_VALUE,
+    without_lease,
+)
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.clearing_model import Removal, check_removals
 from argosy.testing.sim.get_model import GetPositions
@@ -54,7 +59,7 @@ from argosy.txn.protocol.replies import (
 )
 from argosy.txn.requests.check import MUST_EXIST
 from argosy.txn.requests.compute import ComputeRequest
-from argosy.txn.requests.conditional import Add, ConditionalCommand, ConditionalPut
+from argosy.txn.requests.conditional import Add, ConditionalCommand, ConditionalPut, KeepingPut
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.gc import RaiseMinStartTs, RaiseSafePoint
@@ -274,11 +279,14 @@ class MvccModel:
         return any(start <= key < end for key in self._intents)
 
     def versions(self) -> Versions:
-        """Return all versions that have been applied, including those that were garbage collected since."""
+        """Return all versions that have been applied, including those that were garbage collected since.
+
+        The rows lack the names of their leases.
+        """
         versions: Versions = {}
         for prefix, suffix, value in self._rows:
             if suffix[:1] == VERSION_SUFFIX and value is not None:
-                versions.setdefault(decode_key(prefix), {})[version_commit_ts(suffix)] = value
+                versions.setdefault(decode_key(prefix), {})[version_commit_ts(suffix)] = without_lease(value)
         return versions
 
     def check(self) -> None:
@@ -438,9 +446,10 @@ class _VersionHistory:
     def check_conditional(self, message: Any, response: Any) -> None:
         """Check that a committed conditional put replaced the expected version, or that an add produced its total."""
         key, commit_ts = message.key, response.commit_ts
-        if type(message) is ConditionalPut and self.version_before(key, commit_ts) != message.version:
+        is_conditional = message.is_conditional if type(message) is KeepingPut else type(message) is ConditionalPut
+        if is_conditional and self.version_before(key, commit_ts) != message.version:
             raise Violation(f"a put of {key!r} at {commit_ts} did not replace the expected version {message.version}")
-        if type(message) is Add:
+        if isinstance(message, Add):
             before, after = (int(self._value_before(key, ts) or 0) for ts in (commit_ts, commit_ts + 1))
             if not before + message.amount == after == response.total:
                 raise Violation(

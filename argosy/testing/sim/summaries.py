@@ -6,6 +6,7 @@ from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import DEADLINE_SUFFIX, INTENT_KIND, VERSION_KIND, version_commit_ts
 from argosy.ranges.state.mvcc import intent_start_ts, record_start_ts
 from argosy.ranges.state.statistics import NEVER, RangeStatistics, RangeSummary
+from argosy.ranges.state.version_rows import TOMBSTONE
 from argosy.testing.checkers.history import Violation
 
 
@@ -27,8 +28,8 @@ def exact_summary(rows: Iterable[tuple[bytes, bytes, bytes]]) -> RangeSummary:
             garbage.append((record_start_ts(row), row_bytes))
         else:
             commit_ts = version_commit_ts(suffix)
-            if row[0] or prefix in last_versions:
-                garbage.append((commit_ts if row[0] else last_versions[prefix], row_bytes))
+            if row[0] == TOMBSTONE or prefix in last_versions:
+                garbage.append((commit_ts if row[0] == TOMBSTONE else last_versions[prefix], row_bytes))
             last_versions[prefix] = commit_ts
             newest_write = max(newest_write, commit_ts)
     return RangeSummary(

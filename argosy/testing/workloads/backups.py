@@ -16,7 +16,9 @@ from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.routing.router import Router
-from argosy.ranges.state.mvcc import VERSION_VALUE
+from argosy.ranges.state.version_rows import (
+    VERSION_VALUE,
+)
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.mvcc_model import MvccModel, Versions
 from argosy.testing.workloads.base import Workload

@@ -9,8 +9,11 @@ from argosy.bench.workloads.tpcc.transactions import STATEMENTS, Line, new_order
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.leases.attachments import Lifetime, commit_expiring
+from argosy.txn.leases.keeping import add_keeping
 
 ROWS = 10
+TTL_SECONDS = 86_400.0
 KEY_WARM_UP_ROWS = 40  # Generated keys are reserved in growing blocks. After these rows, a reservation is rare.
 TPCC_SIZE = Size(warehouses=1, scale=0.004)  # A district has at least ROWS customers.
 ORDER_LINES = tuple(Line(item, supplier=1, quantity=5) for item in range(1, ROWS + 1))
@@ -44,6 +47,8 @@ class Operations:
             "new-order": self._new_order,
             "orm-select": self._select_user,
             "orm-insert": self._insert_user,
+            "put-ttl": lambda number: commit_expiring(database, b"cache/%d" % number, b"100", ttl=TTL_SECONDS),
+            "add-ttl": lambda _: add_keeping(database, b"calls", 1, Lifetime(ttl=TTL_SECONDS)),
         }
 
     def load(self) -> Coro[None]:

@@ -83,3 +83,17 @@ def test_lease_that_awaits_its_cleanup_is_not_live():
     key = record_range_key(7)
     records = [(key, 5, live), (key, 40, live), (key, 30, None), (key, 20, expired)]
     assert [leases.live_ttls(records, 10, ts) for ts in (10, 20, 30, 40)] == [{7: 2.0}, {}, {}, {7: 2.0}]
+
+
+@pytest.mark.parametrize("passphrase", [None, "a long passphrase"])
+def test_a_kept_ttl_is_restored_from_any_backup_of_a_chain(tmp_path, passphrase):
+    for key, hours in ("full", 2), ("incremental", 5):
+        with argosy.open(tmp_path / "source") as db:
+            db.add(key, ttl=hours * HOUR)
+            db.add(key, ttl=1)
+        with argosy.open(tmp_path / "source") as db:  # The rows are on the disk now.
+            db.backup(tmp_path / "backups", passphrase=passphrase)
+    argosy.restore(tmp_path / "backups", tmp_path / "restored", passphrase=passphrase)
+    with argosy.open(tmp_path / "restored") as db:
+        assert dict(db.scan()) == {b"full": b"2", b"incremental": b"2"}
+        assert ttls_in_hours(db) == {b"full": 2, b"incremental": 5}

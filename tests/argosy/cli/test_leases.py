@@ -35,3 +35,14 @@ def test_a_lease_is_listed_shown_and_revoked(db):
 def test_wrong_usage_creates_no_directory(tmp_path, arguments):
     run(*arguments.split(), "--data", str(tmp_path / "data"), status=2)
     assert not (tmp_path / "data").exists()
+
+
+def test_the_ttl_of_a_key_is_shown_set_and_removed(db):
+    db["a"] = "1"
+    assert run("ttl", "a").stdout == "permanent\n"
+    assert 500 < float(run("ttl", "a", "600").stdout) <= 630
+    assert 500 < json.loads(run("ttl", "a", "--json").stdout)["remaining_seconds"] <= 630
+    assert json.loads(run("ttl", "a", "--remove", "--json").stdout) == {"key": "a", "remaining_seconds": None}
+    assert "key not found" in run("ttl", "b", "600", status=1).stderr
+    assert "not both" in run("ttl", "a", "600", "--remove", status=2).stderr
+    assert list(db.scan()) == [(b"a", b"1")]

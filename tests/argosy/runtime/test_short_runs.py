@@ -14,12 +14,24 @@ import pytest
 
 import argosy
 import argosy.dbapi
-from argosy.node.base.coroutine import Wait
+from argosy.node.base.coroutine import Sleep, Wait
+from argosy.node.drivers import event_loop
+from argosy.node.protocol.messages import Refused
+from argosy.node.protocol.state_machine import ApplyResult
 from argosy.node.storage.state import local_writers
 from argosy.node.storage.state.writer_client import WriterClient
+from argosy.ranges.base.keys import ETCD_SPACE, USER_SPACE, decode_key
+from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.runtime import housekeeping, local_node
+from argosy.txn.client.context import MemoryLimits
 from argosy.txn.gc import collector
+from argosy.txn.leases import reaper
+from argosy.txn.leases.client import lease_client
+from argosy.txn.leases.naming import ending
+from argosy.txn.leases.records import CONVERSION_KEY
+from tests.work import lines_of
 
 HOUR = 3_700
 ROWS, VALUE_BYTES = 50, 10_000
@@ -145,6 +157,165 @@ def test_an_open_serves_no_expired_key(next_run, options):
         assert list(db.scan()) == [(b"long", b"")]
     with next_run(2 * HOUR, **options) as db:
         assert list(db.scan()) == []
+
+
+def machines(db):
+    return list(collector.led_ranges(db.runner.loop._store))
+
+
+def fill_cache(db, count):
+    with db.transaction() as tx:
+        for number in range(count):
+            tx.put(f"cache/{number:04}", "7", ttl=600)
+    return tx.timestamp
+
+
+@pytest.fixture(params=["ending", "cleanup"])
+def deletion(request, monkeypatch):
+    """Choose how an open deletes expired keys. No caller may see a difference."""
+    monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0 if request.param == "ending" else 10_000)
+    return request.param
+
+
+@pytest.mark.parametrize("commit", ["small", "killed", "large"])
+def test_no_reader_sees_a_key_that_the_open_has_deleted(next_run, deletion, commit, tmp_path_factory):
+    backups, restored = tmp_path_factory.mktemp("backups"), tmp_path_factory.mktemp("restored")
+    with next_run(killed=commit != "small") as db:
+        db.runner.run(db.router.call_pd(AdminSplit(USER_SPACE + b"cache/0200"), 10.0))
+        db.batch((f"cache/{number:04}+", "live") for number in range(400))
+        db.mapping("sessions").put("ada", 1, ttl=600)
+        db.lock("nightly", lease=db.lease(600)).acquire()
+        db.queue("jobs").put("job")
+        db.queue("jobs").take(visibility=600)
+        db.backup(backups)
+        db._core.limits = MemoryLimits(keys=100 if commit == "large" else 10_000)
+        written_at = fill_cache(db, 400)
+    for options in {"read_only": True}, {}, {"read_only": True}:
+        with next_run(700, **options) as db:
+            assert all(bool(each.mvcc.endings) == (deletion == "ending") for each in machines(db))
+            assert (db.get("cache/0000"), db.get_versioned("cache/0399"), db.ttl("cache/0001")) == (
+                None,
+                (None, 0),
+                None,
+            )
+            assert db.count() == len(list(db.scan())) == len(list(db.scan(reverse=True))) == 400
+            assert not db.mapping("sessions")
+            assert not db.leases()
+    with next_run(0, killed=True) as db:
+        with db.snapshot(at=written_at) as past:
+            assert (past.count(prefix="cache/"), past.get("cache/0000")) == (800, b"7")
+        with pytest.raises(argosy.VersionMismatch):
+            db.put("cache/0000", "new", if_version=written_at, keep_ttl=True)
+        db.put("cache/0000", "new", if_version=0)
+        assert (db.add("cache/0001"), db.add("cache/0002", ttl=600)) == (1, 1)
+        assert db.lock("nightly").try_acquire()
+        assert db.queue("jobs").take(timeout=0).deliveries == 2
+        db.runner.run(db.router.call_pd(AdminSplit(USER_SPACE + b"cache/0300"), 10.0))
+    with next_run(0) as db:
+        assert (len(machines(db)), db.count(), db["cache/0000"]) == (3, 403, b"new")
+        db.backup(backups)
+    argosy.restore(backups, restored)
+    with argosy.open(restored) as db:
+        assert db.count() == 403
+
+
+def test_a_watch_reports_each_deletion_of_an_open_once(next_run, deletion):
+    with next_run() as db:
+        fill_cache(db, 5)
+        written_at = db.put("cache/0004", "7", keep_ttl=True)
+    with next_run(700) as db, db.watch(prefix="cache/") as later:
+        db.put("cache/0000", "new")
+        with db.watch(prefix="cache/", after=written_at, previous=True) as earlier:
+            deleted, rewritten = next(earlier), next(earlier)
+        assert [(each.value, each.previous) for each in deleted.changes] == [(None, b"7")] * 5
+        assert [(each.value, each.previous) for each in rewritten.changes] == [(b"new", None)]
+        assert [each.value for each in next(later).changes] == [b"new"]
+
+
+def test_later_runs_remove_the_rows_and_then_the_ending(next_run, deletion, monkeypatch):
+    monkeypatch.setattr(collector, "REMOVED_ROWS_MAX", 1)
+    with next_run() as db:
+        db.put("cache/0000", "an older, permanent value")
+        fill_cache(db, 20)
+        db.put("cache/0001", "live")
+    for _ in range(4):
+        with next_run() as db:
+            assert list(db.scan()) == [(b"cache/0001", b"live")]
+    with next_run(0, read_only=True) as db:
+        (machine,) = machines(db)
+        stored = [decode_key(prefix) for prefix, _, _ in machine.mvcc.view.scan(USER_SPACE, ETCD_SPACE)]
+        assert (stored, machine.mvcc.endings) == ([USER_SPACE + b"cache/0001", CONVERSION_KEY], ())
+
+
+def test_an_ending_spares_a_later_lease_with_the_same_id(next_run, deletion):
+    for key in b"a", b"b", b"a":
+        with next_run(700) as db:
+            db.put(key, "", lease=db.runner.run(lease_client(db._core).grant(600, False, 7)).id)
+            assert list(db.scan()) == [(key, b"")]
+
+
+def test_the_cleanup_takes_over_from_an_ending_that_has_stopped_halfway(next_run, monkeypatch):
+    def apply(command, machine, *header):
+        return original(command, machine, *header) if machine.end > CONVERSION_KEY else ApplyResult(Refused("full"))
+
+    original = ending.AddEnding.apply
+    monkeypatch.setattr(ending.AddEnding, "apply", apply)
+    monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)
+    monkeypatch.setattr(housekeeping, "led_ranges", lambda store: reversed(list(collector.led_ranges(store))))
+    with next_run() as db:
+        db.runner.run(db.router.call_pd(AdminSplit(USER_SPACE + b"cache/0005"), 10.0))
+        fill_cache(db, 10)
+    with next_run(700) as db:
+        assert [len(each.mvcc.endings) for each in machines(db)] == [0, 1]
+        refusal = db.runner.run(db.router.call_pd(AdminMerge(USER_SPACE + b"cache/0005"), 10.0))
+        assert (type(refusal), len(machines(db))) == (Refused, 2)
+        assert db.count() == 0
+
+
+def test_ctrl_c_ends_an_open_that_waits_for_a_cleanup(next_run, monkeypatch):
+    def interrupt_and_wait(*_):
+        signal.raise_signal(signal.SIGINT)
+        yield Sleep(5.0)
+        finished.append(True)
+
+    finished = []
+    with next_run() as db:
+        fill_cache(db, 1)
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with monkeypatch.context() as patch:
+            patch.setattr(event_loop, "UNINTERRUPTED_SECONDS", 0.0)
+            patch.setattr(reaper, "clean_up", interrupt_and_wait)
+            with pytest.raises(KeyboardInterrupt), next_run():
+                pass
+    finally:
+        signal.signal(signal.SIGINT, handler)
+    assert not finished
+    with next_run() as db:
+        assert db.count() == 0
+
+
+def test_the_work_of_an_open_does_not_grow_with_the_expired_keys(next_run):
+    def open_and_get():
+        with next_run(700, read_only=True) as db:
+            assert db.get("cache/0000") is None
+
+    work = []
+    for count in 1_100, 5_000:
+        with next_run(0) as db:
+            fill_cache(db, count)
+        work.append(lines_of(open_and_get))
+    assert work[1] < work[0] + 10 * (5_000 - 1_100)
+
+
+def test_deleting_expired_keys_costs_no_more_than_writing_them():
+    with argosy.open(":memory:") as db:
+        fill_cache(db, 1)
+        db.revoke_lease(db.leases()[0].id)
+        writing = lines_of(lambda: fill_cache(db, 1_000))
+        deleting = lines_of(lambda: db.revoke_lease(db.leases()[0].id))
+        assert db.count() == 0
+    assert deleting <= writing
 
 
 @pytest.mark.parametrize("inline_bytes", [1 << 30, 700_000])

@@ -8,8 +8,12 @@ import pytest
 
 from argosy.bench.results.environment import IS_COMPILED
 from argosy.bench.scenarios.cost.load import LoadCost
-from argosy.bench.scenarios.cost.meter import Cost
+from argosy.bench.scenarios.cost.meter import Cost, CostMeter
 from argosy.bench.scenarios.cost.run import run
+from argosy.node.base.coroutine import Gather
+from argosy.txn.leases.attachments import Lifetime
+from argosy.txn.leases.client import lease_client
+from argosy.txn.leases.keeping import add_keeping
 
 pytestmark = pytest.mark.quick
 
@@ -23,6 +27,8 @@ BUDGETS = {
     "new-order": Cost(client_calls=7_815, node_calls=2_500, requests=36, log_entries=1, syncs=1),
     "orm-select": Cost(client_calls=264, node_calls=94, requests=2, log_entries=0, syncs=0),
     "orm-insert": Cost(client_calls=815, node_calls=523, requests=6, log_entries=2, syncs=2),
+    "put-ttl": Cost(client_calls=175, node_calls=224, requests=2, log_entries=1, syncs=1),
+    "add-ttl": Cost(client_calls=49, node_calls=176, requests=1, log_entries=1, syncs=1),
 }
 LOAD_BUDGETS = {
     "put-1-range": LoadCost(client_calls=24, node_calls=64),
@@ -44,3 +50,20 @@ def test_operations_stay_within_their_budgets():
         if not (budget := getattr(budgets[operation], name)) / 3 <= count <= budget
     ]
     assert not misses, "\n".join(misses)
+
+
+@pytest.mark.parametrize("leases", [200, pytest.param(100_000, marks=pytest.mark.long)])
+def test_an_add_with_a_ttl_costs_the_same_beside_other_leases(leases):
+    meter = CostMeter()
+
+    def cheapest_add():
+        return min(meter.measure(add_keeping(meter.database, b"calls", 1, Lifetime(ttl=86_400.0))) for _ in range(9))
+
+    def grant_hundred():
+        yield from Gather(tuple(lease_client(meter.database).grant(86_400, keep_alive=False) for _ in range(100)))
+
+    alone = cheapest_add()
+    for _ in range(leases // 100):
+        meter.run(grant_hundred())
+    # A few calls depend on whether the counter's rows have been flushed.
+    assert cheapest_add() == alone._replace(node_calls=pytest.approx(alone.node_calls, abs=5))

@@ -15,7 +15,9 @@ import pytest
 from argosy.bench.harness.cluster import START_SECONDS_MAX, is_healthy, wait_for
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
-from argosy.ranges.state.mvcc import VERSION_VALUE
+from argosy.ranges.state.version_rows import (
+    VERSION_VALUE,
+)
 from argosy.testing.checkers.etcd import EventHistory, EventLog, RevisionOp, check_real_time_order
 from argosy.testing.checkers.history import Outcome
 from argosy.testing.checkers.linearizability import LinearizabilityChecker, RegisterOp

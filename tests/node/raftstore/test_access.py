@@ -74,6 +74,8 @@ CLIENT_REQUESTS = {
     *("VerifyRows", "CompareReplicas"),
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
+    *("KeepingPut", "KeepingAdd", "ReadLeases", "InspectWindows", "DeleteAttached", "ReadConversion"),
+    *("LargeNamingPrewrite", "ExportWithLeases"),
     *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),
     *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
@@ -88,6 +90,7 @@ CLIENT_REQUESTS = {
 }
 NODE_REQUESTS = {
     *("CheckpointLeases", "ResumeLeases", "StoreDeadlines", "TakeOverLocks"),
+    *("NamingPrewrite", "NameAttached", "FindUnnamed", "AdvanceConversion", "AddEnding", "ForgetEndings"),
     *("PollQuestion", "AnswerQuestion"),
     *("PushTxn", "AwaitLargeTxn", "FindIntents", "EndLargeTxn"),
     *(

@@ -127,18 +127,25 @@ def test_leases_belong_to_their_user(cluster, app):
 
 
 def test_an_add_with_a_ttl_is_retried_if_another_overtakes_it(cluster, app, monkeypatch):
-    find_lease = keeping._find_lease
+    named_lease = keeping._named_lease
 
-    def find_after_another_add(*arguments):
-        monkeypatch.setattr(keeping, "_find_lease", find_lease)
-        yield from keeping.add_keeping(app._core, b"app/calls", 1, keeping.Lifetime())
-        return (yield from find_lease(*arguments))
+    def read_before_another_add(*arguments):
+        monkeypatch.setattr(keeping, "_named_lease", named_lease)
+        found = yield from named_lease(*arguments)
+        yield from keeping.add_keeping(app._core, b"app/calls", 1, keeping.Lifetime(ttl=5))
+        return found
 
-    assert app.add("app/calls", ttl=5) == 1
-    monkeypatch.setattr(keeping, "_find_lease", find_after_another_add)
-    assert database_of(cluster, "app_writer").add("app/calls", ttl=600) == 3
+    monkeypatch.setattr(keeping, "_named_lease", read_before_another_add)
+    assert database_of(cluster, "app_writer").add("app/calls", ttl=600) == 2
     cluster.run_for(7)
     assert app.get("app/calls") is None
+
+
+def test_a_user_reads_and_keeps_a_ttl_that_another_has_set(cluster, app):
+    cluster.database.add("app/calls", ttl=100)
+    assert (app.add("app/calls", ttl=5), app.ttl("app/calls")) == (2, pytest.approx(100, abs=5))
+    with pytest.raises(PermissionDenied):
+        database_of(cluster, "other_writer").ttl("app/calls")
 
 
 def test_lease_from_before_enabling_ends_alone(cluster, app):

@@ -63,6 +63,8 @@ FOR_ANY_USER = {
     "ListLockWaits",
     "ListMembers",
     "GetHoldTerms",
+    "InspectWindows",
+    "ReadConversion",
 }
 
 
@@ -88,6 +90,7 @@ def reads_of(key):
         make("ReadBlocks", ((key, end),), 1, 0, 0, 0),
         *(read, scan, count, make("FollowerCount", count, False)),
         *[make("VersionedRead", each) for each in (read, scan)],
+        make("ReadLeases", read),
         make("ScanHeads", scan, 0),
         *[make(name, each, False) for name in ("FollowerQuery", "FollowerVersionedRead") for each in (read, scan)],
         make("Refresh", ID, 1, 1, 2, (key,), ()),
@@ -126,6 +129,10 @@ def writes_of(key):
         make("Put", ID, 1, key, None),
         make("ConditionalPut", ID, 1, key, b"v", 0),
         make("Add", ID, 1, key, 1),
+        make("KeepingPut", ID, 1, key, b"v", 0, False, True, True),
+        make("KeepingAdd", ID, 1, key, 1, True, True),
+        *([make("DeleteAttached", ((key, 1, 1),))] if key < ETCD_SPACE else []),
+        *[make("LargeNamingPrewrite", ID, 1, 1, 2, ((key, b"v", False),), key, (), False, (1,))] * (key < ETCD_SPACE),
         make("RollbackKey", key, ID, 1, True),
         make("BeginLargeTxn", key, ID, 1, ((key, key + b"\x00"),)),
         *[make("LargePrewrite", ID, 1, 1, 2, ((key, b"v", False),), key, (), False)] * (key < ETCD_SPACE),

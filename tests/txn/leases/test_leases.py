@@ -7,7 +7,6 @@ import argosy.testing
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Gather
 from argosy.node.base.errors import Malformed
-from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.merge import AdminMerge
@@ -21,6 +20,7 @@ from argosy.txn.leases.renewal import renewal_period
 from argosy.txn.leases.requests import ExpireLeases, GrantLease, KeepLeasesAlive, LeaseIdInUse
 from argosy.txn.protocol.replies import StartTsTooOld
 from tests.simulator import deadline_scenarios
+from tests.txn.leases.support import administer, internal_rows, range_replicas
 
 
 @pytest.fixture
@@ -42,24 +42,6 @@ def run(db):
 @pytest.fixture
 def client(db):
     return lease_client(db._core)
-
-
-def internal_rows(db):
-    return db.runner.run(db._core.with_keyspace(COORDINATION_SPACE).scan())
-
-
-def range_replicas(cluster):
-    nodes = [node for node in cluster._ready_cluster.cluster.nodes if node.up]
-    return [each for node in nodes for group_id, each in node.store.replicas.by_group.items() if group_id]
-
-
-def administer(cluster, message):
-    for _ in range(40):
-        reply = cluster.database.runner.run(cluster.database.router.call_pd(message, 10.0))
-        if reply == Done():
-            return
-        cluster.run_for(0.5)
-    pytest.fail(str(reply))
 
 
 def test_keys_last_for_the_ttl_and_then_leave_no_row(cluster, db):
@@ -245,6 +227,13 @@ def test_keys_with_a_ttl_share_leases_and_expire_on_time(cluster, db):
     assert list(db.scan()) == [(b"k0", b"kept")]
 
 
+def test_keys_with_one_deadline_share_no_lease_unless_their_ttls_are_similar(cluster, db):
+    db.put("session", "", ttl=20)
+    cluster.run_for(db.ttl("session") - 3.2)
+    db.put("code", "", ttl=3)
+    assert [each.ttl for each in db.leases()] == [pytest.approx(20, abs=1), pytest.approx(3, abs=0.25)]
+
+
 def test_a_put_with_a_ttl_replaces_a_revoked_lease(db):
     db.put("a", "1", ttl=1000)
     (lease,) = db.leases()
@@ -277,8 +266,7 @@ def test_only_the_first_add_sets_the_ttl(cluster, db, run):
         db.add("calls", ttl=10)
 
 
-def test_a_put_keeps_the_lease_of_the_last_write(cluster, db, run, client, monkeypatch):
-    monkeypatch.setattr(keeping, "FIRST_PAGE_LEASES", 1)
+def test_a_put_keeps_the_lease_of_the_last_write(cluster, db, run, client):
     leases = [db.lease(600).id for _ in range(5)] + [run(client.grant(600, lease_id=1 << 60)).id]
     for lease_id in reversed(leases):
         version = db.put("a", "1", lease=lease_id)

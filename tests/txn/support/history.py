@@ -10,7 +10,9 @@ from typing import Any
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.ranges.base.keys import USER_SPACE, VERSION_KIND, decode_key, version_commit_ts
 from argosy.ranges.routing.router import Router
-from argosy.ranges.state.mvcc import VERSION_TXN_ID
+from argosy.ranges.state.version_rows import (
+    VERSION_TXN_ID,
+)
 from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable

@@ -19,9 +19,12 @@ from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import USER_SPACE, VERSION_KIND, decode_key, version_commit_ts
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.base.timestamp import LOGICAL_BITS, LOGICAL_MAX, TIMESTAMP_STEP
-from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE
 from argosy.ranges.state.split import Split, SplitResponse
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
+from argosy.ranges.state.version_rows import (
+    VERSION_TXN_ID,
+    VERSION_VALUE,
+)
 from argosy.txn.protocol import replies
 from argosy.txn.requests.gc import CollectGarbage, RaiseMinStartTs, RaiseSafePoint
 from argosy.txn.requests.put import Put

@@ -26,6 +26,7 @@ from argosy.txn.protocol.replies import (
     Committed,
     ConditionFailed,
     Locked,
+    NeedsTransaction,
     OnePhaseRejected,
     ReadResponse,
     StartTsTooOld,
@@ -37,7 +38,7 @@ from argosy.txn.requests.read import ReadRequest
 
 # A write is sent under a second id if the first had an unknown outcome and turned out not to be applied (rule U3).
 CONDITIONAL_TRIES = 2
-_FINAL_REPLIES = (Committed, Added, ConditionFailed)
+_FINAL_REPLIES = (Committed, Added, ConditionFailed, NeedsTransaction)
 
 
 class AutocommitWriter:
@@ -99,7 +100,7 @@ class AutocommitWriter:
         return (yield from self.send_with_retry(message, result, timeout))
 
     def send_with_retry(self, message: Any, result: SendResult, timeout: float) -> Coro[Any]:
-        """Send an autocommit write until it has a final reply: Committed, Added, ConditionFailed or OnePhaseRejected.
+        """Send an autocommit write until it has a final reply, which is OnePhaseRejected or one of `_FINAL_REPLIES`.
 
         `result` counts the attempts that the caller has made. Raises Aborted, OutcomeUnknown or Unavailable.
         """
@@ -129,7 +130,7 @@ class AutocommitWriter:
             match result.reply:
                 case Committed() | Added():
                     return result.reply
-                case ConditionFailed() | OnePhaseRejected() | StartTsTooOld():
+                case ConditionFailed() | OnePhaseRejected() | NeedsTransaction() | StartTsTooOld():
                     # An unanswered attempt may have been applied, or could still be (rules F3 and K3).
                     if result.ambiguous:
                         return (yield from self._roll_back(message, timeout)) or result.reply
@@ -158,7 +159,7 @@ class AutocommitWriter:
 
     def _rebuild_reply(self, message: Any, commit_ts: int, timeout: float) -> Coro[Any]:
         """Return the lost reply to a write that committed, or None if an add's total cannot be read."""
-        if type(message) is not Add:
+        if not isinstance(message, Add):
             return Committed(commit_ts)
         try:
             reply = (yield from self._router.call(message.key, ReadRequest((message.key,), commit_ts), timeout)).reply
@@ -167,7 +168,7 @@ class AutocommitWriter:
         return Added(commit_ts, int(reply.values[0] or 0)) if type(reply) is ReadResponse else None
 
     def _observe(self, reply: Any) -> None:
-        if type(reply) is not OnePhaseRejected:
+        if type(reply) not in (OnePhaseRejected, NeedsTransaction):
             self._router.observe_timestamp(reply.read_ts if type(reply) is ConditionFailed else reply.commit_ts)
 
 

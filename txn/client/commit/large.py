@@ -12,11 +12,12 @@ from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.config import SIZES_VERSION
-from argosy.ranges.base.keys import ETCD_SPACE, MAX_KEY, MIN_KEY
+from argosy.ranges.base.keys import ATTACHMENT_PREFIX, ETCD_SPACE, MAX_KEY, MIN_KEY
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import SendResult
-from argosy.txn.client.cluster_version import fetch_cluster_version
+from argosy.txn.client.cluster_version import fetch_cluster_version, has_cluster_version
 from argosy.txn.client.commit.committer import (
     CommitSet,
     TxnCommitter,
@@ -50,6 +51,7 @@ from argosy.txn.protocol.errors import (
     OutcomeUnknown,
     RequestRejected,
 )
+from argosy.txn.protocol.lease_names import LEASE_ROWS_END, leases_named_by
 from argosy.txn.protocol.replies import (
     IntentMissing,
     Locked,
@@ -157,14 +159,25 @@ class LargeCommit:
     def _prewrite_all(self) -> Coro[int]:
         """Write all intents, and return the highest of their timestamps."""
         lowest_ts = min_commit_ts = yield from fresh_timestamp(self._router, self._timeout)
+        lease_by_key = yield from self._named_leases()
         for items in self._batches():
             txn = self._state(items, frozenset(), ())
             txn.min_commit_ts = min_commit_ts
+            txn.lease_by_key = lease_by_key
             yield from self._coordinator.prewrite(txn)
             if (failure := txn.failure or self._failure) is not None:
                 raise _error_of(failure)
             lowest_ts = max(lowest_ts, *txn.key_commit_ts.values())
         return lowest_ts
+
+    def _named_leases(self) -> Coro[dict[bytes, int]]:
+        """Return the leases that the intents name, by key (rule E10)."""
+        lease_by_key: dict[bytes, int] = {}
+        for page in self._writes.pages(ATTACHMENT_PREFIX, LEASE_ROWS_END):
+            lease_by_key.update(leases_named_by(page.changes.items()))
+        if lease_by_key and (yield from has_cluster_version(self._database, LEASE_NAMES_VERSION, 0.0)):
+            return lease_by_key
+        return {}
 
     def _batches(self) -> Iterator[PrewriteItems]:
         """Yield the writes in key order, each with whether the transaction has read its key."""

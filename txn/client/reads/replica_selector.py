@@ -24,7 +24,7 @@ from argosy.txn.requests.follower_read import (
     FollowerVersionedRead,
 )
 from argosy.txn.requests.spans import ScanSpans
-from argosy.txn.requests.versioned import VersionedRead
+from argosy.txn.requests.versioned import ReadLeases, VersionedRead
 
 AVOID_SECONDS = 2.0  # how long a range's reads go to its leader after a follower failed to answer
 
@@ -49,7 +49,7 @@ class ReplicaSelector:
         """Send a query like `Router.call`, but try the nearest replica first."""
         router = self._router
         descriptor = router.range_cache.find(key)
-        node = 0 if descriptor is None else self._choose(descriptor)
+        node = 0 if descriptor is None or type(message) is ReadLeases else self._choose(descriptor)
         if descriptor is not None and node:
             started_at, request = router.now(), self._wrap(message)
             reply = yield Send(

@@ -1,5 +1,7 @@
 """Watches on mappings and items with a TTL, on a simulated cluster."""
 
+from math import inf
+
 import pytest
 
 import argosy
@@ -76,3 +78,50 @@ def test_async_watch_sees_items_expire_through_a_crash():
         assert seen[2][1] > 2.9 and seen[3][1] > 5.8
 
     argosy.testing.run(main, seed=4, library="asyncio")
+
+
+def about(seconds):
+    return pytest.approx(seconds, rel=0.1)
+
+
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_the_ttl_of_an_item_is_read_kept_set_and_removed(in_transaction):
+    def change(owner):
+        items = owner.mapping("m")
+        assert (items.ttl("new"), items.expire("new", 5), items.persist("new")) == (None, False, False)
+        for key in "kept", "new", "permanent":
+            items.put(key, 2, keep_ttl=True, ttl=300)
+            items.put(key, 3, keep_ttl=True)
+        assert items.expire("set", 200) and items.persist("removed")
+        assert {key: (items[key], items.ttl(key)) for key in items} == expected
+
+    expected = {
+        "kept": (3, about(100)),
+        "new": (3, about(300)),
+        "permanent": (3, inf),
+        "set": (1, about(200)),
+        "removed": (1, inf),
+    }
+    with argosy.testing.cluster(nodes=1) as cluster:
+        db = cluster.database
+        stored = db.mapping("m")
+        for key, ttl in ("kept", 100), ("permanent", None), ("set", None), ("removed", 100):
+            stored.put(key, 1, ttl=ttl)
+        db.run(change) if in_transaction else change(db)
+        assert {key: (stored[key], stored.ttl(key)) for key in stored} == expected
+        with pytest.raises(argosy.BadInput, match="ttl must be a number"):
+            stored.expire("set", None)
+        cluster.run_for(220)
+        assert list(stored) == ["new", "permanent", "removed"]
+
+
+async def test_async_calls_on_the_ttl_of_an_item():
+    async with argosy.open(":memory:") as db:
+        items = db.mapping("m")
+        await items.put("a", 1, ttl=10_000, keep_ttl=True)
+        async with db.transaction() as tx:
+            await tx.mapping("m").put("a", 2, keep_ttl=True)
+        assert await items.ttl("a") == about(10_000)
+        assert await items.expire("a", 20_000) and await items.ttl("a") == about(20_000)
+        assert await items.persist("a") and await items.ttl("a") == inf
+        assert await items.get("a") == 2

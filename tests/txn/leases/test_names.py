@@ -1,0 +1,222 @@
+"""Tests of versions that name their leases, on a simulated cluster: keeping, deletion in batches and conversion."""
+
+from math import inf
+
+import pytest
+
+import argosy
+import argosy.testing
+from argosy.node.base.codec import decode, encode
+from argosy.node.base.coroutine import Gather
+from argosy.node.base.errors import Malformed
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, LEASE_NAMES_VERSION, VersionRange
+from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, MAX_KEY, USER_SPACE, VERSION_KIND
+from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.ranges.state.version_rows import PLAIN
+from argosy.runtime import wiring
+from argosy.testing.runner import simulation
+from argosy.testing.sim import cluster as sim_cluster
+from argosy.txn.client.context import MemoryLimits
+from argosy.txn.leases import keeping
+from argosy.txn.leases.checkpoints import stored_checkpoint
+from argosy.txn.leases.cleanup import read_leases
+from argosy.txn.leases.naming import conversion
+from argosy.txn.leases.naming.batches import DeleteAttached, NameAttached
+from argosy.txn.leases.naming.ending import AddEnding
+from argosy.txn.leases.records import RECORDS_END, attachment_key
+from argosy.txn.leases.requests import InspectWindows
+from argosy.txn.protocol.lease_names import as_window
+from argosy.txn.protocol.replies import StartTsTooOld, VersionedResponse
+from argosy.txn.requests.conditional import KeepingPut
+from argosy.txn.requests.export import ExportVersions
+from argosy.txn.requests.large import LargeNamingPrewrite
+from argosy.txn.requests.read import ReadRequest
+from argosy.txn.requests.versioned import ReadLeases, VersionedRead
+from argosy.txn.requests.write import Prewrite
+from tests.txn.leases.support import administer, internal_rows, range_replicas
+
+
+@pytest.fixture
+def cluster(calm_network):
+    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+        yield opened
+
+
+@pytest.fixture
+def db(cluster):
+    return cluster.database
+
+
+def named_lease(db, key):
+    return db.runner.run(read_leases(db._core.begin(), [USER_SPACE + key]))[0][1]
+
+
+def call(db, key, message):
+    return db.runner.run(db.router.call(key, message, 5.0)).reply
+
+
+def requests_and_entries(cluster, act):
+    (leader,) = [each for each in range_replicas(cluster) if each.machine.leader_state]
+    requests, entries = leader.machine.request_count, leader.raft.log.last_index
+    act()
+    return leader.machine.request_count - requests, leader.raft.log.last_index - entries
+
+
+@pytest.mark.parametrize("commit", ["one phase", "two phases", "large"])
+@pytest.mark.parametrize("count", [3, 40])
+def test_every_kind_of_commit_names_the_leases(cluster, db, commit, count):
+    if commit == "two phases":
+        administer(cluster, AdminSplit(COORDINATION_SPACE))
+    if commit == "large":
+        db._core.limits = MemoryLimits(keys=2)
+    choices = [db.lease(600).id, None, db.lease(600).id]
+    leases = {b"%02d" % number: choices[number % 3] for number in range(count)}
+    db.run(lambda tx: [tx.put(key, key, lease=lease) for key, lease in leases.items()])
+    for _ in "while intents remain", "after their resolution":
+        assert {key: named_lease(db, key) or None for key in leases} == leases
+        assert list(db.scan()) == [(key, key) for key in leases]
+        cluster.run_for(5)
+
+
+@pytest.mark.parametrize("ttl", [600, None])
+def test_keeping_takes_one_request_and_one_entry(cluster, db, ttl):
+    db.add("first", ttl=600)
+    cluster.run_for(1)
+    db.ttl("first")  # The client learns that no key awaits its conversion.
+    version = db.put("a", "1", ttl=ttl)
+    lease_id = named_lease(db, b"a")
+    assert requests_and_entries(cluster, lambda: db.put("a", "2", keep_ttl=True, if_version=version)) == (1, 1)
+    assert requests_and_entries(cluster, lambda: db.put("a", "3", keep_ttl=True, ttl=5)) == (1, 1)
+    assert requests_and_entries(cluster, lambda: db.add("a", ttl=5)) == (1, 1)
+    assert (db["a"], named_lease(db, b"a")) == (b"4", lease_id)
+
+
+def test_constant_adds_do_not_hold_up_the_expiry(cluster, db):
+    def count_until_reset():
+        while (yield from keeping.add_keeping(db._core, b"calls", 1, keeping.Lifetime(ttl=1))) > 1000:
+            assert cluster.now < deadline
+
+    db.put("calls", "1000", ttl=1)
+    deadline = cluster.now + 1.6
+    db.runner.run(iter(Gather(tuple(count_until_reset() for _ in range(3)))))
+    assert db["calls"] == b"3"
+
+
+def test_a_window_is_deleted_in_batches_across_ranges(cluster, db):
+    administer(cluster, AdminSplit(USER_SPACE + b"3"))
+    db.run(lambda tx: [tx.put(str(number), "0", ttl=5) for number in range(600)])
+    db.add("1", keep_ttl=True)
+    db.put("2", "permanent")
+    db.expire("4", 600)
+    with db.watch(prefix="") as watch:
+        cluster.run_for(7)
+        assert list(db.scan()) == [(b"2", b"permanent"), (b"4", b"0")]
+        db.put("end", "")
+        deleted = []
+        for batch in watch:
+            if batch.changes[0].key == b"end":
+                break
+            deleted += [int(change.key) for change in batch.changes]
+    assert sorted(deleted) == [0, 1, 3, *range(5, 600)]
+    assert len(internal_rows(db)) == 2
+
+
+def test_the_requests_of_earlier_releases_cannot_lose_a_kept_ttl(db):
+    key = USER_SPACE + b"a"
+    db.add("a", ttl=600)
+    assert type(call(db, key, VersionedRead(ReadRequest((key,), 0)))) is VersionedResponse
+    version = db.put("a", "2", keep_ttl=True)
+    for message in VersionedRead(ReadRequest((key,), 0)), ExportVersions(key, MAX_KEY, 0, version, 0):
+        assert "upgrade this client" in call(db, key, message).reason
+    assert db.run(lambda tx: tx.get_versioned("a")) == db.get_versioned("a") == (b"2", version)
+
+
+def test_a_range_admits_no_attachment_row_without_a_name(db):
+    key = COORDINATION_SPACE + attachment_key(7, b"\x10a")
+    ts = db.runner.run(db.router.get_timestamps())
+    prewrite = Prewrite(bytes(16), ts, ts, ts, ((key, b"\x10a", False),), key, (key,), False)
+    assert type(call(db, key, prewrite)) is StartTsTooOld
+
+
+@pytest.mark.parametrize("is_split", [False, True])
+def test_an_acknowledged_item_leaves_nothing(cluster, db, is_split):
+    if is_split:
+        administer(cluster, AdminSplit(COORDINATION_SPACE + RECORDS_END))
+    queue = db.queue("jobs")
+    for value in "ab":
+        queue.put(value)
+    first, second = queue.take(visibility=600), queue.take(visibility=600)
+    lease_ids = [each.id for each in db.leases()]
+    first.ack()
+    with pytest.raises(ZeroDivisionError):
+        db.run(lambda tx: (second.ack(tx), 1 / 0))
+    assert [each.id for each in db.leases()] == lease_ids[1:]
+    db.run(second.ack)
+    second.extend()
+    assert db.leases() == internal_rows(db) == []
+    with pytest.raises(argosy.LeaseExpired):
+        db.put("a", "", lease=lease_ids[0])
+    cluster.run_for(2)
+    assert not any(stored_checkpoint(each.machine, lease) for each in range_replicas(cluster) for lease in lease_ids)
+
+
+def test_an_acknowledgement_leaves_a_lease_that_has_another_key(cluster, db):
+    db.queue("jobs").put("a")
+    item = db.queue("jobs").take(visibility=5)
+    db.put("other", "", lease=db.leases()[0])
+    item.ack()
+    cluster.run_for(7)
+    assert list(db.scan()) == internal_rows(db) == []
+
+
+def stored_kinds(cluster):
+    machine = range_replicas(cluster)[0].machine
+    return {row[0] for _, suffix, row in machine.mvcc.view.scan(*machine.span()) if suffix[0] == VERSION_KIND}
+
+
+def test_an_upgraded_cluster_converts_its_keys(calm_network, monkeypatch):
+    for module in simulation, sim_cluster, wiring:
+        monkeypatch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, LEASE_NAMES_VERSION - 1))
+    monkeypatch.setattr(conversion, "BATCH_KEYS", 2)
+    with argosy.testing.cluster(nodes=3, seed=1) as cluster:
+        db = cluster.database
+        administer(cluster, AdminSplit(USER_SPACE + b"c"))
+        for key in "abcde":
+            db.put(key, "1", ttl=100)
+        db.put("d", "1")
+        db.expire("e", 1000)
+        assert (db.add("a", ttl=5), db.ttl("a"), db.ttl("d")) == (2, pytest.approx(100, abs=6), inf)
+        assert stored_kinds(cluster) == {PLAIN}
+        versions = list(map(db.get_versioned, "abcde"))
+        for node in cluster.nodes:
+            cluster.crash(node)
+            cluster._get_node(node).supported_versions = CLUSTER_VERSIONS
+            cluster.restart(node)
+            cluster.run_for(5)
+        cluster.run_for(15)
+        monkeypatch.delattr(keeping, "search_lease")
+        assert list(map(db.get_versioned, "abcde")) == versions
+        assert [db.add(key, ttl=5000) for key in "acd"] == [3, 2, 2]
+        assert 50 < db.ttl("b") < 100
+        cluster.run_for(100)
+        assert [key for key, _ in db.scan()] == [b"d", b"e"]
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        DeleteAttached(()),
+        DeleteAttached(((b"\x10b", 1, 1), (b"\x10a", 1, 1))),
+        DeleteAttached(((ETCD_SPACE + b"a", 1, 1),)),
+        NameAttached(((b"\x10a", 1, -1),)),
+        AddEnding(1, False, (-1,)),
+        InspectWindows((5,), False),
+        InspectWindows((as_window(5),), True),
+        KeepingPut(bytes(16), 0, b"\x10a", None, 0, False, False, False),
+        ReadLeases(ReadRequest((b"\x10b", b"\x10a"), 0)),
+        LargeNamingPrewrite(bytes(16), 1, 1, 2, ((b"\x10a", b"", False),), b"\x10a", (), False, ()),
+    ],
+)
+def test_invalid_requests_are_rejected(message):
+    with pytest.raises(Malformed):
+        decode(encode(message))

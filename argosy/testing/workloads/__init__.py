@@ -12,6 +12,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     cycle       cycle.py            dependent reads reorder a ring of pointers; every snapshot shows one ring
     drops       drops.py            `backups` while tables are dropped; rows are cleared, but not too early
     etcd        etcd.py             all etcd requests, leases and watches; revisions are unique and follow real time
+    expiry      expiry.py           writes that set, keep and remove TTLs race with expiry; checked by a replay
     followers   follower_reads.py   `lists` with follower reads and historical snapshots; strictly serializable
     holds       holds.py            long transactions; active ones hold back collection, and idle ones do not
     lists       list_append.py      reads, scans and appends over several lists; strictly serializable
@@ -52,6 +53,7 @@ from argosy.testing.workloads.contention import ContentionWorkload
 from argosy.testing.workloads.counters import CounterWorkload, TurnWorkload
 from argosy.testing.workloads.cycle import CycleWorkload
 from argosy.testing.workloads.drops import DropWorkload
+from argosy.testing.workloads.expiry import ExpiryWorkload
 from argosy.testing.workloads.follower_reads import FollowerReadWorkload, LongKeyWorkload
 from argosy.testing.workloads.holds import HoldWorkload
 from argosy.testing.workloads.list_append import ListAppendWorkload
@@ -205,4 +207,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-shards": _create_sql_shards_workload,
     "sql-undo": _create_sql_undo_workload,
     "sql-scans": _create_sql_scans_workload,
+    "expiry": ExpiryWorkload,
 }

@@ -4,6 +4,7 @@ Each class sets up its state, checks it in `step`, and may make a last check in 
 """
 
 import time
+from inspect import signature
 
 import argosy
 from argosy.bench.harness.cluster import wait_for
@@ -82,6 +83,27 @@ class ExpiringKeys(Probe):
         assert not self._has_expired(WHOLE_RUN_SECONDS)
 
 
+class RateLimits(Probe):
+    """Counters whose adds must keep their TTLs: one that lasts for the whole run, and one that starts again often."""
+
+    def __init__(self, db: argosy.Database, name: str) -> None:
+        self._db = db
+        self._long_key = f"limit/{name}/long"
+        self._short_key = f"limit/{name}/short"
+        self._total = db.add(self._long_key, ttl=WHOLE_RUN_SECONDS)
+
+    def step(self, _attempt: Attempt) -> None:
+        self._db.add(self._short_key, ttl=SHORT_SECONDS)
+        total = self._db.add(self._long_key, ttl=SHORT_SECONDS)
+        assert total > self._total, "an add has shortened a TTL"
+        self._total = total
+
+    def finish(self) -> None:
+        wait_for("a counter to expire", lambda: self._db.get(self._short_key) is None, pause=0.5)
+        if hasattr(self._db, "ttl"):
+            assert self._db.ttl(self._long_key) < 2 * WHOLE_RUN_SECONDS, "an add has removed a TTL"
+
+
 class TakenItems(Probe):
     """A queue with one item that stays taken throughout the run, and one that each step takes and abandons."""
 
@@ -139,3 +161,5 @@ PROBES = {
     "taken items": TakenItems,
     "watch": WatchedCounter,
 }
+if "ttl" in signature(argosy.Database.add).parameters:
+    PROBES["rate limits"] = RateLimits

@@ -146,6 +146,12 @@ class SubqueryRun(Operation):
     __slots__ = ()
 
 
+class UnguardedSubqueryRun(SubqueryRun):
+    """The use of a lazy subquery that no condition guards. A scan may evaluate it at its start, like a STABLE call."""
+
+    __slots__ = ()
+
+
 class WritingSubqueryRun(SubqueryRun):
     """The use of a lazy subquery that may write. Its copies share one run."""
 

@@ -1,9 +1,8 @@
 """The rule that turns EXISTS, IN and their negations into semi-joins and anti-joins, and LATERAL into a join.
 
 It applies to a conjunct of a filter, where NULL and false have the same effect. The subquery must not be volatile, and
-may use the outer row only in conditions that can move up into the join. A join evaluates the subquery's expressions
-for rows that those conditions exclude, so a correlated subquery also stays if one of them can reject a value. As in
-PostgreSQL, a possible overflow does not keep EXISTS from becoming a join.
+may use the outer row only in conditions that can move up into the join. A join evaluates the subquery's other
+conditions for rows that those exclude, so a correlated subquery also stays if one of them needs a guard.
 """
 
 from collections.abc import Collection, Mapping
@@ -12,11 +11,13 @@ from itertools import islice
 from typing import NamedTuple
 
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, conjoin, split_conjuncts
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
 from argosy.sql.optimizer.conditions import equality, split_join_keys
-from argosy.sql.optimizer.filter_pushdown import fold, push_filters
-from argosy.sql.optimizer.outer_joins import is_unique
-from argosy.sql.optimizer.visitor import map_children
+from argosy.sql.optimizer.filter_pushdown import Conjuncts, fold, push_filters
+from argosy.sql.optimizer.late_outputs import LateOutputs, lift_outputs, take_late_outputs, with_late_outputs
+from argosy.sql.optimizer.outer_joins import is_unique, non_null_fields
+from argosy.sql.optimizer.projection_merge import trivial_outputs
+from argosy.sql.optimizer.visitor import is_bound_by, map_children
 from argosy.sql.planner import effects, plan
 
 JOINED_MAX = 16  # of the subqueries of one filter. Each join makes the plan deeper.
@@ -30,23 +31,29 @@ class _Test(NamedTuple):
     is_negated: bool
 
 
-def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node], flattens: bool = True) -> plan.Node:
+def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node], above: Conjuncts = ()) -> plan.Node:
     """Rewrite a plan. `uncorrelated` has the subqueries of IN that run before the statement, by position.
 
-    Those stay where they are in any part of the plan that runs repeatedly. `flattens` is false below a condition that
-    can reject a value, because that condition would move into a flattened LATERAL and see the rows without a partner.
+    Those stay where they are in any part of the plan that runs repeatedly. `above` has the conditions of the
+    enclosing nodes, which can move into a flattened LATERAL and then see the rows without a partner.
     """
     if isinstance(node, plan.Filter | plan.Join):
-        flattens = flattens and not effects.may_fail_for_some_rows(node.condition)
+        above += split_conjuncts(node.condition)
     if isinstance(node, plan.Correlated):
-        source = join_subqueries(node.source, uncorrelated, flattens)
+        source = join_subqueries(node.source, uncorrelated, above)
         node = replace(node, source=source, query=join_subqueries(node.query, {}))
-        return (isinstance(node, plan.Lateral) and flattens and _flatten(node)) or node
+        return (isinstance(node, plan.Lateral) and _flatten(node, above)) or node
     if isinstance(node, plan.Project):
-        return _project_from(node, join_subqueries(node.source, uncorrelated, flattens))
+        if above and plan.contains(node, plan.Lateral):
+            renamed = trivial_outputs(node)
+            above = tuple(nodes.substitute(each, renamed.get) for each in above)
+        return _project_from(node, join_subqueries(node.source, uncorrelated, above))
+    follows_join = isinstance(node, plan.Join) and isinstance(node.left, plan.Lateral | plan.Join) and not node.full
     node = map_children(
-        node, lambda each: join_subqueries(each, {} if isinstance(node, plan.Recursive) else uncorrelated, flattens)
+        node, lambda each: join_subqueries(each, {} if isinstance(node, plan.Recursive) else uncorrelated, above)
     )
+    if follows_join and isinstance(node, plan.Join) and isinstance(node.left, plan.Project):
+        return lift_outputs(node, node.left, above)
     if not isinstance(node, plan.Filter) or _is_sorted(node):
         return node
     source = node.source
@@ -107,7 +114,7 @@ def _join(source: plan.Node, test: _Test, uncorrelated: Mapping[int, plan.Node])
     if kind is None or plan.uses_parameters(right, outer):
         return None
     moved = pulled[1:] if kind == "inner" else pulled  # With one right row, the first sees the same rows as before.
-    if own and effects.may_fail_for_some_rows((right, *moved), ignores_overflow=not test.operands):
+    if own and effects.needs_guard((right, *moved)):
         return None
     if not nodes.referenced_fields(*conjuncts).keys() <= {*source.fields, *right.fields}:
         return None
@@ -126,23 +133,32 @@ def _join_kind(test: _Test, right: plan.Node, conjuncts: list[Expression]) -> pl
     return "inner" if is_joined and not test.is_negated and is_unique(push_filters(right), set()) else None
 
 
-def _flatten(node: plan.Lateral) -> plan.Node | None:
+def _flatten(node: plan.Lateral, above: Conjuncts) -> plan.Node | None:
     """Return a join with a key in place of a lateral query that only filters and projects, or else None."""
     query = node.query
     if effects.has_effect(node) or plan.work_tables_read(query) or plan.contains(query, plan.SystemScan):
         return None
     outer = dict(zip(node.positions, node.arguments, strict=True))
-    if isinstance(query, plan.Project) and not node.outer and effects.may_fail_for_some_rows(query):
-        joined = _flatten(replace(node, query=query.source))  # Above the join, the outputs see only the matches.
-        outputs = (_with_outer_values(each, outer) for each in query.expressions)
-        return joined and plan.Project(joined, (*node.source.fields, *outputs), node.fields)
     right, pulled = _pull_up(query, outer)
-    if plan.uses_parameters(right, outer) or effects.may_fail_for_some_rows((right, *pulled)):
-        return None
-    conjuncts = [_with_outer_values(each, outer) for each in pulled]
+    conjuncts = tuple(_with_outer_values(each, outer) for each in pulled)
     if _is_sorted(node.source) or _is_sorted(query) or not split_join_keys(conjuncts, right)[0]:
         return None
-    return plan.Join(node.source, right, "left" if node.outer else "inner", conjoin(*conjuncts))
+    late = LateOutputs()
+    right = take_late_outputs(right, _tested_early(right, (*conjuncts, *above), node.outer), late)
+    moved = tuple(nodes.substitute(each, late.get) for each in pulled)
+    if plan.uses_parameters(right, outer) or effects.needs_guard((right, *moved, *above)):
+        return None
+    condition = conjoin(*(_with_outer_values(each, outer) for each in moved))
+    join = plan.Join(node.source, right, "left" if node.outer else "inner", condition)
+    late = {field: _with_outer_values(value, outer) for field, value in late.items()}
+    return with_late_outputs(join, late, node.fields) if late else join
+
+
+def _tested_early(right: plan.Node, conjuncts: Conjuncts, is_padded: bool) -> set[Field]:
+    """Return the fields of a join's right side that are part of its keys, or by which that side can be filtered."""
+    pairs, others = split_join_keys(conjuncts, right)
+    filters = [each for each in others if is_bound_by(each, right) and (not is_padded or non_null_fields(each))]
+    return set(nodes.referenced_fields(*(key for _, key in pairs), *filters))
 
 
 def _with_outer_values(conjunct: Expression, outer: Mapping[int, Expression]) -> Expression:

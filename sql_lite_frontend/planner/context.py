@@ -79,6 +79,7 @@ class PlanContext:
     routines: "RoutineBinder | None" = None
     init_plans: list[plan.InitPlan] = field(default_factory=list)
     work_tables: list[plan.WorkTable] = field(default_factory=list)
+    recursions: dict[int, "Iteration"] = field(default_factory=dict)  # by the position of their work table
     shared_queries: dict[ast.WithQuery, tuple[plan.InitPlan, tuple[str, ...]]] = field(default_factory=dict)
     outer_scopes: list["OuterScope"] = field(default_factory=list)
     extra_params: int = 0
@@ -90,19 +91,23 @@ class PlanContext:
     calls_stable_reader: bool = False
     hidden_table: str = ""
     is_in_branch: bool = False
+    is_in_choice: bool = False  # whether a condition decides about that branch, and not only a lack of rows
     has_subquery_in_branch: bool = False
     _subquery_count: int = 0
     _trial_count: int = 0
 
     @contextmanager
-    def branch(self) -> Iterator[None]:
+    def branch(self, is_choice: bool = True) -> Iterator[None]:
         """Mark the expressions that are bound inside the context as ones that an execution may skip."""
         was_in_branch = self.is_in_branch
+        was_in_choice = self.is_in_choice
         self.is_in_branch = True
+        self.is_in_choice |= is_choice
         try:
             yield
         finally:
             self.is_in_branch = was_in_branch
+            self.is_in_choice = was_in_choice
 
     @contextmanager
     def trial(self, location: int) -> Iterator[None]:
@@ -125,6 +130,13 @@ class PlanContext:
             scope.inherited.intersection_update(inherited)
             for column in scope.correlated.keys() - correlated:
                 del scope.correlated[column]
+
+    def iteration_read_by(self, query: plan.Node) -> "Iteration | None":
+        """Return the innermost enclosing recursion whose rows a query reads, directly or through a shared query."""
+        for position, iteration in reversed(self.recursions.items()):
+            if plan.work_tables_read(query) & {position, *(each.position for each in iteration.shared.values())}:
+                return iteration
+        return None
 
     def may_write(self, query: plan.Node) -> bool:
         """Return whether a query that was just planned may change or lock something."""
@@ -237,6 +249,14 @@ class OuterScope:
         return isinstance(expression, Parameter) and (
             expression.position in self.inherited or expression in self.correlated.values()
         )
+
+
+class Iteration(OuterScope):
+    """The recursive part of a query whose outer scope is `enclosing`. Each iteration computes its `shared` queries."""
+
+    def __init__(self, context: PlanContext, enclosing: OuterScope | None) -> None:
+        super().__init__(context, Scope())
+        self.enclosing = enclosing
 
 
 class FurtherScope(OuterScope):

@@ -34,7 +34,7 @@ _TOTAL = frozenset((
 ))  # fmt: skip
 # These reject only their later arguments: a divisor, a pattern or a position.
 _TOTAL_IN_FIRST = frozenset(("%", "like", "ilike", "~", "~*", "!~", "!~*", "substr", "text_substr", "split_part"))
-_OVERFLOWING = frozenset(("+", "-", "*"))
+_WIDE_DOMAIN = frozenset(("+", "-", "*", "->"))
 _WRITERS = plan.Write | plan.Lock | plan.LazyWorkTable | WritingSubqueryRun
 
 
@@ -70,15 +70,18 @@ def may_fail(part: object) -> bool:
     return any(map(_fails, plan.operations_in(part)))
 
 
-def may_fail_for_some_rows(part: object, ignores_overflow: bool = False) -> bool:
+def may_fail_for_some_rows(part: object) -> bool:
     """Return whether that depends on the row, so that the part must not see the rows which a condition excludes."""
-    for each in filter(_fails, plan.operations_in(part)):
-        if ignores_overflow and each.name in _OVERFLOWING and each.type is not Type.JSONB:
-            continue
-        doubtful = each.arguments[1:] if each.name in _TOTAL_IN_FIRST else each.arguments
-        if each.function is not None and nodes.referenced_fields(*doubtful):
-            return True
-    return False
+    return any(map(_fails_for_some_rows, plan.operations_in(part)))
+
+
+def needs_guard(part: object) -> bool:
+    """Return whether a part may fail for ordinary values, as a cast or a division by a column does.
+
+    A join evaluates the conditions of a subquery for rows without a partner, as in PostgreSQL. Queries often rely on
+    their correlation to keep such values out, so these operations prevent the join.
+    """
+    return any(_fails_for_some_rows(each) and _has_narrow_domain(each) for each in plan.operations_in(part))
 
 
 def runs_code(part: object) -> bool:
@@ -103,6 +106,18 @@ def _is_volatile(item: object) -> bool:
 
 def _writes(item: object) -> bool:
     return isinstance(item, _WRITERS) or (isinstance(item, Operation) and item.volatile and item.name not in _READ_ONLY)
+
+
+def _fails_for_some_rows(operation: Operation) -> bool:
+    doubtful = operation.arguments[1:] if operation.name in _TOTAL_IN_FIRST else operation.arguments
+    return operation.function is not None and _fails(operation) and bool(nodes.referenced_fields(*doubtful))
+
+
+def _has_narrow_domain(operation: Operation) -> bool:
+    if operation.name == "/":
+        return bool(nodes.referenced_fields(operation.arguments[1]))
+    is_predicate_or_text = operation.type in (Type.BOOLEAN, Type.TEXT) and not operation.name.startswith("to_")
+    return not is_predicate_or_text and operation.name not in _WIDE_DOMAIN
 
 
 def _fails(operation: Operation) -> bool:

@@ -27,6 +27,7 @@ from argosy.sql.expression.nodes import (
     Operation,
     Parameter,
     SubqueryRun,
+    UnguardedSubqueryRun,
     WritingSubqueryRun,
     conjoin,
     referenced_fields,
@@ -89,7 +90,8 @@ class ClauseBinder:
         field = Field("", conjunct.type, True)
         query = plan.Values((field,), ((conjunct,),))
         with nullcontext() if outer is None else self._context.branch():  # The enclosing subquery may never run.
-            return _subquery_result(self._register_subquery("scalar", query, OuterScope(self._context, Scope()), field))
+            scope = OuterScope(self._context, Scope())
+            return _subquery_result(self._register_subquery("scalar", query, scope, field, is_conjunct=True))
 
     def _around_choice(self, node: ast.Call) -> AbstractContextManager[None]:
         if node.name == "and" and id(node) in self._conjuncts:
@@ -182,7 +184,7 @@ class ClauseBinder:
 
     def _plan_subquery(self, node: ast.Subquery, width: int) -> tuple[plan.Node, OuterScope]:
         outer_scope = OuterScope(self._context, self._scope, self.bind)
-        with nullcontext() if self._is_in_condition else self._context.branch():  # No row may need this subquery.
+        with nullcontext() if self._is_in_condition else self._context.branch(is_choice=False):  # No row may need it.
             root = self._context.plan_query(self._context, node.query, outer_scope).root
         if node.kind == "exists" and self._context.may_write(root):
             root = _without_select_list(node.query, root)
@@ -243,11 +245,13 @@ class ClauseBinder:
         kind = "array of arrays" if column.type.element else "array"
         return _subquery_result(self._register_subquery(kind, root, outer_scope, value))
 
-    def _register_subquery(self, kind: str, root: plan.Node, outer_scope: OuterScope, value: Field) -> Expression:
+    def _register_subquery(
+        self, kind: str, root: plan.Node, outer_scope: OuterScope, value: Field, is_conjunct: bool = False
+    ) -> Expression:
         """Register a subquery and return its result, which a field holds if it is correlated, or else a parameter."""
         context = self._context
         name = f"subquery {context.next_subquery_number()}"
-        is_correlated = bool(outer_scope.correlated or outer_scope.inherited)
+        is_correlated = bool(outer_scope.correlated or outer_scope.inherited or context.iteration_read_by(root))
         is_lazy = self._must_be_reached(root, is_correlated)
         holder: Field | Parameter
         if is_correlated:
@@ -263,7 +267,8 @@ class ClauseBinder:
             context.has_subquery_in_branch |= context.is_in_branch
             return holder
         writes = effects.may_write(root)
-        return (WritingSubqueryRun if writes else SubqueryRun)(
+        is_guarded = context.is_in_choice and not is_conjunct
+        return (WritingSubqueryRun if writes else SubqueryRun if is_guarded else UnguardedSubqueryRun)(
             "run",
             (context.environment(session=True), holder),
             holder.type,
@@ -282,8 +287,8 @@ class ClauseBinder:
                 return False
             # A stored function may call itself in a subquery, and rely on CASE to end the recursion.
             if is_correlated:  # A function that only computes is left to the guard, so that runs share round trips.
-                return context.is_in_branch and effects.runs_statements(root)
-            return (context.is_in_branch or not self._is_in_condition) and effects.runs_code(root)
+                return context.is_in_choice and effects.runs_statements(root)
+            return (context.is_in_choice or not self._is_in_condition) and effects.runs_code(root)
         if context.is_in_branch or (self._is_output and not is_correlated):
             return True
         # A lazy run needs a stack, which mere locks are not worth, and keeps a condition from going to the ranges.

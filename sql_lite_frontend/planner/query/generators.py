@@ -11,7 +11,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binding.argosy_operations import bind_call
 from argosy.sql.planner.binding.coercion import cast, unify_types
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
+from argosy.sql.planner.context import Iteration, OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.equal_values import row_equality_key
 from argosy.sql.planner.query.outputs import apply_column_aliases
 from argosy.sql.planner.query.set_operations import apply_order_and_limit, balanced_union, unify_operands
@@ -41,14 +41,15 @@ def plan_recursive(context: PlanContext, query: ast.RecursiveQuery, outer_scope:
             Field(name, kind, True, declared=declared) for name, (kind, declared) in zip(names, types, strict=True)
         )
         context.work_tables.append(plan.WorkTable(query.name, position, fields))
+        context.recursions[position] = Iteration(context, outer_scope)
         steps = [_plan_step(context, query, each, outer_scope) for each in query.steps]
         context.work_tables.pop()
+        iteration = context.recursions.pop(position)
         first, *rest = unify_operands([anchor, *steps], rules, site)
         produced = column_types(balanced_union([first, *rest]))
         if produced == types:
-            node = plan.Recursive(
-                query.name, query.all, first, balanced_union(rest), position, fields, row_equality_key(fields, rules)
-            )
+            step = iteration.with_shared_queries(balanced_union(rest))
+            node = plan.Recursive(query.name, query.all, first, step, position, fields, row_equality_key(fields, rules))
             return apply_order_and_limit(context, node, names, query)
         types = produced
     hint = "cast the columns of its first SELECT to their final types"

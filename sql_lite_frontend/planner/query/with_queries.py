@@ -1,13 +1,12 @@
 """Planning of the uses of WITH queries.
 
 A use is normally inlined. A volatile query would then give other rows at each evaluation, so one that is read several
-times is evaluated once and kept, or once for each outer row if it uses one.
+times is evaluated once and kept, or once for each outer row or iteration of a recursion that it uses.
 One that is read once stays lazy, as in PostgreSQL.
 """
 
 from dataclasses import replace
 
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
@@ -28,22 +27,22 @@ def plan_with_query(
     query = context.plan_query(context, item.query, outer_scope and FurtherScope(used, outer_scope))
     if not effects.has_own_effect((query.root, *context.init_plans[earlier_count:])):
         return _fenced(query) if definition.materialized else query
-    recursions = {each.position for each in context.work_tables} - {each.position for each in context.init_plans}
-    if recursions & plan.work_tables_read(query.root):
-        if definition.uses > 1:
-            message = "a volatile WITH query that reads the rows of a recursion can be used only once"
-            raise SqlError("0A000", message, item.location, "move the volatile call to a WITH query of the statement")
+    iteration = context.iteration_read_by(query.root)
+    if iteration is not None and definition.uses <= 1:
         return _fenced(query)
     # A recursive query may have no end, so it is computed in advance only if two uses must agree.
-    is_nested = item.levels_up or (outer_scope and not used.inherited) or recursions
+    is_nested = item.levels_up or (outer_scope and not used.inherited) or context.recursions
     if definition.uses <= 1 and (not is_nested or find_nodes(item.query, ast.RecursiveQuery)):
         return _fenced(query)
     position = context.new_parameter(Field("", Type.NULL, False), item.alias).position
-    if outer_scope is not None and used.inherited:
-        if definition in outer_scope.shared:  # This plan has only served to mark the subqueries between as correlated.
+    owner = outer_scope if used.inherited else None
+    if iteration and (owner is None or (iteration.enclosing and iteration.enclosing.shared is owner.shared)):
+        owner = iteration  # Any outer row lasts for the whole recursion.
+    if owner is not None:
+        if definition in owner.shared:  # This plan has only served to mark the subqueries between as correlated.
             del context.init_plans[earlier_count:]
         own = plan.InitPlan(item.alias, "rows", query.root, position, is_lazy=True)
-        return _read_shared(outer_scope.shared.setdefault(definition, own), query.columns)
+        return _read_shared(owner.shared.setdefault(definition, own), query.columns)
     is_lazy = (context.is_in_branch or context.uses_session) and context.may_write(query.root)
     context.init_plans.append(plan.InitPlan(item.alias, "rows", query.root, position, is_lazy))
     context.shared_queries[definition] = context.init_plans[-1], query.columns

@@ -26,6 +26,31 @@ def keys_read(pg, text, *values):
     return int(re.search(r"(\d+) keys? read", summary.replace(",", ""))[1])
 
 
+def test_subqueries_with_expressions_that_may_fail_become_joins(table):
+    table("CREATE FUNCTION odd(n int) RETURNS bool STABLE LANGUAGE plpgsql AS 'BEGIN RETURN n % 2 = 1; END'")
+    for text, count in [
+        ("WHERE id IN (SELECT u.id + 1 FROM t u WHERE u.r < t.r)", 599),
+        ("WHERE EXISTS (SELECT FROM t u WHERE u.r = t.r AND odd(u.id) AND initcap(u.name) > '')", 300),
+        (", LATERAL (SELECT FROM t u WHERE u.r = t.r AND u.id * 2 > 600) s", 300),
+        (", LATERAL (SELECT u.id + 1 AS n FROM t u WHERE u.r = t.r) s WHERE n - 1 = t.id", 600),
+        ("LEFT JOIN LATERAL (SELECT u.id * 2 FROM t u WHERE u.r = t.r) s ON true", 600),
+    ]:
+        shown = str(table(f"EXPLAIN SELECT * FROM t {text}"))
+        assert "join" in shown and "outer t." not in shown, shown
+        assert len(table(f"SELECT * FROM t {text}")) == count
+
+
+def test_the_ranges_evaluate_expressions_around_a_stable_subquery(table):
+    table("CREATE FUNCTION seven() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN 7; END'")
+    for text, value in [
+        ("SELECT (SELECT count(*) FROM t WHERE id % 10 = (SELECT seven()))", 60),
+        ("SELECT (SELECT count(*) FROM t WHERE seven() = 7 AND id % 10 = 7)", 60),
+        ("SELECT max(id + (SELECT seven())) FROM t", 607),
+    ]:
+        assert "pushed" in str(table(f"EXPLAIN {text}")), table(f"EXPLAIN {text}")
+        assert table.value(text) == value
+
+
 def test_few_keys_are_read(table):
     for text, values, keys in [
         ("SELECT count(*) FROM t WHERE 1 = 0", (), 0),
